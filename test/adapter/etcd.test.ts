@@ -6,9 +6,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test 
 import { METHODS } from '../../src/adapter/etcd/api.ts'
 import { EtcdClient } from '../../src/adapter/etcd/client.ts'
 import { type EtcdDriver, type EtcdOptions, etcd } from '../../src/adapter/etcd/etcd.ts'
-import { LeaseKeeper } from '../../src/adapter/etcd/lease.ts'
+import { EtcdLeases } from '../../src/adapter/etcd/lease.ts'
 import { EtcdLocks } from '../../src/adapter/etcd/locks.ts'
-import { Names } from '../../src/adapter/etcd/names.ts'
+import { EtcdKeys } from '../../src/adapter/etcd/names.ts'
 import type { Fields } from '../../src/adapter/etcd/protobuf.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { TroupeError } from '../../src/base/error.ts'
@@ -140,12 +140,12 @@ describe.skipIf(!hasEtcd)('failures of etcd (these tests are skipped without etc
   test("if etcd's answer to a lock request is lost, the lock that etcd has granted is released", async () => {
     const server = await start()
     const client = new ForgetfulClient([new URL(server.address)], {})
-    const keeper = new LeaseKeeper(client)
+    const keeper = new EtcdLeases(client, new EtcdKeys('troupe/'))
     ends.push(async () => {
       await keeper.close()
       client.close()
     })
-    const locks = new EtcdLocks(client, new Names('troupe/'), keeper)
+    const locks = new EtcdLocks(client, new EtcdKeys('troupe/'), keeper)
     const options = { ttl: 60_000, lockDelay: 60_000, wait: true, permits: 1, of: 1, value: new Uint8Array(0) }
     const hold = await locks.acquire('nightly', { ...options, timeout: 10_000 })
     expect(client.hasForgotten).toBe(true)

@@ -1,19 +1,21 @@
 import { setImmediate } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import { expect, test } from 'vitest'
-import { PendingCalls } from '../../src/adapter/shared/pending-calls.ts'
+import { Consumers } from '../../src/adapter/shared/queue/consumers.ts'
+import { BACKGROUND_TIME } from '../../src/adapter/shared/time.ts'
+import { PendingCalls } from '../../src/call/pending-calls.ts'
 
 test("a broker's reply that has arrived while the event loop was blocked counts, although its call is overdue", async () => {
   const { port1, port2 } = new MessageChannel()
   // After this phase of the event loop, timers run before input.
   await setImmediate()
   const first = await new Promise((resolve) => {
-    const call = { dueAt: performance.now() + 1 }
-    const calls = new PendingCalls<typeof call>({ late: () => calls.delete(call) && resolve('timeout') })
-    calls.add(call)
+    const dueAt = performance.now() + 1
+    const call = { signal: undefined, deadline: 0, deadlineList: undefined, earlier: undefined, later: undefined }
+    new PendingCalls(BACKGROUND_TIME, () => resolve('timeout')).add(call, 1)
     port1.once('message', resolve)
     port2.postMessage('reply')
-    while (performance.now() < call.dueAt + 5);
+    while (performance.now() < dueAt + 5);
   })
   port1.close()
   expect(first).toBe('reply')
@@ -23,13 +25,16 @@ test('the lease of a message ends before input is read, which may deliver the me
   const { port1, port2 } = new MessageChannel()
   await setImmediate()
   const first = await new Promise((resolve) => {
-    const lease = { dueAt: performance.now() + 1 }
-    const late = () => leases.delete(lease) && resolve('end')
-    const leases: PendingCalls<typeof lease> = new PendingCalls({ late, isExact: true })
-    leases.add(lease)
+    const dueAt = performance.now() + 1
+    const message = { id: '1', key: '', payload: new Uint8Array(0), headers: {}, attempt: 1, sentAt: 1, leaseMs: 1 }
+    const settler = { supports: [], settle: async () => {}, expired: () => resolve('end') }
+    const consumer = new Consumers().consume('q', { consumer: 'c', credit: 1 }, async (feed) => {
+      feed.deliver(message, settler)
+    })
+    void consumer[Symbol.asyncIterator]().next()
     port1.once('message', resolve)
     port2.postMessage('input')
-    while (performance.now() < lease.dueAt + 5);
+    while (performance.now() < dueAt + 5);
   })
   port1.close()
   expect(first).toBe('end')

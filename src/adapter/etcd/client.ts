@@ -1,15 +1,16 @@
 /** Sends requests to an etcd cluster: chooses a member, logs in, and repeats what had no effect. */
 
-import { randomUUID } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { JoinedSignal } from '../../call/aborts.ts'
+import { orAborted } from '../../call/pause.ts'
+import { retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { Backlog } from '../shared/backlog.ts'
-import { Calls, orAborted } from '../shared/calls.ts'
+import { Calls } from '../shared/calls.ts'
+import { outcomeUnknown } from '../shared/errors.ts'
 import { secretOf } from '../shared/secret.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { METHODS, type Method } from './api.ts'
 import { type GrpcCall, GrpcConnection, GrpcError } from './grpc.ts'
 import { encodeMessage, Fields, type Message } from './protobuf.ts'
@@ -28,13 +29,12 @@ export interface Login {
 }
 
 const CONNECT_MS: Millis = 3000
-const FIRST_PAUSE_MS: Millis = 20
-const LONGEST_PAUSE_MS: Millis = 1000
+const UNCLEAR = 'etcd did not answer a write: it may have happened, or may still happen. Read the key to find out.'
 
 export class EtcdClient {
   readonly #addresses: readonly URL[]
   readonly #login: Login
-  readonly #calls = new Calls()
+  readonly calls: Calls = new Calls()
   readonly #backlog = new Backlog('etcd')
   /** The position in `#addresses` of the member to which the next connection goes. */
   #next = 0
@@ -57,12 +57,7 @@ export class EtcdClient {
     call: (signal: AbortSignal) => Promise<Result>,
     late = 'etcd did not answer within the `timeout` of the call: check etcd, or allow more time',
   ): Promise<Result> {
-    return this.#calls.run(options, call, late)
-  }
-
-  /** Returns a signal that aborts when `signal` does, or when the driver closes. Throws if that has happened. */
-  follow(signal: AbortSignal | undefined): JoinedSignal {
-    return this.#calls.follow(signal)
+    return this.calls.run(options, call, late)
   }
 
   /** Sends a request until a member has answered it. A write is not repeated if it may have taken effect. */
@@ -71,10 +66,9 @@ export class EtcdClient {
     return this.#backlog.during(body, () => this.#send(method, body, signal))
   }
 
-  async #send(method: Method, body: Uint8Array, signal: AbortSignal): Promise<Fields> {
-    let last: Refusal | undefined
-    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
-      if (signal.aborted) throw reasonOf(signal, last)
+  #send(method: Method, body: Uint8Array, signal: AbortSignal): Promise<Fields> {
+    let remedy: Refusal['remedy'] | undefined
+    const attempt = async (): Promise<Fields> => {
       let connection: GrpcConnection | undefined
       try {
         if (this.#open === undefined) await orAborted(this.#connect(), signal)
@@ -83,13 +77,15 @@ export class EtcdClient {
         return new Fields(await connection.request({ method: method.path, body, metadata, signal }))
       } catch (error) {
         const refusal = this.#refusalOf(error, connection)
-        if (refusal.isUnclear && method.isWrite) throw unclear(signal.aborted ? signal.reason : refusal.error)
-        if (signal.aborted) throw reasonOf(signal, last)
-        if (refusal.remedy === 'none' || (refusal.remedy === 'login' && last?.remedy === 'login')) throw refusal.error
-        last = refusal
+        const isUnclear = refusal.isUnclear && method.isWrite
+        const hasNewLogin = remedy === 'login'
+        remedy = isUnclear ? 'none' : refusal.remedy
+        if (isUnclear) throw outcomeUnknown(UNCLEAR, signal.aborted ? signal.reason : refusal.error)
+        if (remedy === 'login' && !hasNewLogin && !signal.aborted) return attempt()
+        throw refusal.error
       }
-      if (last.remedy === 'again') await sleep(pause, undefined, { signal }).catch(() => {})
     }
+    return retry(REAL_TIME, { firstMs: 20, longestMs: 1000, isTransient: () => remedy === 'again' }, signal, attempt)
   }
 
   /** Opens a stream, and yields its answers. */
@@ -111,7 +107,7 @@ export class EtcdClient {
   }
 
   close(): void {
-    this.#calls.close()
+    this.calls.close()
     this.#open?.close()
   }
 
@@ -141,7 +137,7 @@ export class EtcdClient {
           GrpcConnection.open(address, { ...this.#login.tls }, signal),
         )
       } catch (error) {
-        this.#calls.throwIfClosed()
+        this.calls.throwIfClosed()
         cause ??= error
       }
     }
@@ -159,7 +155,7 @@ export class EtcdClient {
 
   async #authenticate(username: string): Promise<string> {
     const { password = '' } = this.#login
-    const request = [[1, username] as const, [2, await secretOf(password, this.#calls)] as const]
+    const request = [[1, username] as const, [2, await secretOf(password, this.calls)] as const]
     const answer = await this.run({}, (signal) => this.send(METHODS.authenticate, request, signal))
     return answer.text(2)
   }
@@ -196,20 +192,4 @@ export class EtcdClient {
 /** With `hasleader`, a member without a leader refuses the request, and ends its streams. Otherwise they would wait. */
 function metadataOf(method: Method, token: string | undefined): GrpcCall['metadata'] {
   return { ...(token !== undefined && { token }), ...(!('isLocal' in method) && { hasleader: 'true' }) }
-}
-
-/**
- * The error of a request whose signal has aborted. After a timeout, the last failure of a member says more than the
- * timeout itself.
- */
-function reasonOf(signal: AbortSignal, last: Refusal | undefined): unknown {
-  return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last.error : signal.reason
-}
-
-function unclear(cause: unknown): TroupeError {
-  return new TroupeError(
-    'OUTCOME_UNKNOWN',
-    'etcd did not answer a write: it may have happened, or may still happen. Read the key to find out.',
-    { cause, details: { operationId: randomUUID() } },
-  )
 }

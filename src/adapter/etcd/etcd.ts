@@ -5,11 +5,10 @@ import type { Connection, FacetDriver, Facets } from '../../contract/contract.ts
 import { listAddresses, urlOf } from '../shared/addresses.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
 import { EtcdClient, type Login } from './client.ts'
-import { LeaseKeeper } from './lease.ts'
-import { EtcdLeases } from './leases.ts'
+import { EtcdLeases } from './lease.ts'
 import { EtcdLocks } from './locks.ts'
 import { EtcdMaps } from './maps.ts'
-import { Names } from './names.ts'
+import { EtcdKeys } from './names.ts'
 import { checkEtcd, etcdStatus, pingEtcd } from './status.ts'
 import { EtcdWatches } from './watches.ts'
 
@@ -38,22 +37,22 @@ export function etcd(addresses: string | readonly string[], options: EtcdOptions
     throw badArgument('prefix', "printable ASCII that ends with '/', such as 'shop/'", prefix)
   }
   const client = new EtcdClient(urlsOf(addresses), login)
-  const names = new Names(prefix)
+  const names = new EtcdKeys(prefix)
   const starts = new WatchStarts()
-  const keeper = new LeaseKeeper(client)
-  const locks = new EtcdLocks(client, names, keeper)
+  const leases = new EtcdLeases(client, names)
+  const locks = new EtcdLocks(client, names, leases)
   return {
     name: 'etcd',
     maps: new EtcdMaps(client, names, starts),
     watches: new EtcdWatches(client, names, starts),
     locks,
     elections: locks,
-    leases: new EtcdLeases(client, names, keeper),
+    leases,
     connect: (call) => checkEtcd(client, names, call),
     ping: (call) => pingEtcd(client, names, call),
     status: (call) => etcdStatus(client, call),
     async close() {
-      await keeper.close()
+      await leases.close()
       client.close()
     },
   } satisfies FacetDriver

@@ -1,10 +1,10 @@
 /** Follows the changes of a range of keys, through all failures of connections, and through short denials. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { Backoff, type Pauses } from '../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
-import { isDenial } from '../../call/denial.ts'
-import type { Patience } from '../shared/denial.ts'
+import { type DenialRetry, isDenial } from '../../call/denial.ts'
+import { pause } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { type KeyEvent, METHODS, type Range, type WatchAnswer, watchAnswer, watchRequest } from './api.ts'
 import type { EtcdClient } from './client.ts'
 import { GrpcError } from './grpc.ts'
@@ -14,13 +14,12 @@ interface FollowOptions {
   /** The revision after which the changes begin; undefined for the present one. */
   readonly after: bigint | undefined
   readonly signal: AbortSignal
-  readonly patience: Patience
+  readonly denials: DenialRetry
   /** Called once, when no later change can be missed. */
   readonly onStanding?: (() => unknown) | undefined
 }
 
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 2000
+const PAUSES: Pauses = { firstMs: 50, longestMs: 2000 }
 /** The errors that another connection does not end. */
 const FINAL = ['COMPACTED', 'FORBIDDEN', 'UNAUTHENTICATED', 'UNSUPPORTED', 'CLOSED'] as const
 
@@ -31,17 +30,18 @@ const FINAL = ['COMPACTED', 'FORBIDDEN', 'UNAUTHENTICATED', 'UNSUPPORTED', 'CLOS
 export async function* follow(
   client: EtcdClient,
   range: Range,
-  { after, signal, onStanding, patience }: FollowOptions,
+  { after, signal, onStanding, denials }: FollowOptions,
 ): AsyncGenerator<KeyEvent, void> {
   let revision = after
   let stands = onStanding
   let hasNewLogin = false
-  for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+  const backoff = new Backoff(PAUSES, REAL_TIME.random)
+  for (;;) {
     const start = revision === undefined ? undefined : revision + 1n
     const answers = client.stream(METHODS.watch, watchRequest(range, start), signal)
     const read = (): Promise<WatchAnswer | undefined> =>
       next(answers, signal).catch((error: unknown) => {
-        if (!isDenial(error) || (hasNewLogin && !patience.bears(error))) throw error
+        if (!isDenial(error) || (hasNewLogin && !denials.shouldRetry(error))) throw error
         // etcd refuses a watch with an expired token as if its user had no rights.
         client.forgetLogin()
         hasNewLogin = true
@@ -50,9 +50,9 @@ export async function* follow(
     try {
       for (let answer = await read(); answer !== undefined; answer = await read()) {
         if (answer.isFirst) {
-          pause = FIRST_PAUSE_MS
+          backoff.reset()
           hasNewLogin = false
-          patience.begin()
+          denials.admitted()
           await stands?.()
           stands = undefined
         }
@@ -64,7 +64,7 @@ export async function* follow(
     } finally {
       await answers.return()
     }
-    await sleep(pause, undefined, { signal }).catch(() => signal.throwIfAborted())
+    await pause(REAL_TIME, backoff.next(), signal)
   }
 }
 

@@ -4,9 +4,11 @@ import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { CallOptions } from '../../contract/contract.ts'
-import { grantRequest, leaseOf, leaseRequest, METHODS } from './api.ts'
+import type { CallOptions, LeaseHold, Leases } from '../../contract/contract.ts'
+import { leaseEnded } from '../shared/errors.ts'
+import { grantRequest, leaseOf, leaseRequest, METHODS, putRequest } from './api.ts'
 import type { EtcdClient } from './client.ts'
+import type { EtcdKeys } from './names.ts'
 import type { Fields } from './protobuf.ts'
 
 /** How often a lease is checked within its `ttl`. Every second check renews it. */
@@ -93,12 +95,32 @@ export class EtcdLease {
 }
 
 /** Grants the leases of a driver, and ends them with it. */
-export class LeaseKeeper {
+export class EtcdLeases implements Leases {
   readonly #client: EtcdClient
+  readonly #names: EtcdKeys
   readonly #leases = new Set<EtcdLease>()
 
-  constructor(client: EtcdClient) {
+  constructor(client: EtcdClient, names: EtcdKeys) {
     this.#client = client
+    this.#names = names
+  }
+
+  async lease(options: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
+    const lease = await this.#client.run(options, (signal) => this.grant(options.ttl, 0, signal))
+    let isOver = false
+    return {
+      lost: lease.lost,
+      set: (map, key, value, call) =>
+        this.#client.run(call, async (signal) => {
+          lease.lost.throwIfAborted()
+          if (isOver) throw leaseEnded()
+          await this.#client.send(METHODS.put, putRequest(this.#names.mapFolder(map) + key, value, lease.id), signal)
+        }),
+      end(call) {
+        isOver = true
+        return lease.end(call)
+      },
+    }
   }
 
   /**

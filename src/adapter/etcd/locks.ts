@@ -4,10 +4,11 @@
  */
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { DenialRetry } from '../../call/denial.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../contract/contract.ts'
 import { otherPermits } from '../../contract/errors.ts'
-import { Patience } from '../shared/denial.ts'
+import { denialRetry } from '../shared/warning.ts'
 import {
   below,
   condition,
@@ -25,9 +26,9 @@ import {
 } from './api.ts'
 import type { EtcdClient } from './client.ts'
 import { follow } from './events.ts'
-import type { EtcdLease, LeaseKeeper } from './lease.ts'
+import type { EtcdLease, EtcdLeases } from './lease.ts'
 import { type Candidate, encodeCandidate, type LockState, lockState, lockStatus, permitsOf } from './lock-state.ts'
-import type { LockNames, Names } from './names.ts'
+import type { EtcdKeys, LockNames } from './names.ts'
 
 /** An attempt to get a lock, from the lease of its waiter to its hold. */
 interface Attempt {
@@ -38,7 +39,7 @@ interface Attempt {
   /** The key of the waiter. */
   readonly at: string
   readonly signal: AbortSignal
-  readonly patience: Patience
+  readonly denials: DenialRetry
 }
 
 /** The errors after which a process that waits for a lock can line up again. */
@@ -46,24 +47,24 @@ const LOST_PLACE = ['LEASE_LOST', 'OUTCOME_UNKNOWN'] as const
 
 export class EtcdLocks implements Locks, Elections {
   readonly #client: EtcdClient
-  readonly #names: Names
-  readonly #keeper: LeaseKeeper
+  readonly #names: EtcdKeys
+  readonly #leases: EtcdLeases
 
-  constructor(client: EtcdClient, names: Names, keeper: LeaseKeeper) {
+  constructor(client: EtcdClient, names: EtcdKeys, leases: EtcdLeases) {
     this.#client = client
     this.#names = names
-    this.#keeper = keeper
+    this.#leases = leases
   }
 
   acquire(name: string, options: AcquireOptions): Promise<Hold> {
     const names = this.#names.lock(name)
     const late = `the lock '${name}' was still held when the timeout passed: try again, or allow more time`
-    const patience = new Patience(`the request for '${name}'`)
+    const denials = denialRetry(`the request for '${name}'`)
     const attempt = async (signal: AbortSignal): Promise<Hold> => {
       for (;;) {
-        const lease = await this.#keeper.grant(options.ttl, 0, signal)
+        const lease = await this.#leases.grant(options.ttl, 0, signal)
         try {
-          return await this.#lineUp({ name, names, options, lease, signal, patience, at: names.waiter(`${lease.id}`) })
+          return await this.#lineUp({ name, names, options, lease, signal, denials, at: names.waiter(`${lease.id}`) })
         } catch (error) {
           void lease.end().catch(() => {})
           signal.throwIfAborted()
@@ -71,7 +72,7 @@ export class EtcdLocks implements Locks, Elections {
         }
       }
     }
-    return this.#client.run(options, (signal) => patience.through(() => attempt(signal), signal), late)
+    return this.#client.run(options, (signal) => denials.run(() => attempt(signal), signal), late)
   }
 
   verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {
@@ -97,20 +98,17 @@ export class EtcdLocks implements Locks, Elections {
 
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
     return {
-      [Symbol.asyncIterator]: () => new EndableIterator(this.#client, signal, (end) => this.#states(name, end)),
+      [Symbol.asyncIterator]: () => new EndableIterator(this.#client.calls, signal, (end) => this.#states(name, end)),
     }
   }
 
   async *#states(name: string, signal: AbortSignal): AsyncGenerator<LockStatus, void> {
     const names = this.#names.lock(name)
-    const patience = new Patience(`the observer of '${name}'`)
+    const denials = denialRetry(`the observer of '${name}'`)
     for (;;) {
-      const answer = await patience.read(
-        () => this.#client.send(METHODS.range, rangeRequest(names.all), signal),
-        signal,
-      )
+      const answer = await denials.poll(() => this.#client.send(METHODS.range, rangeRequest(names.all), signal), signal)
       yield lockStatus(name, lockState(names, keysOf(answer)))
-      await this.#change([names.all], revisionOf(answer), { signal, patience })
+      await this.#change([names.all], revisionOf(answer), { signal, denials })
     }
   }
 
@@ -156,7 +154,7 @@ export class EtcdLocks implements Locks, Elections {
   async #take(attempt: Attempt, own: Candidate, state: LockState): Promise<Hold | TransactionAnswer> {
     const { name, names, options, signal } = attempt
     const { ttl, lockDelay } = options
-    const lease = lockDelay === 0 ? attempt.lease : await this.#keeper.grant(ttl, lockDelay, signal)
+    const lease = lockDelay === 0 ? attempt.lease : await this.#leases.grant(ttl, lockDelay, signal)
     const token = own.changed
     const taken = this.#commit(
       {
@@ -213,12 +211,12 @@ export class EtcdLocks implements Locks, Elections {
   async #change(
     ranges: readonly Range[],
     after: bigint,
-    { signal, patience }: Pick<Attempt, 'signal' | 'patience'>,
+    { signal, denials }: Pick<Attempt, 'signal' | 'denials'>,
   ): Promise<void> {
-    const end = this.#client.follow(signal)
+    const end = this.#client.calls.follow(signal)
     try {
       await Promise.race(
-        ranges.map((range) => follow(this.#client, range, { after, signal: end.signal, patience }).next()),
+        ranges.map((range) => follow(this.#client, range, { after, signal: end.signal, denials }).next()),
       )
     } finally {
       end.abort(undefined)

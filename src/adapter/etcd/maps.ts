@@ -1,5 +1,6 @@
 /** Maps in etcd: each entry is a key of etcd. Its revision is etcd's revision of its last change. */
 
+import { orAborted } from '../../call/pause.ts'
 import type {
   Absent,
   CallOptions,
@@ -15,7 +16,6 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
-import { orAborted } from '../shared/calls.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import {
   below,
@@ -32,7 +32,7 @@ import {
   transactionRequest,
 } from './api.ts'
 import type { EtcdClient } from './client.ts'
-import type { Names } from './names.ts'
+import type { EtcdKeys } from './names.ts'
 import type { Message } from './protobuf.ts'
 import { scan } from './scan.ts'
 import { WriteOrder } from './write-order.ts'
@@ -45,11 +45,11 @@ const LIST_PAGE = 1000
 
 export class EtcdMaps implements Maps {
   readonly #client: EtcdClient
-  readonly #names: Names
+  readonly #names: EtcdKeys
   readonly #starts: WatchStarts
   readonly #order = new WriteOrder()
 
-  constructor(client: EtcdClient, names: Names, starts: WatchStarts) {
+  constructor(client: EtcdClient, names: EtcdKeys, starts: WatchStarts) {
     this.#client = client
     this.#names = names
     this.#starts = starts

@@ -2,11 +2,11 @@
 
 import { below, type Range } from './api.ts'
 
-export class Names {
+export class EtcdKeys {
   readonly #prefix: string
 
   /**
-   * Names the keys of a driver.
+   * EtcdKeys the keys of a driver.
    *
    * @param prefix the beginning of all keys of the driver, which ends with `/`
    */

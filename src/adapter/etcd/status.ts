@@ -5,14 +5,14 @@ import type { Millis } from '../../base/time.ts'
 import type { CallOptions, ClusterStatus } from '../../contract/contract.ts'
 import { METHODS, rangeRequest } from './api.ts'
 import type { EtcdClient } from './client.ts'
-import type { Names } from './names.ts'
+import type { EtcdKeys } from './names.ts'
 
 const CONNECT_MS: Millis = 5000
 /** The oldest version of etcd that the driver supports. Older ones lack transactions that compare ranges. */
 const LEAST_VERSION = [3, 4] as const
 
 /** Rejects unless a member answers, lets this user read the driver's keys, and has a supported version. */
-export async function checkEtcd(client: EtcdClient, names: Names, options: CallOptions): Promise<void> {
+export async function checkEtcd(client: EtcdClient, names: EtcdKeys, options: CallOptions): Promise<void> {
   const version = await client.run({ timeout: CONNECT_MS, ...options }, async (signal) => {
     await client.send(METHODS.range, rangeRequest(names.maps), signal)
     return (await client.send(METHODS.status, [], signal)).text(2)
@@ -69,6 +69,6 @@ function hostOf(address: string): string {
 }
 
 /** Rejects unless a member with a quorum answers, and lets this user read the driver's keys. */
-export async function pingEtcd(client: EtcdClient, names: Names, options: CallOptions): Promise<void> {
+export async function pingEtcd(client: EtcdClient, names: EtcdKeys, options: CallOptions): Promise<void> {
   await client.run(options, (signal) => client.send(METHODS.range, rangeRequest(names.maps), signal))
 }

@@ -1,19 +1,19 @@
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
-import { Patience } from '../shared/denial.ts'
+import { denialRetry } from '../shared/warning.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import { below, type KeyEvent } from './api.ts'
 import type { EtcdClient } from './client.ts'
 import { follow } from './events.ts'
-import type { Names } from './names.ts'
+import type { EtcdKeys } from './names.ts'
 
 export class EtcdWatches implements Watches {
   readonly #client: EtcdClient
-  readonly #names: Names
+  readonly #names: EtcdKeys
   readonly #starts: WatchStarts
 
-  constructor(client: EtcdClient, names: Names, starts: WatchStarts) {
+  constructor(client: EtcdClient, names: EtcdKeys, starts: WatchStarts) {
     this.#client = client
     this.#names = names
     this.#starts = starts
@@ -23,7 +23,7 @@ export class EtcdWatches implements Watches {
     const start = startOf(options.from)
     return {
       [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#client, options.signal, (signal) =>
+        new EndableIterator(this.#client.calls, options.signal, (signal) =>
           this.#changes(map, range, start, { signal, onStanding: options.onStanding }),
         ),
     }
@@ -46,7 +46,7 @@ export class EtcdWatches implements Watches {
       hasStarted()
       return options.onStanding?.()
     }
-    const following = { ...options, onStanding, after: start.after, patience: new Patience(`the watch of '${map}'`) }
+    const following = { ...options, onStanding, after: start.after, denials: denialRetry(`the watch of '${map}'`) }
     try {
       for await (const event of follow(this.#client, range, following)) {
         const revision = event.stored.changed

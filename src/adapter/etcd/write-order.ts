@@ -1,6 +1,6 @@
 /** Lets the writes of this process to one key take effect in the order of their calls. */
 
-import { orAborted } from '../shared/calls.ts'
+import { orAborted } from '../../call/pause.ts'
 
 export class WriteOrder {
   /** The last write under way for each key. */

@@ -1,11 +1,12 @@
 /** Opens topics of Kafka: creates those that are missing, and checks those that exist. */
 
-import { RecentNames } from '../../base/collection/recent-names.ts'
 import type { Millis } from '../../base/time.ts'
+import { Once } from '../../call/once.ts'
+import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
 import type { NamedTopic, Receipt, TopicRules } from '../../contract/contract.ts'
 import { otherPartitions } from '../../contract/errors.ts'
-import { orAborted } from '../shared/calls.ts'
-import { type KafkaCluster, pause } from './cluster.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { KafkaCluster } from './cluster.ts'
 import { checkInSync, type Replication } from './durability.ts'
 import { kafkaTopic } from './names.ts'
 import { isRefusal, KafkaRefusal } from './protocol/refusal.ts'
@@ -49,8 +50,7 @@ interface Entry {
 export class TopicCatalog {
   readonly #cluster: KafkaCluster
   readonly #replication: Replication
-  readonly #open = new RecentNames<Entry>()
-  readonly #opening = new Map<string, Promise<OpenTopic>>()
+  readonly #open = new Once<Entry>()
 
   constructor(cluster: KafkaCluster, replication: Replication) {
     this.#cluster = cluster
@@ -73,27 +73,21 @@ export class TopicCatalog {
     for (;;) {
       const known = this.known(topic)
       if (known !== undefined) return known
-      const opening = this.#opening.get(topic.name) ?? this.#begin(topic)
+      const opening = this.#open.refresh(topic.name, () => this.#begin(topic))
       await orAborted(opening, signal)
     }
   }
 
   /** Forgets a topic that no longer exists, or may have been replaced by another one of this name. */
   forget(name: string): void {
-    this.#open.delete(name)
+    this.#open.forget(name)
   }
 
   /** Begins to open a topic. All callers share one attempt. It has its own time limit, because their signals differ. */
-  #begin(topic: WantedTopic): Promise<OpenTopic> {
-    const call = (signal: AbortSignal): Promise<OpenTopic> => this.#check(topic, signal)
-    const opening = this.#cluster.run({ timeout: OPEN_MS }, `open topic '${topic.name}'`, call)
-    this.#opening.set(topic.name, opening)
-    const end = (): void => void this.#opening.delete(topic.name)
-    opening.then((open) => {
-      this.#open.set(topic.name, { topic: open, partitions: open.partitions, lookAt: performance.now() + GROWTH_MS })
-      end()
-    }, end)
-    return opening
+  async #begin(wanted: WantedTopic): Promise<Entry> {
+    const check = (signal: AbortSignal): Promise<OpenTopic> => this.#check(wanted, signal)
+    const topic = await this.#cluster.run({ timeout: OPEN_MS }, `open topic '${wanted.name}'`, check)
+    return { topic, partitions: topic.partitions, lookAt: performance.now() + GROWTH_MS }
   }
 
   /** Looks whether a topic has new partitions, so that later records use them, too. */
@@ -138,7 +132,7 @@ export class TopicCatalog {
         this.#cluster.warn(refusal, `describe topic '${name}'`)
         if (refusal.code === 'UNKNOWN_TOPIC_OR_PARTITION') await this.#create(name, rules, brokers.length, signal)
       }
-      await pause(PAUSE_MS, signal)
+      await pauseUnlessAborted(REAL_TIME, PAUSE_MS, signal)
     }
   }
 

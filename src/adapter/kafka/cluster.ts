@@ -2,13 +2,16 @@
  * Sends requests to the brokers of a Kafka cluster: finds the right broker, and repeats requests that do no harm when executed twice.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { Backoff } from '../../base/backoff.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { JoinedSignal } from '../../call/aborts.ts'
+import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
+import { type RetryPolicy, reasonOf, retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import { Calls, orAborted } from '../shared/calls.ts'
+import { Calls } from '../shared/calls.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { warn } from '../shared/warning.ts'
 import type { Call, Place } from './protocol/call.ts'
 import { type Access, type Address, KafkaConnection, LostConnection } from './protocol/connection.ts'
 import { findCoordinator } from './protocol/group-calls.ts'
@@ -18,8 +21,9 @@ import { type ClusterMetadata, describeTopics, type TopicMetadata } from './prot
 /** The broker to ask: any, the one that changes topics, or the one that coordinates a consumer group. */
 export type Target = 'any' | 'controller' | { readonly group: string } | Address
 
-const FIRST_PAUSE_MS: Millis = 20
-const LONGEST_PAUSE_MS: Millis = 500
+const RETRY: RetryPolicy = { firstMs: 20, longestMs: 500, isTransient: isPassing }
+/** A request to a given broker is not repeated after a lost connection: the caller must find the broker anew. */
+const RETRY_AT_BROKER: RetryPolicy = { ...RETRY, isTransient: (error) => isRefusal(error) && error.isPassing }
 /** How often the driver asks a second broker which brokers are up. */
 const COMPARE_MS: Millis = 5000
 /** How often the driver warns of errors that it does not know. */
@@ -29,7 +33,6 @@ export class KafkaCluster {
   readonly #seeds: readonly Address[]
   readonly #access: Access
   readonly #calls = new Calls()
-  readonly #closing = new AbortController()
   /**
    * The connections by their purpose and the broker's address. A request that waits delays later ones on its
    * connection.
@@ -82,37 +85,25 @@ export class KafkaCluster {
   }
 
   /**
-   * Returns a signal that aborts when `signal` does, or when the driver closes. Throws if one of them has happened
-   * already.
-   */
-  follow(signal: AbortSignal | undefined): JoinedSignal {
-    return this.#calls.follow(signal)
-  }
-
-  /**
    * Sends a request until a broker has answered it. So the request must do no harm if it is executed twice.
    *
    * @param purpose see `connect`
    */
-  async ask<Answer>(target: Target, call: Call<Answer>, signal: AbortSignal, purpose = 'calls'): Promise<Answer> {
-    let last: unknown
-    for (let delay = FIRST_PAUSE_MS; ; delay = Math.min(delay * 2, LONGEST_PAUSE_MS)) {
-      if (signal.aborted) throw reasonOf(signal, last)
+  ask<Answer>(target: Target, call: Call<Answer>, signal: AbortSignal, purpose = 'calls'): Promise<Answer> {
+    const policy = typeof target === 'object' && 'host' in target ? RETRY_AT_BROKER : RETRY
+    return retry(REAL_TIME, policy, signal, async () => {
       try {
         const connection = await this.connect(await this.#addressOf(target, signal), purpose, signal)
         return await orAborted(connection.send(call), signal)
       } catch (error) {
-        if (signal.aborted) throw reasonOf(signal, last)
-        if (!isPassing(error)) throw error
-        last = error
+        if (signal.aborted || !isPassing(error)) throw error
         this.warn(error, `answer the request ${call.name}`)
         this.#next++
         this.#controller = -1
         if (typeof target === 'object' && 'group' in target) this.#coordinators.delete(target.group)
-        else if (typeof target === 'object' && error instanceof LostConnection) throw error
+        throw error
       }
-      await pause(delay, signal)
-    }
+    })
   }
 
   /**
@@ -127,7 +118,7 @@ export class KafkaCluster {
     if (connection?.isFresh === true) return connection
     if (this.#connections.get(name) === known) {
       connection?.retire()
-      const opening = KafkaConnection.open(address, this.#access, this.#closing.signal)
+      const opening = KafkaConnection.open(address, this.#access, this.#calls.closing)
       this.#connections.set(name, opening)
       opening.catch(() => {
         if (this.#connections.get(name) === opening) this.#connections.delete(name)
@@ -140,10 +131,7 @@ export class KafkaCluster {
     for (const [name, connection] of this.#connections) {
       if (!name.startsWith(`${purpose} `)) continue
       this.#connections.delete(name)
-      connection.then(
-        (open) => open.close(),
-        () => {},
-      )
+      void connection.then((open) => open.close()).catch(() => {})
     }
   }
 
@@ -180,8 +168,9 @@ export class KafkaCluster {
     const answers: Answer[] = []
     let left = places
     let last: unknown
-    for (let delay = FIRST_PAUSE_MS; left.length > 0; delay = Math.min(delay * 2, LONGEST_PAUSE_MS)) {
-      if (signal.aborted) throw reasonOf(signal, last)
+    const backoff = new Backoff(RETRY, REAL_TIME.random)
+    while (left.length > 0) {
+      if (signal.aborted) throw reasonOf(signal.reason, last)
       const asked = await Promise.all(
         byLeader(left, (place) => this.leaderOf(place)).map(async ([leader, led]) => {
           if (leader === undefined) return led
@@ -202,7 +191,7 @@ export class KafkaCluster {
       const { topics } = await this.describe([...new Set(left.map(({ topic }) => topic))], signal)
       for (const { error } of topics)
         if (error !== 0 && !new KafkaRefusal(error).isPassing) throw new KafkaRefusal(error)
-      await pause(delay, signal)
+      await pauseUnlessAborted(REAL_TIME, backoff.next(), signal)
     }
     return answers
   }
@@ -217,7 +206,7 @@ export class KafkaCluster {
     if (!isRefusal(error, 'UNKNOWN_SERVER_ERROR') || now < this.#warnedAt + WARN_MS) return
     this.#warnedAt = now
     const message = `Kafka refused to ${what} (${error.message}), and the driver tries again: see the log of the broker`
-    process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
+    warn('TROUPE_KAFKA', message)
   }
 
   /**
@@ -238,13 +227,7 @@ export class KafkaCluster {
 
   close(): void {
     this.#calls.close()
-    this.#closing.abort()
-    for (const connection of this.#connections.values()) {
-      connection.then(
-        (open) => open.close(),
-        () => {},
-      )
-    }
+    for (const connection of this.#connections.values()) void connection.then((open) => open.close()).catch(() => {})
   }
 
   /**
@@ -315,19 +298,6 @@ function byLeader<Item extends Place>(
     else led.push(place)
   }
   return [...groups]
-}
-
-/**
- * Returns the reason why a call ends. After a timeout this is the last failure of a broker, which says more than the
- * timeout itself.
- */
-function reasonOf(signal: AbortSignal, last: unknown): unknown {
-  return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last : signal.reason
-}
-
-/** Resolves after a time, or when the signal aborts. */
-export async function pause(delay: Millis, signal: AbortSignal): Promise<void> {
-  await sleep(delay, undefined, { signal }).catch(() => {})
 }
 
 function lateFor(what: string): string {

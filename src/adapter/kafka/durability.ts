@@ -1,6 +1,7 @@
 /** Refuses settings with which Kafka can lose acknowledged records while only one broker fails. */
 
 import { TroupeError } from '../../base/error.ts'
+import { warn } from '../shared/warning.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { isRefusal } from './protocol/refusal.ts'
 import { readSettings } from './protocol/topic-calls.ts'
@@ -41,7 +42,7 @@ export async function checkBrokers(
 function warnOfOneBroker(): void {
   const message =
     'Kafka has a single broker: acknowledged records survive the end of its process, but not a power failure or the loss of its disk. Run three brokers to keep them.'
-  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
+  warn('TROUPE_KAFKA', message)
 }
 
 /**

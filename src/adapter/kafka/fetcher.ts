@@ -1,8 +1,10 @@
 /** Reads partitions ahead of the application: each leader gets a request that waits for new records. */
 
 import type { Millis } from '../../base/time.ts'
-import type { Patience } from '../shared/denial.ts'
-import { type KafkaCluster, pause } from './cluster.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { KafkaCluster } from './cluster.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
 import type { Decompressors } from './protocol/compression.ts'
 import type { Address } from './protocol/connection.ts'
@@ -35,7 +37,7 @@ export interface FetcherEvents {
   /** Called when Kafka has deleted the records from the offset `from` up to `next` before they were read. */
   readonly skipped?: (place: Place, from: bigint, next: bigint) => void
   /** Lets the fetcher wait for the end of short denials. Without it, a denial is a failure. */
-  readonly patience?: Patience | undefined
+  readonly denials?: DenialRetry | undefined
 }
 
 /** How long a broker waits for the first record of a request. */
@@ -157,7 +159,7 @@ export class Fetcher {
       if (!cursor.isOutOfRange && !refusal.isPassing) this.#fail(cursor, refusal)
       return false
     }
-    this.#events.patience?.begin()
+    this.#events.denials?.admitted()
     try {
       const { records, end } = readBatches(fetched, cursor.next, this.#decompressors)
       cursor.end = fetched.end
@@ -175,7 +177,7 @@ export class Fetcher {
   }
 
   #fail(cursor: Cursor, error: unknown): void {
-    if (this.#events.patience?.bears(error) === true) return
+    if (this.#events.denials?.shouldRetry(error) === true) return
     this.#cursors.delete(cursor)
     this.#events.failed(cursor.place, error)
   }
@@ -183,7 +185,7 @@ export class Fetcher {
   /** Finds the leaders anew, and corrects offsets whose records are no longer kept. */
   async #look(cursors: readonly Cursor[]): Promise<void> {
     const { signal } = this.#ending
-    if (this.#isLooking) return pause(RETRY_MS, signal)
+    if (this.#isLooking) return pauseUnlessAborted(REAL_TIME, RETRY_MS, signal)
     this.#isLooking = true
     try {
       await this.#cluster.run({ signal }, 'find the leaders of partitions', async (ending) => {
@@ -201,7 +203,7 @@ export class Fetcher {
     } catch {
       // Ignore the failure, because the next attempt follows.
     }
-    await pause(RETRY_MS, signal)
+    await pauseUnlessAborted(REAL_TIME, RETRY_MS, signal)
     this.#isLooking = false
     this.#pump()
   }

@@ -6,12 +6,13 @@
 import { clearTimeout, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { orAborted } from '../shared/calls.ts'
-import type { Patience } from '../shared/denial.ts'
-import { assignInTurn } from './assignment.ts'
-import { type KafkaCluster, pause } from './cluster.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { KafkaCluster } from './cluster.ts'
 import type { Place } from './protocol/call.ts'
 import {
+  type Assignment,
   commitOffsets,
   committedOffsets,
   type GroupOffset,
@@ -32,7 +33,7 @@ export interface MemberOptions {
   /** After how long without a sign of life the group gives the member's partitions to others. */
   readonly sessionMs: Millis
   /** Lets the member wait for the end of short denials. */
-  readonly patience?: Patience | undefined
+  readonly denials?: DenialRetry | undefined
 }
 
 export interface MemberEvents {
@@ -53,7 +54,7 @@ const LEAVE_MS: Millis = 2000
 /** The pause after a denial. */
 const DENIED_MS: Millis = 500
 
-export class GroupMember {
+export class KafkaGroupMember {
   readonly #cluster: KafkaCluster
   readonly #options: MemberOptions
   readonly #events: MemberEvents
@@ -88,8 +89,8 @@ export class GroupMember {
         await this.#stay()
       } catch (error) {
         if (signal.aborted) return
-        if (this.#options.patience?.bears(error) === true) {
-          await pause(DENIED_MS, signal)
+        if (this.#options.denials?.shouldRetry(error) === true) {
+          await pauseUnlessAborted(REAL_TIME, DENIED_MS, signal)
           continue
         }
         if (!isRefusal(error, ...OUTDATED)) throw error
@@ -178,7 +179,7 @@ export class GroupMember {
     for (let from = performance.now(); membership !== undefined; ) {
       clearTimeout(this.#session)
       this.#session = setTimeout(() => this.#lose(), Math.max(0, from + sessionMs - performance.now()))
-      await pause(sessionMs / 3, signal)
+      await pauseUnlessAborted(REAL_TIME, sessionMs / 3, signal)
       from = performance.now()
       await this.#cluster.ask({ group }, heartbeat(membership), signal, this.#purpose)
       this.#isKnown = true
@@ -220,4 +221,18 @@ function whenAborted(signal: AbortSignal): Promise<void> {
     if (signal.aborted) resolve()
     else signal.addEventListener('abort', () => resolve(), { once: true })
   })
+}
+
+/**
+ * Gives the partitions of each topic to the members in turn, so that neighbouring partitions have different readers.
+ */
+function assignInTurn(members: Joined['members'], places: readonly Place[]): Assignment {
+  const assigned = new Map<string, Place[]>(members.map(({ member }) => [member, []]))
+  for (const topic of new Set(places.map((place) => place.topic))) {
+    const readers = members.filter(({ topics }) => topics.includes(topic)).map(({ member }) => member)
+    readers.sort()
+    const own = places.filter((place) => place.topic === topic)
+    for (const [at, place] of own.entries()) assigned.get(readers[at % readers.length] ?? '')?.push(place)
+  }
+  return assigned
 }

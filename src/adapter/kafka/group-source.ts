@@ -1,12 +1,14 @@
 /** Reads partitions as a member of a consumer group, whose members share them. */
 
 import type { Millis } from '../../base/time.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { Position } from '../../contract/contract.ts'
 import { groupDeleted } from '../../contract/errors.ts'
-import type { Patience } from '../shared/denial.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
-import { type KafkaCluster, pause } from './cluster.ts'
-import { GroupDeleted, GroupMember, OUTDATED } from './group-member.ts'
+import type { KafkaCluster } from './cluster.ts'
+import { GroupDeleted, KafkaGroupMember, OUTDATED } from './group-member.ts'
 import { kafkaGroup } from './names.ts'
 import { findPosition } from './position.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
@@ -34,14 +36,14 @@ export interface GroupOptions {
   /** A name for the connections that no other reader has. */
   readonly purpose: string
   /** Lets the member wait for the end of short denials. Without it, a denial is a failure. */
-  readonly patience?: Patience
+  readonly denials?: DenialRetry
 }
 
 export class GroupSource {
   readonly #cluster: KafkaCluster
   readonly #catalog: TopicCatalog
   readonly #options: GroupOptions
-  #member: GroupMember | undefined
+  #member: KafkaGroupMember | undefined
   /** The offsets at which a new group begins, if another member was faster and may not have committed them. */
   #starts: readonly GroupOffset[] = []
   /** Aborts when the partitions change while the offsets of new ones are on their way, and is then replaced. */
@@ -53,13 +55,13 @@ export class GroupSource {
     this.#options = options
   }
 
-  get patience(): Patience | undefined {
-    return this.#options.patience
+  get denials(): DenialRetry | undefined {
+    return this.#options.denials
   }
 
   /** Tells the reader which partitions to read, until `end` is called. */
   async run(reader: GroupReader, signal: AbortSignal): Promise<void> {
-    const { topics, purpose, sessionMs, patience } = this.#options
+    const { topics, purpose, sessionMs, denials } = this.#options
     const open = await Promise.all(topics.map((topic) => this.#catalog.open(topic, signal)))
     const places = open.flatMap(placesOf)
     const group = kafkaGroup(open[0]?.name ?? '', this.#options.group)
@@ -72,7 +74,12 @@ export class GroupSource {
         reader.lose(() => true)
       },
     }
-    this.#member = new GroupMember(this.#cluster, `${purpose}-member`, { group, places, sessionMs, patience }, events)
+    this.#member = new KafkaGroupMember(
+      this.#cluster,
+      `${purpose}-member`,
+      { group, places, sessionMs, denials },
+      events,
+    )
     void this.#look(open, this.#member, signal)
     await this.#member.run().catch((error: unknown) => {
       throw error instanceof GroupDeleted ? groupDeleted(topics[0]?.name ?? '', this.#options.group) : error
@@ -84,13 +91,13 @@ export class GroupSource {
     await this.#member?.leave()
   }
 
-  /** @param offsets see {@link GroupMember.commit} */
+  /** @param offsets see {@link KafkaGroupMember.commit} */
   async commit(offsets: () => readonly GroupOffset[], signal: AbortSignal): Promise<void> {
-    await this.#patiently(async () => this.#member?.commit(offsets, signal), signal)
+    await this.#throughDenials(async () => this.#member?.commit(offsets, signal), signal)
   }
 
-  #patiently<Result>(call: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    return this.patience?.through(call, signal) ?? call()
+  #throughDenials<Result>(call: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
+    return this.denials?.run(call, signal) ?? call()
   }
 
   /**
@@ -110,10 +117,14 @@ export class GroupSource {
   }
 
   /** Lets the member share new partitions when the topics have got some. */
-  async #look(open: readonly OpenTopic[], member: GroupMember, signal: AbortSignal): Promise<void> {
+  async #look(open: readonly OpenTopic[], member: KafkaGroupMember, signal: AbortSignal): Promise<void> {
     const names = open.map(({ name }) => name)
     const describe = (ending: AbortSignal): Promise<ClusterMetadata> => this.#cluster.describe(names, ending)
-    for (let count = open.flatMap(placesOf).length; !signal.aborted; await pause(LOOK_MS, signal)) {
+    for (
+      let count = open.flatMap(placesOf).length;
+      !signal.aborted;
+      await pauseUnlessAborted(REAL_TIME, LOOK_MS, signal)
+    ) {
       const found = await this.#cluster.run({ signal }, 'find new partitions', describe).catch(() => undefined)
       const places = found?.topics.every(({ error }) => error === 0) === true ? found.topics.flatMap(placesIn) : []
       if (places.length > count) member.share(places)
@@ -140,10 +151,10 @@ export class GroupSource {
   async #begin(reader: GroupReader, group: string, places: readonly Place[]): Promise<void> {
     const { signal } = this.#loading
     if (places.length === 0) {
-      this.patience?.begin()
+      this.denials?.admitted()
       return
     }
-    const { committed, begun } = await this.#patiently(() => this.#positions(group, places, signal), signal)
+    const { committed, begun } = await this.#throughDenials(() => this.#positions(group, places, signal), signal)
     const offsets = (): readonly GroupOffset[] => {
       signal.throwIfAborted()
       return begun

@@ -1,12 +1,11 @@
-/** A message of a queue that a consumer has, and its settlement in Kafka. */
+/** Settles the messages of a queue that a consumer has. */
 
-import { TroupeError } from '../../base/error.ts'
-import type { Millis, WallMillis } from '../../base/time.ts'
+import { isTroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
 import type { CallOptions, DeathReason, QueueRules } from '../../contract/contract.ts'
-import type { HeldMessage } from '../shared/queue/delivery.ts'
+import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
 import type { KafkaCluster } from './cluster.ts'
 import type { Entry } from './queue-lane.ts'
-import type { QueueLetter } from './queue-letter.ts'
 import type { QueueReader } from './queue-reader.ts'
 
 /** The parts of a consumer that its messages use. */
@@ -24,108 +23,93 @@ export interface DeliveryParts {
 
 const NO_ERROR = new Uint8Array(0)
 
-export class KafkaDelivery implements HeldMessage {
-  readonly id: string
-  readonly key: string
-  readonly payload: Uint8Array
-  readonly headers: Readonly<Record<string, string>>
-  readonly attempt: number
-  readonly sentAt: WallMillis
-  readonly leaseMs: Millis
-  readonly attemptMs: Millis | undefined
-  readonly #entry: Entry
-  readonly #parts: DeliveryParts
-  #isSettling = false
-  #isExpired = false
+export interface KafkaMessage extends HeldMessage {
+  readonly entry: Entry
+  isSettling: boolean
+  isExpired: boolean
+}
 
-  constructor(entry: Entry, parts: DeliveryParts) {
-    const { id, message }: QueueLetter = entry.letter
-    this.id = id
-    this.key = message.key
-    this.payload = message.payload
-    this.headers = message.headers
-    this.attempt = entry.attempt
-    this.sentAt = message.time
-    this.leaseMs = parts.rules.leaseMs
-    this.attemptMs = parts.rules.attemptMs
-    this.#entry = entry
+export function kafkaMessage(entry: Entry, { leaseMs, attemptMs }: QueueRules): KafkaMessage {
+  const { attempt, letter } = entry
+  const { key, payload, headers, time: sentAt } = letter.message
+  return {
+    id: letter.id,
+    key,
+    payload,
+    headers,
+    attempt,
+    sentAt,
+    leaseMs,
+    attemptMs,
+    entry,
+    isSettling: false,
+    isExpired: false,
+  }
+}
+
+export class KafkaSettler implements Settler<KafkaMessage, 'postpone'> {
+  readonly supports = ['postpone'] as const
+  readonly #parts: DeliveryParts
+
+  constructor(parts: DeliveryParts) {
     this.#parts = parts
   }
 
-  acknowledge(options: CallOptions): Promise<void> {
-    return this.#settle(() => this.#acknowledge(options))
+  /** If the lease ends during a settlement, the worker gets the message again only if the settlement fails. */
+  async settle(message: KafkaMessage, outcome: MessageOutcome<'postpone'>, options: CallOptions): Promise<void> {
+    const { signal, ended, cluster, reader } = this.#parts
+    const { entry } = message
+    if (outcome.type === 'extend') return
+    if (outcome.type === 'postpone') return reader.offer(entry, outcome.delay)
+    if (outcome.type === 'release') {
+      return signal.aborted ? cluster.wait(options, 'release a message', () => ended) : reader.offer(entry, 0)
+    }
+    message.isSettling = true
+    try {
+      if (outcome.type === 'acknowledge') await this.#acknowledge(entry, options)
+      else if (outcome.type === 'retry') await this.#retry(entry, outcome.delay, outcome.error, options)
+      else await this.#reject(entry, outcome.reason, outcome.error, options)
+    } catch (error) {
+      if (message.isExpired) this.#deliverAgain(entry)
+      throw error
+    } finally {
+      message.isSettling = false
+    }
   }
 
-  retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
-    return this.#settle(() => this.#retry(delay, error, options))
+  /** Gives the message to the worker again, because its handler did not settle it in time. Kafka knows no leases. */
+  expired(message: KafkaMessage): void {
+    message.isExpired = true
+    if (!message.isSettling) this.#deliverAgain(message.entry)
   }
 
-  reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
-    return this.#settle(() => this.#reject(reason, error, options))
-  }
-
-  #acknowledge(options: CallOptions): Promise<void> {
+  #acknowledge(entry: Entry, options: CallOptions): Promise<void> {
     const { cluster, reader } = this.#parts
-    return cluster.wait(options, 'acknowledge a message', () => reader.finish(this.#entry))
+    return cluster.wait(options, 'acknowledge a message', () => reader.finish(entry))
   }
 
-  async #retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
+  async #retry(entry: Entry, delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
     const { rules, reader, sendAgain } = this.#parts
-    const entry = this.#entry
     // The message is done already, so only repeat the acknowledgement, whose answer may have been lost.
-    if (entry.isDone) return this.#acknowledge(options)
-    if (entry.attempt >= rules.maxAttempts) return this.#reject('attempts', error, options)
+    if (entry.isDone) return this.#acknowledge(entry, options)
+    if (entry.attempt >= rules.maxAttempts) return this.#reject(entry, 'attempts', error, options)
     if (rules.order === 'none') {
       await sendAgain(entry, delay, options)
-      return this.#acknowledge(options)
+      return this.#acknowledge(entry, options)
     }
     reader.countFailure(entry)
     reader.offer(entry, delay)
   }
 
-  async #reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
-    if (!this.#entry.isDone) await this.#parts.bury(this.#entry, reason, error, options)
-    await this.#acknowledge(options)
+  async #reject(entry: Entry, reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
+    if (!entry.isDone) await this.#parts.bury(entry, reason, error, options)
+    await this.#acknowledge(entry, options)
   }
 
-  async release(options: CallOptions): Promise<void> {
-    const { signal, ended, cluster, reader } = this.#parts
-    if (!signal.aborted) reader.offer(this.#entry, 0)
-    else await cluster.wait(options, 'release a message', () => ended)
-  }
-
-  async postpone(delay: Millis): Promise<void> {
-    this.#parts.reader.offer(this.#entry, delay)
-  }
-
-  async extend(): Promise<void> {}
-
-  /** Gives the message to the worker again, because its handler did not settle it in time. Kafka knows no leases. */
-  expired(): void {
-    this.#isExpired = true
-    if (!this.#isSettling) this.#deliverAgain()
-  }
-
-  /**
-   * Settles the message. If the lease ends meanwhile, the worker gets the message again only if the settlement fails.
-   */
-  async #settle(settle: () => Promise<void>): Promise<void> {
-    this.#isSettling = true
-    try {
-      await settle()
-    } catch (error) {
-      if (this.#isExpired) this.#deliverAgain()
-      throw error
-    } finally {
-      this.#isSettling = false
-    }
-  }
-
-  #deliverAgain(): void {
-    if (this.#entry.lane.isLost) return
-    this.#retry(0, NO_ERROR, {}).catch((error: unknown) => {
-      if (error instanceof TroupeError && error.code === 'FENCED') return
-      this.#parts.reader.offer(this.#entry, 1000)
+  #deliverAgain(entry: Entry): void {
+    if (entry.lane.isLost) return
+    this.#retry(entry, 0, NO_ERROR, {}).catch((error: unknown) => {
+      if (!isTroupeError(error, 'FENCED')) this.#parts.reader.offer(entry, 1000)
     })
   }
 }

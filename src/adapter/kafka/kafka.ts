@@ -3,7 +3,15 @@
 import type { ConnectionOptions } from 'node:tls'
 import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
-import type { BrokerLack, Connection, Emulation, FacetDriver, Facets } from '../../contract/contract.ts'
+import type {
+  BrokerLack,
+  CallOptions,
+  ClusterStatus,
+  Connection,
+  Emulation,
+  FacetDriver,
+  Facets,
+} from '../../contract/contract.ts'
 import { listAddresses } from '../shared/addresses.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
 import { TopicCatalog } from './catalog.ts'
@@ -12,10 +20,9 @@ import { checkBrokers } from './durability.ts'
 import { kafkaTopic } from './names.ts'
 import type { Address } from './protocol/connection.ts'
 import type { KafkaLogin } from './protocol/login.ts'
-import { Publisher } from './publisher.ts'
+import { KafkaPublisher } from './publisher.ts'
 import { type KafkaQueueOptions, KafkaQueues } from './queues.ts'
 import { RecordFormat } from './record-format.ts'
-import { kafkaStatus } from './status.ts'
 import { KafkaTopicAdmin } from './topic-admin.ts'
 import { KafkaTopics } from './topics.ts'
 
@@ -114,7 +121,7 @@ export function kafka(options: KafkaOptions): KafkaDriver | KafkaQueueDriver {
   const cluster = new KafkaCluster(addressesOf(options.brokers), { clientId, tls: options.tls, login: options.login })
   const replication = { replicas: options.replicas, minInSyncReplicas }
   const catalog = new TopicCatalog(cluster, replication)
-  const publisher = new Publisher(cluster, catalog)
+  const publisher = new KafkaPublisher(cluster, catalog)
   const reading = { cluster, format: new RecordFormat(codec), decompressors: options }
   const parts = { ...reading, catalog, publisher, sessionMs: sessionTimeout }
   const topics = new KafkaTopics(parts)
@@ -151,5 +158,19 @@ function addressesOf(given: string | readonly string[]): readonly Address[] {
       (typeof broker === 'string' && /^\s*\[?([^\s/\]]+?)\]?:(\d{1,5})\s*$/.exec(broker)) || []
     if (host !== '' && Number(port) <= 65_535) return { host, port: Number(port) }
     throw badArgument('an address of `brokers`', "a host and a port, such as 'localhost:9092'", broker)
+  })
+}
+
+function kafkaStatus(kafka: KafkaCluster, options: CallOptions): Promise<ClusterStatus> {
+  return kafka.run(options, 'describe the cluster', async (signal) => {
+    const { cluster, brokers } = await kafka.describe([], signal)
+    // Kafka names only the brokers that are up.
+    const members = brokers.map(({ id, host, port }) => ({
+      node: `${id}`,
+      address: `${host}:${port}`,
+      state: 'up' as const,
+      generation: 0,
+    }))
+    return { cluster, answeredBy: undefined, level: undefined, mendedPieces: 0, members, groups: [] }
   })
 }

@@ -3,10 +3,10 @@
  * their order.
  */
 
-import { randomUUID } from 'node:crypto'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Published, Receipt } from '../../contract/contract.ts'
+import { outcomeUnknown } from '../shared/errors.ts'
 import type { Place } from './protocol/call.ts'
 import { BATCH_HEAD_BYTES, type KafkaRecord } from './protocol/record-batch.ts'
 import type { OutgoingBatch, ProducerId, StoredBatch } from './protocol/record-calls.ts'
@@ -266,9 +266,8 @@ export function tooLarge(topic: string, bytes: number, most?: number): TroupeErr
 }
 
 function unclear(cause: unknown): TroupeError {
-  return new TroupeError(
-    'OUTCOME_UNKNOWN',
+  return outcomeUnknown(
     'Kafka did not confirm a record: it may be stored now or later. Read the topic to find out, or publish the record again if readers can handle it twice.',
-    { cause, details: { operationId: randomUUID() } },
+    cause,
   )
 }

@@ -3,16 +3,15 @@
  * the calls.
  */
 
-import { setMaxListeners } from 'node:events'
-import { clearTimeout, setTimeout } from 'node:timers'
 import { invalidArgument } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../base/time.ts'
 import { Aborts } from '../../call/aborts.ts'
+import { atDeadline } from '../../call/deadlines.ts'
 import type { CallOptions, Published } from '../../contract/contract.ts'
 import { Spread } from '../../contract/convention/spread.ts'
 import { closed } from '../../contract/errors.ts'
-import { REAL_TIME } from '../shared/time.ts'
+import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
 import type { OpenTopic, TopicCatalog, WantedTopic } from './catalog.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { partitionOfKey } from './murmur2.ts'
@@ -23,10 +22,10 @@ import { overloaded, PENDING_LIMIT_BYTES, RecordWriter, TopicGone } from './writ
 /** A record without its time. An undefined key lets the driver choose the partition. */
 export type NewRecord = Omit<KafkaRecord, 'time'>
 
-export class Publisher {
+export class KafkaPublisher {
   readonly #catalog: TopicCatalog
   readonly #writer: RecordWriter
-  readonly #spread = new Spread(REAL_TIME.scheduler)
+  readonly #spread = new Spread(BACKGROUND_TIME.scheduler)
   readonly #aborts = new Aborts<Publication>((publication) => publication.abort())
   /** The records that wait until the driver has opened their topic. */
   readonly #waiting = new Map<string, Publication[]>()
@@ -37,8 +36,6 @@ export class Publisher {
   constructor(cluster: KafkaCluster, catalog: TopicCatalog) {
     this.#catalog = catalog
     this.#writer = new RecordWriter(cluster)
-    // Allow any number of listeners, because each topic that is being opened listens to this signal.
-    setMaxListeners(0, this.#closing.signal)
   }
 
   publish(topic: WantedTopic, record: NewRecord, options: CallOptions): Promise<Published> {
@@ -146,7 +143,7 @@ class Publication implements Outgoing {
   isInBatch = false
   isOver = false
   writer: PartitionWriter | undefined
-  #timer: NodeJS.Timeout | undefined
+  #timer: Timer | undefined
 
   constructor(
     topic: WantedTopic,
@@ -169,9 +166,8 @@ class Publication implements Outgoing {
    * @param failure why the topic could not be opened so far
    */
   wait(failure: unknown): void {
-    const left = Math.min(LONGEST_TIMER_MS, Math.max(0, this.dueAt - performance.now()))
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => this.reject(failure ?? late(this.topic.name)), left)
+    this.#timer?.cancel()
+    this.#timer = atDeadline(REAL_TIME, this.dueAt, () => this.reject(failure ?? late(this.topic.name)))
   }
 
   resolve(published: Published): void {
@@ -201,7 +197,7 @@ class Publication implements Outgoing {
 
   #finish(): void {
     this.isOver = true
-    clearTimeout(this.#timer)
+    this.#timer?.cancel()
     if (this.#signal !== undefined) this.#end.aborts.remove(this, this.#signal)
   }
 }

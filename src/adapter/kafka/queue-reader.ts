@@ -1,11 +1,12 @@
 /** Reads a queue as a member of its consumer group, and stores which messages are done. */
 
-import { clearTimeout, setTimeout } from 'node:timers'
 import { setImmediate as turn } from 'node:timers/promises'
 import { TurnoverSet } from '../../base/collection/turnover.ts'
 import { TroupeError } from '../../base/error.ts'
-import { LONGEST_TIMER_MS, type Millis } from '../../base/time.ts'
-import { pause } from './cluster.ts'
+import type { Millis, Timer } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { warn } from '../shared/warning.ts'
 import { Fetcher } from './fetcher.ts'
 import type { GroupReader, GroupSource } from './group-source.ts'
 import { ownTopic } from './names.ts'
@@ -32,7 +33,7 @@ export class QueueReader implements GroupReader {
   #lanes: readonly QueueLane[] = []
   readonly #changed = new Set<QueueLane>()
   /** The timers of the messages that wait for a time. */
-  readonly #timers = new Map<Entry, NodeJS.Timeout>()
+  readonly #timers = new Map<Entry, Timer>()
   /** The messages that consumers have. */
   readonly #delivered = new TurnoverSet<Entry>()
   /** The messages that can be handled now. */
@@ -80,9 +81,9 @@ export class QueueReader implements GroupReader {
 
   /** Ends the reader. Resolves when the messages that are left can go to other workers. */
   async end(): Promise<void> {
-    for (const timer of this.#timers.values()) clearTimeout(timer)
+    for (const timer of this.#timers.values()) timer.cancel()
     if (this.#committing !== undefined)
-      await Promise.race([this.#committing, pause(LAST_COMMIT_MS, this.#ending.signal)])
+      await Promise.race([this.#committing, pauseUnlessAborted(REAL_TIME, LAST_COMMIT_MS, this.#ending.signal)])
     this.#ending.abort(
       new TroupeError(
         'CLOSED',
@@ -118,14 +119,11 @@ export class QueueReader implements GroupReader {
       this.#wake?.()
       return
     }
-    const timer = setTimeout(
-      () => {
-        this.#timers.delete(entry)
-        this.offer(entry, delay - LONGEST_TIMER_MS)
-      },
-      Math.min(delay, LONGEST_TIMER_MS),
-    )
-    clearTimeout(this.#timers.get(entry))
+    const timer = REAL_TIME.scheduler.at(performance.now() + delay, () => {
+      this.#timers.delete(entry)
+      this.offer(entry, 0)
+    })
+    this.#timers.get(entry)?.cancel()
     this.#timers.set(entry, timer)
   }
 
@@ -158,7 +156,7 @@ export class QueueReader implements GroupReader {
     this.#ready = this.#ready.filter(({ lane }) => !lane.isLost)
     for (const [entry, timer] of this.#timers) {
       if (!entry.lane.isLost) continue
-      clearTimeout(timer)
+      timer.cancel()
       this.#timers.delete(entry)
     }
     for (const entry of this.#delivered) {
@@ -248,5 +246,5 @@ function lost({ cursor }: QueueLane): TroupeError {
 
 function warnOfLoss({ topic, partition }: Place, from: bigint, next: bigint): void {
   const message = `Kafka has deleted the messages ${from} to ${next - 1n} of partition ${partition} of '${topic}' before a worker read them: remove the retention of this topic`
-  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
+  warn('TROUPE_KAFKA', message)
 }

@@ -21,7 +21,7 @@ import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
 import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
 import type { WantedTopic } from './catalog.ts'
 import { GroupSource } from './group-source.ts'
-import { type DeliveryParts, KafkaDelivery } from './held-message.ts'
+import { type DeliveryParts, KafkaSettler, kafkaMessage } from './held-message.ts'
 import type { NewRecord } from './publisher.ts'
 import { deadLetterOf, retryOf } from './queue-letter.ts'
 import { QueueReader } from './queue-reader.ts'
@@ -59,7 +59,7 @@ export class KafkaQueues implements Queues {
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
     const rules = this.#learn(queue)
-    return this.#consumers.consume(options, (feed) => this.#feed(queue.name, rules, feed))
+    return this.#consumers.consume(queue.name, options, (feed) => this.#feed(queue.name, rules, feed))
   }
 
   /** Ends all consumers, and resolves when others can have their messages. */
@@ -83,7 +83,10 @@ export class KafkaQueues implements Queues {
     const topics = [this.#topic('queue', queue), ...(isOrdered ? [] : [this.#topic('retry', queue)])]
     const source = new GroupSource(cluster, catalog, { group: GROUP, topics, from: 'earliest', sessionMs, purpose })
     const reader = new QueueReader(this.#parts, source, purpose, isOrdered)
-    const { promise: ended, resolve: end } = deferred()
+    let end = (): void => {}
+    const ended = new Promise<void>((resolve) => {
+      end = resolve
+    })
     this.#leaving.add(ended)
     const parts: DeliveryParts = {
       cluster,
@@ -134,6 +137,7 @@ const NO_LIMIT = Number.POSITIVE_INFINITY
 
 /** Passes on messages while the consumer has room for them. */
 async function deliver(feed: MessageFeed, reader: QueueReader, parts: DeliveryParts): Promise<void> {
+  const settler = new KafkaSettler(parts)
   while (!feed.signal.aborted) {
     await feed.whenRoom()
     const entry = await reader.next(feed.signal)
@@ -141,14 +145,6 @@ async function deliver(feed: MessageFeed, reader: QueueReader, parts: DeliveryPa
     // The worker may have lost the partition, or begun to drain, while it waited.
     if (entry.lane.isLost) continue
     if (feed.room === 0) reader.offer(entry, 0)
-    else entry.revoke = feed.deliver(new KafkaDelivery(entry, parts))
+    else entry.revoke = feed.deliver(kafkaMessage(entry, parts.rules), settler)
   }
-}
-
-function deferred(): { readonly promise: Promise<void>; readonly resolve: () => void } {
-  let resolve = (): void => {}
-  const promise = new Promise<void>((done) => {
-    resolve = done
-  })
-  return { promise, resolve }
 }

@@ -1,6 +1,7 @@
 /** Translates the rules of a topic into Kafka's settings, and back. */
 
 import type { TopicRules } from '../../contract/contract.ts'
+import { warn } from '../shared/warning.ts'
 
 /** The least limit of a batch: it has room for a value of 1 MiB with its key and headers. */
 const BATCH_BYTES = 1_200_000
@@ -40,5 +41,5 @@ export function warnOfDeletion(topic: string, settings: ReadonlyMap<string, stri
   const { keepMs, keepBytes, compact } = rulesOf(1, settings)
   if (!compact && !Number.isFinite(Math.min(keepMs, keepBytes))) return
   const message = `Kafka may delete messages of '${topic}' that no worker has handled: give this topic \`retention.ms=-1\`, \`retention.bytes=-1\` and \`cleanup.policy=delete\``
-  process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_KAFKA' })
+  warn('TROUPE_KAFKA', message)
 }

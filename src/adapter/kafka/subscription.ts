@@ -1,10 +1,12 @@
 /** Runs a subscription: passes on the records of its partitions in batches. */
 
 import { TroupeError } from '../../base/error.ts'
-import { Feed } from '../../call/feed.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import type { Feed } from '../../call/feed.ts'
 import type { RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { batchLost } from '../../contract/errors.ts'
-import type { Patience } from '../shared/denial.ts'
+import { topicDeleted } from '../shared/errors.ts'
+import type { OpenFeeds } from '../shared/feeds.ts'
 import type { KafkaCluster } from './cluster.ts'
 import { type Cursor, Fetcher } from './fetcher.ts'
 import { ownTopic } from './names.ts'
@@ -24,11 +26,11 @@ export interface ReadingParts {
 
 /** Decides which partitions a subscription reads. */
 export interface Source {
-  readonly patience: Patience | undefined
+  readonly denials: DenialRetry | undefined
   /**
    * Calls `read` and `lose` until the signal aborts. If this function rejects, the subscription ends with that error.
    */
-  run(subscription: Subscription, signal: AbortSignal): Promise<void>
+  run(subscription: KafkaSubscription, signal: AbortSignal): Promise<void>
   /** Called after the end of the subscription. */
   end?(): Promise<void>
   /** Whether the subscription goes on when a topic is deleted. */
@@ -47,27 +49,31 @@ interface Share {
   asked: bigint
 }
 
-export class Subscription implements AsyncIterator<RecordBatch, undefined> {
+export class KafkaSubscription {
+  readonly feed: Feed<RecordBatch>
   readonly #parts: ReadingParts
-  readonly #options: SubscribeOptions
   readonly #source: Source
   readonly #fetcher: Fetcher
   readonly #shares = new Map<Cursor, Share>()
   readonly #ending = new AbortController()
-  readonly #feed = new Feed<RecordBatch>({
-    begin: () => void this.#run(),
-    end: () => this.#finish(),
-  })
-  #ended: Promise<unknown> = Promise.resolve()
 
   /** @param purpose a name that no other subscription has */
-  constructor(parts: ReadingParts, purpose: string, options: SubscribeOptions, source: Source) {
+  constructor(
+    parts: ReadingParts & { readonly feeds: OpenFeeds },
+    purpose: string,
+    options: SubscribeOptions,
+    source: Source,
+  ) {
     this.#parts = parts
-    this.#options = options
     this.#source = source
+    this.feed = parts.feeds.create(purpose, options.signal, {
+      begin: () => void this.#run(),
+      take: () => this.#take(options.batch),
+      end: () => this.#finish(),
+    })
     this.#fetcher = new Fetcher(parts.cluster, purpose, parts.decompressors, {
-      arrived: () => this.#serve(),
-      patience: source.patience,
+      arrived: () => this.feed.wake(),
+      denials: source.denials,
       skipped: ({ topic, partition }, from, next) =>
         options.onSkipped?.({ topic: ownTopic(topic), partition, count: Number(next - from), next }),
       failed: (place, error) => {
@@ -77,31 +83,8 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     })
   }
 
-  get isOver(): boolean {
-    return this.#ending.signal.aborted
-  }
-
-  next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#feed.next()
-    this.#serve()
-    return next
-  }
-
-  /** Ends the subscription. Resolves when it has left its consumer group. */
-  async return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const end = await this.#feed.return()
-    await this.#ended
-    return end
-  }
-
   fail(error: unknown): void {
-    this.#feed.fail(error)
-  }
-
-  /** Ends the subscription with an error, with which `next` rejects. Resolves like `return`. */
-  async close(error: unknown): Promise<void> {
-    this.fail(error)
-    await this.#ended
+    this.feed.fail(error)
   }
 
   /** The partitions that the subscription has now. */
@@ -132,43 +115,29 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   dropTopic(topic: string): void {
     if (!this.places.some((place) => place.topic === topic)) return
     this.lose((place) => place.topic === topic)
-    if (this.#source.isPattern !== true)
-      this.fail(
-        new TroupeError(
-          'CLOSED',
-          `topic '${ownTopic(topic)}' was deleted: subscribe again to read a new topic of this name`,
-        ),
-      )
+    if (this.#source.isPattern !== true) this.fail(topicDeleted(ownTopic(topic)))
   }
 
   async #run(): Promise<void> {
-    const { cluster } = this.#parts
     try {
-      const end = cluster.follow(this.#options.signal)
-      const aborted = (): void => this.fail(end.signal.reason)
-      end.signal.addEventListener('abort', aborted, { once: true })
-      this.#ending.signal.addEventListener('abort', () => end.release(), { once: true })
       await this.#source.run(this, this.#ending.signal)
     } catch (error) {
-      this.fail(cluster.errorOf(error, 'subscribe'))
+      this.fail(this.#parts.cluster.errorOf(error, 'subscribe'))
     }
   }
 
-  #finish(): void {
+  /** Resolves when the subscription has left its consumer group. */
+  async #finish(): Promise<void> {
     this.#ending.abort(new TroupeError('CLOSED', 'the subscription has ended: subscribe again'))
     this.lose(() => true)
     this.#fetcher.close()
-    this.#ended = this.#source.end?.() ?? Promise.resolve()
+    await this.#source.end?.()
   }
 
-  /** Passes on as many batches as the reader waits for. */
-  #serve(): void {
-    while (this.#feed.isWaiting) {
-      const taken = this.#fetcher.take(this.#options.batch)
-      const share = taken === undefined ? undefined : this.#shares.get(taken.cursor)
-      if (taken === undefined || share === undefined) return
-      this.#feed.push(this.#batch(share, taken.records))
-    }
+  #take(limit: number): RecordBatch | undefined {
+    const taken = this.#fetcher.take(limit)
+    const share = taken && this.#shares.get(taken.cursor)
+    return taken && share && this.#batch(share, taken.records)
   }
 
   #batch(share: Share, records: readonly FetchedRecord[]): RecordBatch {

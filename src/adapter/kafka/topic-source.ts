@@ -2,23 +2,26 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { NamedTopic, Position } from '../../contract/contract.ts'
 import { matchesPattern } from '../../contract/convention/topic.ts'
-import { Patience } from '../shared/denial.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { denialRetry } from '../shared/warning.ts'
 import type { OpenTopic, TopicCatalog } from './catalog.ts'
-import { type KafkaCluster, pause } from './cluster.ts'
+import type { KafkaCluster } from './cluster.ts'
 import { ownTopic } from './names.ts'
 import { findPosition } from './position.ts'
 import type { Place } from './protocol/call.ts'
 import type { TopicMetadata } from './protocol/topic-calls.ts'
-import type { Source, Subscription } from './subscription.ts'
+import type { KafkaSubscription, Source } from './subscription.ts'
 
 /** How often the driver looks for new topics, and for new partitions. */
 export const LOOK_MS: Millis = 2000
 
 export class TopicSource implements Source {
   readonly isPattern: boolean
-  readonly patience: Patience
+  readonly denials: DenialRetry
   readonly #cluster: KafkaCluster
   readonly #catalog: TopicCatalog
   readonly #topic: NamedTopic
@@ -26,14 +29,14 @@ export class TopicSource implements Source {
 
   constructor(cluster: KafkaCluster, catalog: TopicCatalog, topic: NamedTopic, from: Position) {
     this.isPattern = /[*>]/.test(topic.name)
-    this.patience = patienceOf(cluster, topic.name)
+    this.denials = denialRetryOf(cluster, topic.name)
     this.#cluster = cluster
     this.#catalog = catalog
     this.#topic = topic
     this.#from = from
   }
 
-  async run(subscription: Subscription, signal: AbortSignal): Promise<void> {
+  async run(subscription: KafkaSubscription, signal: AbortSignal): Promise<void> {
     const names = this.isPattern ? undefined : [(await this.#catalog.open(this.#topic, signal)).name]
     for (let from = this.#from; !signal.aborted; ) {
       try {
@@ -43,18 +46,18 @@ export class TopicSource implements Source {
           await this.#read(subscription, places, from, ending)
         })
         from = 'earliest'
-        if (subscription.places.length === 0) this.patience.begin()
+        if (subscription.places.length === 0) this.denials.admitted()
       } catch (error) {
         // Look for the topic again, because a topic that was just deleted has no leaders to ask.
-        if (!(isTroupeError(error) && error.retryable) && !this.patience.bears(error)) throw error
+        if (!(isTroupeError(error) && error.retryable) && !this.denials.shouldRetry(error)) throw error
       }
-      await pause(LOOK_MS, signal)
+      await pauseUnlessAborted(REAL_TIME, LOOK_MS, signal)
     }
   }
 
   /** Reads those of the partitions that the subscription does not read yet. */
   async #read(
-    subscription: Subscription,
+    subscription: KafkaSubscription,
     places: readonly Place[],
     from: Position,
     signal: AbortSignal,
@@ -69,8 +72,8 @@ export class TopicSource implements Source {
   }
 }
 
-export function patienceOf(cluster: KafkaCluster, topic: string): Patience {
-  return new Patience(`the subscription to '${topic}'`, (error) => cluster.errorOf(error, `read '${topic}'`))
+export function denialRetryOf(cluster: KafkaCluster, topic: string): DenialRetry {
+  return denialRetry(`the subscription to '${topic}'`, (error) => cluster.errorOf(error, `read '${topic}'`))
 }
 
 export function placesOf({ name: topic, partitions }: Pick<OpenTopic, 'name' | 'partitions'>): readonly Place[] {

@@ -1,3 +1,5 @@
+/** Provides topics in Kafka. */
+
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type {
@@ -9,22 +11,23 @@ import type {
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
-import { closed } from '../../contract/errors.ts'
+import { OpenFeeds } from '../shared/feeds.ts'
 import type { TopicCatalog } from './catalog.ts'
 import { GroupSource } from './group-source.ts'
-import type { Publisher } from './publisher.ts'
-import { type ReadingParts, type Source, Subscription } from './subscription.ts'
-import { patienceOf, TopicSource } from './topic-source.ts'
+import type { KafkaPublisher } from './publisher.ts'
+import { KafkaSubscription, type ReadingParts, type Source } from './subscription.ts'
+import { denialRetryOf, TopicSource } from './topic-source.ts'
 
 export interface TopicParts extends ReadingParts {
   readonly catalog: TopicCatalog
-  readonly publisher: Publisher
+  readonly publisher: KafkaPublisher
   readonly sessionMs: Millis
 }
 
 export class KafkaTopics implements Topics {
   readonly #parts: TopicParts
-  readonly #subscriptions = new Set<Subscription>()
+  readonly #subscriptions = new Set<KafkaSubscription>()
+  readonly #feeds = new OpenFeeds()
   #count = 0
 
   constructor(parts: TopicParts) {
@@ -45,10 +48,11 @@ export class KafkaTopics implements Topics {
       [Symbol.asyncIterator]: () => {
         this.#count += 1
         const purpose = `reader-${this.#count}`
-        const subscription = new Subscription(this.#parts, purpose, options, this.#sourceOf(topic, options, purpose))
-        for (const other of this.#subscriptions) if (other.isOver) this.#subscriptions.delete(other)
+        const parts = { ...this.#parts, feeds: this.#feeds }
+        const subscription = new KafkaSubscription(parts, purpose, options, this.#sourceOf(topic, options, purpose))
+        for (const other of this.#subscriptions) if (other.feed.isEnded) this.#subscriptions.delete(other)
         this.#subscriptions.add(subscription)
-        return subscription
+        return subscription.feed
       },
     }
   }
@@ -59,14 +63,14 @@ export class KafkaTopics implements Topics {
   }
 
   /** Ends all subscriptions with `CLOSED`, and resolves when their groups know it. */
-  async close(): Promise<void> {
-    await Promise.all(Array.from(this.#subscriptions, (subscription) => subscription.close(closed())))
+  close(): Promise<void> {
+    return this.#feeds.close()
   }
 
   #sourceOf(topic: NamedTopic, { group, from }: SubscribeOptions, purpose: string): Source {
     const { cluster, catalog, sessionMs } = this.#parts
     if (group === undefined) return new TopicSource(cluster, catalog, topic, from ?? 'latest')
     const options = { group, topics: [topic], from: from ?? 'earliest', sessionMs, purpose }
-    return new GroupSource(cluster, catalog, { ...options, patience: patienceOf(cluster, topic.name) })
+    return new GroupSource(cluster, catalog, { ...options, denials: denialRetryOf(cluster, topic.name) })
   }
 }

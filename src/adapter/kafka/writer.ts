@@ -1,11 +1,14 @@
 /** Sends records to the leaders of their partitions: many records in one request, and each again until it is stored. */
 
-import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
+import { setImmediate } from 'node:timers'
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, Timer } from '../../base/time.ts'
+import { atDeadline } from '../../call/deadlines.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import type { OpenTopic } from './catalog.ts'
-import { type KafkaCluster, pause } from './cluster.ts'
+import type { KafkaCluster } from './cluster.ts'
 import { type Outgoing, PartitionWriter } from './partition-writer.ts'
 import { isSamePlace } from './protocol/call.ts'
 import type { Address } from './protocol/connection.ts'
@@ -40,7 +43,7 @@ export class RecordWriter {
   #producer: ProducerId | undefined
   #isFlushDue = false
   #isPreparing = false
-  #timer: NodeJS.Timeout | undefined
+  #timer: Timer | undefined
   #waitForEnd: (() => void)[] = []
 
   constructor(cluster: KafkaCluster) {
@@ -57,7 +60,7 @@ export class RecordWriter {
     writer.add(outgoing)
     this.#active.add(writer)
     this.#pendingBytes += outgoing.bytes
-    this.#timer ??= setTimeout(() => this.#expire(), CHECK_MS)
+    this.#checkSoon()
     this.#flushSoon()
     return writer
   }
@@ -183,7 +186,7 @@ export class RecordWriter {
   /** Finds the leaders of partitions, and gets a producer's id. */
   async #prepare(topics: readonly string[]): Promise<void> {
     const { signal } = this.#closing
-    if (this.#isPreparing) return pause(RETRY_MS, signal)
+    if (this.#isPreparing) return pauseUnlessAborted(REAL_TIME, RETRY_MS, signal)
     this.#isPreparing = true
     try {
       await this.#cluster.run({ signal }, 'find the leaders of partitions', async (ending) => {
@@ -197,7 +200,7 @@ export class RecordWriter {
           if (isOther || refusal.code === 'UNKNOWN_TOPIC_OR_PARTITION') this.#fail(name, new TopicGone(name))
           else if (error !== 0 && !refusal.isPassing) this.#fail(name, refusal.toError(`publish to '${name}'`))
         }
-        await pause(RETRY_MS, ending)
+        await pauseUnlessAborted(REAL_TIME, RETRY_MS, ending)
       })
     } catch (error) {
       for (const writer of this.#active) writer.note(error)
@@ -212,14 +215,17 @@ export class RecordWriter {
     this.#forget(topic)
   }
 
-  #expire(): void {
+  #checkSoon(): void {
+    this.#timer ??= atDeadline(REAL_TIME, performance.now() + CHECK_MS, (readAt) => this.#expire(readAt))
+  }
+
+  #expire(now: Millis): void {
     this.#timer = undefined
-    const now = performance.now()
     for (const writer of this.#active) {
       writer.expire(now, (failure) => (failure === undefined ? late() : this.#cluster.errorOf(failure, 'publish')))
     }
     this.#tidy()
-    if (this.#active.size > 0) this.#timer ??= setTimeout(() => this.#expire(), CHECK_MS)
+    if (this.#active.size > 0) this.#checkSoon()
   }
 
   #tidy(): void {
@@ -229,7 +235,7 @@ export class RecordWriter {
       this.#pendingBytes += writer.bytes
     }
     if (this.#active.size > 0) return
-    clearTimeout(this.#timer)
+    this.#timer?.cancel()
     this.#timer = undefined
     for (const resolve of this.#waitForEnd.splice(0)) resolve()
   }

@@ -3,8 +3,7 @@
 import type { Msg, MsgHdrs } from '@nats-io/transport-node'
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import { Backlog } from '../shared/backlog.ts'
-import type { NatsClient } from './client.ts'
-import type { Deadline } from './deadline.ts'
+import type { Deadline, NatsClient } from './client.ts'
 
 /** The codes of JetStream's errors to which the driver reacts. */
 export const ERRORS = {

@@ -4,7 +4,7 @@ import type { ServerInfo } from '@nats-io/transport-node'
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { JetStream } from './api.ts'
-import type { Deadline } from './deadline.ts'
+import type { Deadline } from './client.ts'
 
 /** The oldest version of NATS that works. Older servers cannot create a consumer with a name. */
 const LEAST_VERSION = [2, 9] as const

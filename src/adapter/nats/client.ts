@@ -3,15 +3,21 @@
 import { randomBytes } from 'node:crypto'
 import type { Msg, MsgHdrs, ServerInfo } from '@nats-io/transport-node'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import { orAborted } from '../../call/pause.ts'
+import { type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import { Calls, orAborted } from '../shared/calls.ts'
+import { Calls } from '../shared/calls.ts'
+import { outcomeUnknown } from '../shared/errors.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { loadPackage, type NatsLogin, type NatsPackage, openConnection } from './connect.ts'
-import { Deadline, pause } from './deadline.ts'
-import { Link, NoReply } from './link.ts'
+import { NatsLink, NoReply } from './link.ts'
 
-const FIRST_PAUSE_MS: Millis = 20
-const LONGEST_PAUSE_MS: Millis = 1000
+const RETRY: RetryPolicy = {
+  firstMs: 20,
+  longestMs: 1000,
+  isTransient: (error) => isTroupeError(error, 'UNREACHABLE', 'TIMEOUT'),
+}
 /** How long the first attempt waits for a reply. A later reply may be lost. Further attempts wait longer. */
 const REPLY_MS: Millis = 1000
 const LONGEST_REPLY_MS: Millis = 2000
@@ -21,6 +27,8 @@ const STAY_MS: Millis = 5000
 const NO_RESPONDERS = 503
 
 const LATE = 'NATS did not answer within the `timeout` of the call: check the server, or allow more time'
+const UNCLEAR =
+  'NATS did not answer a write: it may have happened, or may still happen. Look for the message before you send it again.'
 
 /**
  * The effect of a request. Only a read, and a write that takes effect once, are repeated after their reply was lost.
@@ -32,6 +40,28 @@ export interface NatsRequest {
   readonly payload: Uint8Array
   readonly headers?: MsgHdrs | undefined
   readonly effect: Effect
+}
+
+/** Knows when a call of the application must end, however many requests it takes. */
+export class Deadline implements CallOptions {
+  declare readonly signal?: AbortSignal
+  /** The error of a write that was sent and not answered. It may have happened, whatever fails later. */
+  lost: Error | undefined
+  readonly #at: Millis
+
+  constructor({ signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions) {
+    if (signal !== undefined) this.signal = signal
+    this.#at = performance.now() + timeout
+  }
+
+  /** The time that is left for the call in milliseconds. */
+  get timeout(): Millis {
+    return Math.max(this.#at - performance.now(), 0)
+  }
+
+  get isOver(): boolean {
+    return this.signal?.aborted === true || performance.now() >= this.#at
+  }
 }
 
 export class NatsClient {
@@ -46,8 +76,8 @@ export class NatsClient {
   #leftAt: Millis = Number.NEGATIVE_INFINITY
   /** The `host:port` of the server that the next connection avoids. */
   #avoided: string | undefined
-  #opening: Promise<Link> | undefined
-  #link: Link | undefined
+  #opening: Promise<NatsLink> | undefined
+  #link: NatsLink | undefined
   readonly #listeners = new Map<string, (subject: string) => void>()
 
   constructor(addresses: readonly string[], login: NatsLogin) {
@@ -79,11 +109,19 @@ export class NatsClient {
     try {
       return await call(deadline)
     } catch (error) {
-      if (deadline.lost !== undefined) throw unclear(error)
+      if (deadline.lost !== undefined) throw outcomeUnknown(UNCLEAR, error)
       if (!(error instanceof NoReply)) throw error
       this.check(deadline)
       throw new TroupeError('TIMEOUT', LATE, { cause: error })
     }
+  }
+
+  /** Like `run`, for a call that needs a connection first. */
+  runConnected<Result>(options: CallOptions, call: (deadline: Deadline) => Promise<Result>): Promise<Result> {
+    return this.run(options, async (deadline) => {
+      await this.connect(deadline)
+      return call(deadline)
+    })
   }
 
   /** Runs `call` with a signal that aborts when the deadline has passed, or the driver closes. */
@@ -92,23 +130,13 @@ export class NatsClient {
   }
 
   /** Returns the open connection, or opens one. Tries until the deadline. */
-  connect(deadline: Deadline): Promise<Link> {
+  connect(deadline: Deadline): Promise<NatsLink> {
     if (this.#link?.isOpen === true) return Promise.resolve(this.#link)
-    let last: unknown
-    const attempts = this.until(deadline, async (signal) => {
-      for (let wait = FIRST_PAUSE_MS; ; wait = Math.min(wait * 2, LONGEST_PAUSE_MS)) {
-        try {
-          return await orAborted(this.#open(), signal)
-        } catch (error) {
-          if (signal.aborted || !isTroupeError(error, 'UNREACHABLE', 'TIMEOUT')) throw error
-          last = error
-        }
-        await pause(wait, signal)
-      }
-    })
-    // Report the last failure of a server, which says more than the timeout itself.
-    return attempts.catch((error: unknown) => {
-      throw isTroupeError(error, 'TIMEOUT') && last !== undefined ? last : error
+    return this.until(deadline, async (signal) => {
+      const link = await retry(REAL_TIME, RETRY, signal, () => orAborted(this.#open(), signal))
+      // Send nothing in the extra time after a blocked event loop: the deadline may be the end of a lease.
+      if (deadline.isOver) throw new TroupeError('TIMEOUT', LATE)
+      return link
     })
   }
 
@@ -155,21 +183,21 @@ export class NatsClient {
     this.calls.throwIfClosed()
   }
 
-  #open(): Promise<Link> {
+  #open(): Promise<NatsLink> {
     this.#opening ??= this.#dial().finally(() => {
       this.#opening = undefined
     })
     return this.#opening
   }
 
-  async #dial(): Promise<Link> {
+  async #dial(): Promise<NatsLink> {
     this.#package ??= await loadPackage()
     const all = [...this.#addresses, ...this.#others]
     const others = all.filter((address) => address.replace(/^\w+:\/\/|\/$/g, '') !== this.#avoided)
     const servers = others.length > 0 ? others : all
     this.#avoided = undefined
     const connection = await openConnection(this.#package, servers, this.#login, this.calls)
-    const link = new Link(connection, `_INBOX.${randomBytes(12).toString('hex')}`)
+    const link = new NatsLink(connection, `_INBOX.${randomBytes(12).toString('hex')}`)
     for (const [pattern, listener] of this.#listeners) {
       connection.subscribe(pattern, {
         callback: (error, message) => void (error === null && listener(message.subject)),
@@ -185,15 +213,4 @@ export class NatsClient {
 
 function notConnected(): TroupeError {
   return new TroupeError('INTERNAL', 'the driver for NATS has not connected yet: please report this bug')
-}
-
-function unclear(cause: unknown): TroupeError {
-  return new TroupeError(
-    'OUTCOME_UNKNOWN',
-    'NATS did not answer a write: it may have happened, or may still happen. Look for the message before you send it again.',
-    {
-      cause,
-      details: { operationId: randomBytes(8).toString('hex') },
-    },
-  )
 }

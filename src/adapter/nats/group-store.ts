@@ -6,14 +6,10 @@
 import { randomBytes } from 'node:crypto'
 import type { StoredText, TextStore } from '../shared/group/record.ts'
 import { ERRORS } from './api.ts'
-import type { Deadline } from './deadline.ts'
+import type { Deadline } from './client.ts'
 import { partOf } from './names.ts'
 import { MESSAGE_ID } from './publisher.ts'
-import { ageOf, type Streams, unless } from './streams.ts'
-
-interface FoundMessage {
-  readonly message: { readonly seq: number; readonly data?: string }
-}
+import { ageOf, findMessage, type Streams, unless } from './streams.ts'
 
 export class GroupStore implements TextStore {
   readonly #streams: Streams
@@ -34,10 +30,8 @@ export class GroupStore implements TextStore {
     const { api } = this.#streams
     return api.client.run({ signal }, async (deadline) => {
       await this.#ensure(deadline)
-      const call = api.call<FoundMessage>(`STREAM.MSG.GET.${this.#stream}`, { last_by_subj: this.#subject }, deadline)
-      const found = await unless(call, ERRORS.noMessage, ERRORS.streamNotFound)
-      const text = Buffer.from(found?.message.data ?? '', 'base64').toString()
-      return { text, revision: found?.message.seq ?? 0 }
+      const found = await findMessage(api, this.#stream, { last_by_subj: this.#subject }, deadline)
+      return { text: found?.text ?? '', revision: found?.seq ?? 0 }
     })
   }
 

@@ -1,16 +1,17 @@
-/** A message that NATS has given to a worker. */
+/** Reads and settles the messages that NATS has given to a worker. */
 
 import type { Msg } from '@nats-io/transport-node'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { CallOptions, DeathReason } from '../../contract/contract.ts'
 import { staleDelivery } from '../../contract/errors.ts'
-import type { HeldMessage } from '../shared/queue/delivery.ts'
-import type { NatsClient } from './client.ts'
-import { pause } from './deadline.ts'
-import { ID, readHeaders, readKey, SENT } from './headers.ts'
-import type { Payloads } from './payloads.ts'
-import type { QueuePlace } from './queue-catalog.ts'
-import type { Returns } from './returns.ts'
+import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { JetStream } from './api.ts'
+import type { Deadline } from './client.ts'
+import { ID, type Payloads, readHeaders, readKey, SENT } from './message-format.ts'
+import type { QueueStream } from './queue-catalog.ts'
+import { findMessage } from './streams.ts'
 
 const encoder = new TextEncoder()
 const ACKNOWLEDGED = encoder.encode('+ACK')
@@ -35,126 +36,118 @@ export interface Origin {
   readonly pending: number
 }
 
-/** A message as it has come from the server. */
-export interface Taken {
-  readonly message: Msg
-  readonly origin: Origin
-  readonly place: QueuePlace
-  /** A time of `performance.now()` at which the lease had not begun yet. */
-  readonly takenAt: Millis
+/** The parts of the driver that all messages share. */
+export interface NatsMessage extends HeldMessage {
+  readonly target: QueueStream
+  /** The message as it has come from the server, and its position in the stream. */
+  readonly original: Msg
+  readonly sequence: string
   /** How many deliveries were no attempts, because a worker gave the message back. */
   readonly returns: number
+  /** The end of the lease, by `performance.now()`. */
+  leaseEnd: Millis
 }
 
-/** The parts of the driver that all messages share. */
-export interface MessageParts {
-  readonly client: NatsClient
-  readonly bury: Bury
-  readonly returned: Returns
-  readonly payloads: Payloads
+/** A message as it has come from the server. */
+export interface Taken extends Pick<NatsMessage, 'original' | 'target' | 'returns'> {
+  readonly origin: Origin
+  /** A time of `performance.now()` at which the lease had not begun yet. */
+  readonly takenAt: Millis
 }
 
-export class NatsMessage implements HeldMessage {
-  readonly id: string
-  readonly key: string
-  readonly payload: Uint8Array
-  readonly headers: Readonly<Record<string, string>>
-  readonly attempt: number
-  readonly sentAt: WallMillis
-  readonly leaseMs: Millis
-  readonly attemptMs: Millis | undefined
-  readonly place: QueuePlace
-  /** The position of the message in its stream. */
-  readonly sequence: string
-  /** The message as it has come from the server. */
-  readonly original: Msg
-  readonly #client: NatsClient
-  readonly #bury: Bury
-  readonly #returned: Returns
-  /** How many deliveries were no attempts, because a worker gave the message back. */
-  readonly #returns: number
-  readonly #reply: string
-  #leaseEnd: Millis
-
-  constructor({ message, origin, place, takenAt, returns }: Taken, { client, bury, returned, payloads }: MessageParts) {
-    const { reply = '', headers } = message
-    const { deliveries, sequence, time } = origin
-    const { leaseMs, attemptMs } = place.rules
-    this.id = headers?.get(ID) || sequence
-    this.key = readKey(headers)
-    this.payload = payloads.read(message)
-    this.headers = readHeaders(headers)
+export function natsMessage({ original, origin, target, takenAt, returns }: Taken, payloads: Payloads): NatsMessage {
+  const { headers } = original
+  const { leaseMs, attemptMs } = target.rules
+  return {
+    id: headers?.get(ID) || origin.sequence,
+    key: readKey(headers),
+    payload: payloads.read(original),
+    headers: readHeaders(headers),
     // A consumer that was created again counts from 1.
-    this.attempt = Math.max(1, deliveries - returns)
-    this.sentAt = Number(headers?.get(SENT)) || time
-    this.leaseMs = leaseMs
-    this.attemptMs = attemptMs
-    this.place = place
-    this.sequence = sequence
-    this.original = message
-    this.#client = client
+    attempt: Math.max(1, origin.deliveries - returns),
+    sentAt: Number(headers?.get(SENT)) || origin.time,
+    leaseMs,
+    attemptMs,
+    target,
+    original,
+    sequence: origin.sequence,
+    returns,
+    leaseEnd: takenAt + leaseMs,
+  }
+}
+
+/**
+ * JetStream also counts the deliveries that are no attempts, because the worker gave the message back. So the stream
+ * keeps the number of these returns in a small message of its own.
+ */
+export class NatsSettler implements Settler<NatsMessage, 'postpone'> {
+  readonly supports = ['postpone'] as const
+  readonly #api: JetStream
+  readonly #bury: Bury
+
+  constructor(api: JetStream, bury: Bury) {
+    this.#api = api
     this.#bury = bury
-    this.#returned = returned
-    this.#returns = returns
-    this.#reply = reply
-    this.#leaseEnd = takenAt + leaseMs
   }
 
-  async acknowledge(options: CallOptions): Promise<void> {
-    await this.#answer(ACKNOWLEDGED, options)
-    this.#forgetReturns()
+  async settle(message: NatsMessage, outcome: MessageOutcome<'postpone'>, options: CallOptions): Promise<void> {
+    if (outcome.type === 'extend') {
+      const from = performance.now()
+      await this.#answer(message, WORKING, options)
+      message.leaseEnd = from + outcome.lease
+    } else if (outcome.type === 'release' || outcome.type === 'postpone') {
+      await this.#api.client.run(options, (deadline) => this.#countReturn(message, deadline))
+      await this.#answer(message, failedFor(outcome.type === 'release' ? 0 : outcome.delay), options)
+    } else if (outcome.type === 'retry' && message.attempt < message.target.rules.maxAttempts) {
+      await this.#answer(message, failedFor(outcome.delay), options)
+    } else {
+      const isDead = outcome.type !== 'acknowledge'
+      if (isDead)
+        await this.#bury(message, outcome.type === 'reject' ? outcome.reason : 'attempts', outcome.error, options)
+      await this.#answer(message, isDead ? TERMINATED : ACKNOWLEDGED, options)
+      if (message.returns > 0) this.#forgetReturns(message)
+    }
   }
 
-  async retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
-    if (this.attempt >= this.place.rules.maxAttempts) return this.reject('attempts', error, options)
-    await this.#answer(failedFor(delay), options)
+  /** Reads how often workers have given a message back. */
+  async returnsOf({ stream, returned }: QueueStream, sequence: string, deadline: Deadline): Promise<number> {
+    const found = await findMessage(this.#api, stream, { last_by_subj: `${returned}.${sequence}` }, deadline)
+    return Number(found?.text ?? '') || 0
   }
 
-  async reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
-    await this.#bury(this, reason, error, options)
-    await this.#answer(TERMINATED, options)
-    this.#forgetReturns()
+  async #countReturn({ target, sequence, returns }: NatsMessage, deadline: Deadline): Promise<void> {
+    const headers = this.#api.client.headers()
+    // Let this message replace the earlier one of its subject, which has the former number.
+    headers.set('Nats-Rollup', 'sub')
+    const subject = `${target.returned}.${sequence}`
+    await this.#api.store({ subject, payload: Buffer.from(`${returns + 1}`), headers, effect: 'write-once' }, deadline)
   }
 
-  release(options: CallOptions): Promise<void> {
-    return this.postpone(0, undefined, options)
-  }
-
-  async postpone(delay: Millis, _: unknown, options: CallOptions): Promise<void> {
-    await this.#client.run(options, (deadline) =>
-      this.#returned.set(this.place, this.sequence, this.#returns + 1, deadline),
+  #forgetReturns({ target, sequence }: NatsMessage): void {
+    const request = { filter: `${target.returned}.${sequence}` }
+    const purged = this.#api.client.run({}, (deadline) =>
+      this.#api.call(`STREAM.PURGE.${target.stream}`, request, deadline),
     )
-    await this.#answer(failedFor(delay), options)
-  }
-
-  async extend(lease: Millis, options: CallOptions): Promise<void> {
-    const from = performance.now()
-    await this.#answer(WORKING, options)
-    this.#leaseEnd = from + lease
-  }
-
-  #forgetReturns(): void {
-    if (this.#returns === 0) return
-    const forgotten = this.#client.run({}, (deadline) => this.#returned.forget(this.place, this.sequence, deadline))
-    forgotten.catch(() => undefined)
+    purged.catch(() => undefined)
   }
 
   /**
    * Answers the server, but only while the lease lasts: the server would accept a late answer, too, although another
    * worker has the message by then.
    */
-  #answer(payload: Uint8Array, options: CallOptions): Promise<void> {
-    const left = this.#leaseEnd - performance.now()
-    if (left <= 0) return Promise.reject(staleDelivery(this.id))
+  #answer({ id, original, leaseEnd }: NatsMessage, payload: Uint8Array, options: CallOptions): Promise<void> {
+    const { client } = this.#api
+    const left = leaseEnd - performance.now()
+    if (left <= 0) return Promise.reject(staleDelivery(id))
     const timeout = Math.min(left, options.timeout ?? Number.POSITIVE_INFINITY)
     // Send a `-NAK` only once: a second one could take the message away from the next worker.
     const effect = payload === ACKNOWLEDGED || payload === TERMINATED || payload === WORKING ? 'write-once' : 'write'
-    return this.#client.run({ ...options, timeout }, async (deadline) => {
-      const request = { subject: this.#reply, payload, effect } as const
-      while ((await this.#client.request(request, deadline)) === undefined) {
+    return client.run({ ...options, timeout }, async (deadline) => {
+      const request = { subject: original.reply ?? '', payload, effect } as const
+      while ((await client.request(request, deadline)) === undefined) {
         // Try again until the lease is over: the consumer has no leader, or is gone and will be created again.
-        if (deadline.isOver) throw staleDelivery(this.id)
-        await this.#client.until(deadline, (signal) => pause(PAUSE_MS, signal))
+        if (deadline.isOver) throw staleDelivery(id)
+        await client.until(deadline, (signal) => pauseUnlessAborted(REAL_TIME, PAUSE_MS, signal))
       }
     })
   }

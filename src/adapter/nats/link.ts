@@ -1,37 +1,31 @@
 /** Keeps one connection to a NATS server, and the requests that wait for their replies on it. */
 
-import { clearTimeout, setTimeout } from 'node:timers'
 import type { Msg, MsgHdrs, NatsConnection, PermissionViolationError } from '@nats-io/transport-node'
 import { TurnoverMap } from '../../base/collection/turnover.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { Aborts } from '../../call/aborts.ts'
+import { type PendingCall, PendingCalls } from '../../call/pending-calls.ts'
+import { BACKGROUND_TIME } from '../shared/time.ts'
 
 /** The error when a request was sent and no reply came: the request may have taken effect. */
 export class NoReply extends Error {
   override readonly name = 'NoReply'
 }
 
-/** The signal and the time that end the wait for a reply. */
-interface Patience {
-  readonly signal: AbortSignal | undefined
-  readonly timeout: Millis
-}
-
-interface Waiting {
+interface Waiting extends PendingCall {
   readonly name: string
   readonly subject: string
-  readonly signal: AbortSignal | undefined
-  readonly timer: NodeJS.Timeout
   readonly resolve: (reply: Msg) => void
   readonly reject: (reason: Error) => void
 }
 
-export class Link {
+export class NatsLink {
   readonly connection: NatsConnection
   readonly #inbox: string
   readonly #waiting = new TurnoverMap<string, Waiting>()
-  readonly #aborts = new Aborts<Waiting>((waiting) => this.#end(waiting, 'the caller has given up'))
+  readonly #pending = new PendingCalls<Waiting>(BACKGROUND_TIME, (waiting, isLate) =>
+    this.#end(waiting, isLate ? 'its time is over' : 'the caller has given up'),
+  )
   readonly #onEnd = new Set<() => void>()
   #requests = 0
 
@@ -49,7 +43,7 @@ export class Link {
       },
     })
     const end = (): void => {
-      for (const waiting of this.#waiting.values()) this.#end(waiting, 'the connection has ended')
+      for (const waiting of this.#pending.clear()) this.#end(waiting, 'the connection has ended')
       for (const ended of this.#onEnd) ended()
     }
     void connection.closed().then(end, end)
@@ -72,21 +66,30 @@ export class Link {
   }
 
   /** Sends a request. Rejects with {@link NoReply} if no reply comes in time, or none can come any more. */
-  request(subject: string, payload: Uint8Array, { signal, timeout }: Patience, headers?: MsgHdrs): Promise<Msg> {
+  request(
+    subject: string,
+    payload: Uint8Array,
+    { signal, timeout }: { readonly signal: AbortSignal | undefined; readonly timeout: Millis },
+    headers?: MsgHdrs,
+  ): Promise<Msg> {
     const name = (++this.#requests).toString(36)
     return new Promise<Msg>((resolve, reject) => {
       const reply = this.#inbox + name
       this.connection.publish(subject, payload, headers === undefined ? { reply } : { reply, headers })
-      const timer = setTimeout(this.#expire, timeout, name)
-      const waiting: Waiting = { name, subject, signal, timer, resolve, reject }
+      const waiting: Waiting = {
+        name,
+        subject,
+        signal,
+        resolve,
+        reject,
+        deadline: 0,
+        deadlineList: undefined,
+        earlier: undefined,
+        later: undefined,
+      }
       this.#waiting.set(name, waiting)
-      if (signal !== undefined) this.#aborts.add(waiting, signal)
+      this.#pending.add(waiting, timeout)
     })
-  }
-
-  readonly #expire = (name: string): void => {
-    const waiting = this.#waiting.get(name)
-    if (waiting !== undefined) this.#end(waiting, 'its time is over')
   }
 
   /** Watches for errors that the server reports: it does not reply to a request that the user may not send. */
@@ -120,7 +123,6 @@ export class Link {
 
   #forget(waiting: Waiting): void {
     this.#waiting.delete(waiting.name)
-    clearTimeout(waiting.timer)
-    if (waiting.signal !== undefined) this.#aborts.remove(waiting, waiting.signal)
+    this.#pending.remove(waiting)
   }
 }

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 /** The longest part of a stream's name. NATS limits the whole name to 255 characters. */
 const LONGEST_PART = 180
 
-export class Names {
+export class NatsNames {
   readonly prefix: string
 
   /** @param prefix the beginning of the names of all subjects and streams; in streams, `-` replaces each dot */

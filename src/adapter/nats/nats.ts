@@ -4,20 +4,19 @@ import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '..
 import type { BrokerLack, Connection, FacetDriver, Facets, Receipt } from '../../contract/contract.ts'
 import { listAddresses, urlOf } from '../shared/addresses.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
+import { warn } from '../shared/warning.ts'
 import { JetStream } from './api.ts'
 import { checkDurability, checkServer } from './check.ts'
-import { NatsClient } from './client.ts'
+import { type Deadline, NatsClient } from './client.ts'
 import type { NatsLogin } from './connect.ts'
-import type { Deadline } from './deadline.ts'
-import { Names } from './names.ts'
-import { Payloads } from './payloads.ts'
+import { Payloads } from './message-format.ts'
+import { NatsNames } from './names.ts'
 import { NatsQueueAdmin } from './queue-admin.ts'
-import { QueuePlaces } from './queue-catalog.ts'
+import { QueueCatalog } from './queue-catalog.ts'
 import { NatsQueues } from './queues.ts'
-import { Streams } from './streams.ts'
+import { type NatsWarning, Streams } from './streams.ts'
 import { NatsTopicAdmin } from './topic-admin.ts'
 import { NatsTopics } from './topics.ts'
-import { type NatsWarning, printWarning } from './warning.ts'
 
 /** Options of the driver for NATS. */
 export interface NatsOptions extends NatsLogin {
@@ -90,7 +89,7 @@ export function nats(servers: string | readonly string[], options: NatsOptions =
     monitor = [],
     replicas,
     prefix = 'troupe',
-    onWarning = printWarning,
+    onWarning = ({ message }) => warn('TROUPE_NATS', message),
     ...login
   } = options
   checkChoice('codec', codec, ['troupe', 'json'])
@@ -104,15 +103,15 @@ export function nats(servers: string | readonly string[], options: NatsOptions =
   const api = new JetStream(client)
   const receipt: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability }
   const written = { receipt, payloads: new Payloads(codec) }
-  const streams = new Streams(api, { names: new Names(prefix), replicas, warn: onWarning })
-  const queuePlaces = new QueuePlaces(streams)
-  const queues = new NatsQueues(api, queuePlaces, written)
+  const streams = new Streams(api, { names: new NatsNames(prefix), replicas, warn: onWarning })
+  const queueCatalog = new QueueCatalog(streams)
+  const queues = new NatsQueues(api, queueCatalog, written)
   const topics = new NatsTopics(streams, written)
   return {
     name: 'nats',
     lacks: LACKS,
     queues,
-    queueAdmin: new NatsQueueAdmin(streams, queuePlaces, queues.members),
+    queueAdmin: new NatsQueueAdmin(streams, queueCatalog, queues.consumers),
     topics,
     topicAdmin: new NatsTopicAdmin(streams, topics),
     connect: (call) =>

@@ -7,8 +7,10 @@ import { randomBytes } from 'node:crypto'
 import type { MsgHdrs } from '@nats-io/transport-node'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import type { JetStream, Stored } from './api.ts'
-import { type Deadline, pause } from './deadline.ts'
+import type { Deadline } from './client.ts'
 
 /** The header by which a stream recognises a message that comes again. */
 export const MESSAGE_ID = 'Nats-Msg-Id'
@@ -54,7 +56,7 @@ export async function publish(
     const stored = await api.store({ ...message, effect: 'write-once' }, deadline)
     if (stored !== undefined) return stored
     const stream = await again()
-    await api.client.until(deadline, (signal) => pause(PAUSE_MS, signal))
+    await api.client.until(deadline, (signal) => pauseUnlessAborted(REAL_TIME, PAUSE_MS, signal))
     if (deadline.isOver) {
       throw new TroupeError('NO_QUORUM', `the stream ${stream} of NATS has no leader: check the servers of the cluster`)
     }

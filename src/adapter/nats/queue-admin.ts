@@ -3,12 +3,12 @@
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import type { Members } from '../shared/queue/members.ts'
+import type { Consumers } from '../shared/queue/consumers.ts'
 import { ERRORS } from './api.ts'
 import { hasPauses } from './check.ts'
-import type { Deadline } from './deadline.ts'
-import { type QueuePlaces, WORKERS } from './queue-catalog.ts'
-import { describedIn, type Streams, streamInfo, unless } from './streams.ts'
+import type { Deadline, NatsClient } from './client.ts'
+import { type QueueCatalog, WORKERS } from './queue-catalog.ts'
+import { describedIn, findMessage, type Streams, streamInfo, unless } from './streams.ts'
 import { listStreams } from './topic-admin.ts'
 
 /** The state of the consumer that all workers of a queue share. */
@@ -26,19 +26,21 @@ const DEAD = '.dead'
 const FAR = '2200-01-01T00:00:00Z'
 
 export class NatsQueueAdmin implements QueueAdmin {
+  readonly #client: NatsClient
   readonly #streams: Streams
-  readonly #places: QueuePlaces
+  readonly #catalog: QueueCatalog
   /** The consumers of this program. The engine does not name those of others. */
-  readonly #members: Members
+  readonly #consumers: Consumers
 
-  constructor(streams: Streams, places: QueuePlaces, members: Members) {
+  constructor(streams: Streams, catalog: QueueCatalog, consumers: Consumers) {
+    this.#client = streams.api.client
     this.#streams = streams
-    this.#places = places
-    this.#members = members
+    this.#catalog = catalog
+    this.#consumers = consumers
   }
 
   queues(options: CallOptions): Promise<readonly NamedQueue[]> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const streams = await listStreams(this.#streams, 'queues', deadline)
       const names = new Set(streams.flatMap(({ config }) => describedIn(config).queue ?? []))
       // The dead letters of a queue are among its own counts.
@@ -48,7 +50,7 @@ export class NatsQueueAdmin implements QueueAdmin {
   }
 
   stats(queue: string, options: CallOptions): Promise<QueueStats> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const { stream, subject, later } = this.#streams.names.queue(queue)
       const [workers, present, delayed, dead] = await Promise.all([
         this.#workersOf(stream, deadline),
@@ -66,24 +68,24 @@ export class NatsQueueAdmin implements QueueAdmin {
         isPaused: workers?.paused === true,
         oldestWaitingMs:
           waiting === 0 ? 0 : await this.#waited(stream, subject, workers?.delivered.stream_seq ?? 0, deadline),
-        consumers: this.#members.of(queue),
+        consumers: this.#consumers.statusOf(queue),
       }
     })
   }
 
   pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const { api } = this.#streams
       if (!hasPauses(api.client.server)) unsupported('nats', 'queues.pause')
-      const place = await this.#places.find({ name: queue }, deadline)
-      await this.#places.prepareWorkers(place, deadline)
+      const target = await this.#catalog.find({ name: queue }, deadline)
+      await this.#catalog.prepareWorkers(target, deadline)
       const request = isPaused ? { pause_until: FAR } : {}
-      await api.call(`CONSUMER.PAUSE.${place.stream}.${WORKERS}`, request, deadline)
+      await api.call(`CONSUMER.PAUSE.${target.stream}.${WORKERS}`, request, deadline)
     })
   }
 
   purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const { stream, subject, later } = this.#streams.names.queue(queue)
       const dead = this.#streams.names.queue(queue + DEAD)
       const live = [subject, `${later}.*`].map((filter) => this.#purge(stream, filter, deadline))
@@ -96,27 +98,19 @@ export class NatsQueueAdmin implements QueueAdmin {
   }
 
   delete(queue: string, options: CallOptions): Promise<number> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const { names, api } = this.#streams
       const { stream, subject, later } = names.queue(queue)
       const waiting = (await this.#workersOf(stream, deadline))?.num_waiting ?? 0
-      checkUnused(`queue '${queue}'`, { consumers: Math.max(waiting, this.#members.of(queue).length) })
+      checkUnused(`queue '${queue}'`, { consumers: Math.max(waiting, this.#consumers.statusOf(queue).length) })
       const counts = [subject, `${later}.*`].map((filter) => this.#count(stream, filter, deadline))
       const messages = await Promise.all([...counts, this.#countDead(queue, deadline)])
       for (const name of [queue, queue + DEAD]) {
         await unless(api.call(`STREAM.DELETE.${names.queue(name).stream}`, undefined, deadline), ERRORS.streamNotFound)
         this.#streams.forget(names.queue(name).stream)
-        this.#places.forget(name)
+        this.#catalog.forget(name)
       }
       return messages.reduce((sum, count) => sum + count, 0)
-    })
-  }
-
-  #run<Result>(options: CallOptions, call: (deadline: Deadline) => Promise<Result>): Promise<Result> {
-    const { client } = this.#streams.api
-    return client.run(options, async (deadline) => {
-      await client.connect(deadline)
-      return call(deadline)
     })
   }
 
@@ -141,16 +135,10 @@ export class NatsQueueAdmin implements QueueAdmin {
     )
   }
 
-  /** How long the first message after a place in the stream has waited. */
+  /** How long the first message after a position in the stream has waited. */
   async #waited(stream: string, subject: string, after: number, deadline: Deadline): Promise<number> {
-    const search = { next_by_subj: subject, seq: after + 1 }
-    const call = this.#streams.api.call<{ readonly message: { readonly time: string } }>(
-      `STREAM.MSG.GET.${stream}`,
-      search,
-      deadline,
-    )
-    const found = await unless(call, ERRORS.noMessage, ERRORS.streamNotFound)
-    return found === undefined ? 0 : Math.max(0, Date.now() - Date.parse(found.message.time))
+    const found = await findMessage(this.#streams.api, stream, { next_by_subj: subject, seq: after + 1 }, deadline)
+    return found === undefined ? 0 : Math.max(0, Date.now() - found.time)
   }
 
   async #purge(stream: string, filter: string, deadline: Deadline): Promise<number> {

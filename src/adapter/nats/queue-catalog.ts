@@ -1,5 +1,5 @@
 /**
- * Finds and creates the places of queues: each queue has a stream, from which all its workers take messages through one
+ * Finds and creates the streams of queues: each queue has a stream, from which all its workers take messages through one
  * consumer.
  */
 
@@ -8,9 +8,9 @@ import type { Millis } from '../../base/time.ts'
 import type { NamedQueue } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../contract/model/rules.ts'
 import { warnOfChanges } from '../shared/warning.ts'
-import { Places } from './catalog.ts'
+import { NatsCatalog } from './catalog.ts'
 import { hasSchedules } from './check.ts'
-import type { Deadline } from './deadline.ts'
+import type { Deadline } from './client.ts'
 import type { QueueNames } from './names.ts'
 import { ageOf, describedIn, describedRules, nanos, type StreamInfo, type Streams } from './streams.ts'
 
@@ -18,7 +18,7 @@ import { ageOf, describedIn, describedRules, nanos, type StreamInfo, type Stream
 type KeptRules = Pick<QueueRules, 'leaseMs' | 'maxAttempts' | 'deadKeepMs' | 'attemptMs'>
 
 /** A queue whose stream exists. */
-export interface QueuePlace extends QueueNames {
+export interface QueueStream extends QueueNames {
   readonly name: string
   readonly rules: KeptRules
 }
@@ -40,7 +40,7 @@ export function graceOf({ leaseMs }: KeptRules): Millis {
 /** How many workers of a queue can wait for messages at the same time. */
 const MOST_WAITING = 10_000
 
-export class QueuePlaces extends Places<WantedQueue, QueuePlace> {
+export class QueueCatalog extends NatsCatalog<WantedQueue, QueueStream> {
   readonly #streams: Streams
 
   constructor(streams: Streams) {
@@ -49,7 +49,7 @@ export class QueuePlaces extends Places<WantedQueue, QueuePlace> {
   }
 
   /** Creates the consumer of the workers, or gives the present one the lease of the rules. */
-  async prepareWorkers({ stream, subject, name, rules }: QueuePlace, deadline: Deadline): Promise<void> {
+  async prepareWorkers({ stream, subject, name, rules }: QueueStream, deadline: Deadline): Promise<void> {
     const consumer = {
       name: WORKERS,
       durable_name: WORKERS,
@@ -68,7 +68,7 @@ export class QueuePlaces extends Places<WantedQueue, QueuePlace> {
   }
 }
 
-async function prepareQueue(streams: Streams, queue: WantedQueue, deadline: Deadline): Promise<QueuePlace> {
+async function prepareQueue(streams: Streams, queue: WantedQueue, deadline: Deadline): Promise<QueueStream> {
   const { name, rules, keepMs = Number.POSITIVE_INFINITY } = queue
   const names = streams.names.queue(name)
   // Write only rules that a program has chosen, so that replacing them can be told from setting them first.

@@ -6,11 +6,13 @@
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { orAborted } from '../shared/calls.ts'
+import { Once } from '../../call/once.ts'
+import { orAborted } from '../../call/pause.ts'
+import { warn } from '../shared/warning.ts'
 import { ERRORS, type JetStream, type Stored } from './api.ts'
-import { Deadline } from './deadline.ts'
+import { Deadline } from './client.ts'
 import { type Outgoing, sizeOf } from './publisher.ts'
-import type { QueuePlace } from './queue-catalog.ts'
+import type { QueueStream } from './queue-catalog.ts'
 import { type StreamInfo, streamInfo, unless } from './streams.ts'
 
 /** The subjects on which NATS announces new settings of streams. Each ends with the name of its stream. */
@@ -27,8 +29,7 @@ interface Known {
 
 export class QueueLimits {
   readonly #api: JetStream
-  readonly #known = new RecentNames<Known>()
-  readonly #looks = new Map<string, Promise<boolean>>()
+  readonly #known = new Once<Known>()
   /** The queues whose `max_age` has caused a warning. */
   readonly #warned = new RecentNames<true>()
   /** The last call that waits for its turn, by the name of a limited stream. */
@@ -36,20 +37,30 @@ export class QueueLimits {
 
   constructor(api: JetStream) {
     this.#api = api
-    api.client.listen(`${UPDATED}.*`, (subject) => this.#known.delete(subject.slice(UPDATED.length + 1)))
+    api.client.listen(`${UPDATED}.*`, (subject) => this.#known.forget(subject.slice(UPDATED.length + 1)))
   }
 
   /** Calls `store` if the stream has room for the message, and rejects with `FULL` otherwise. */
-  async admit(place: QueuePlace, message: Outgoing, deadline: Deadline, store: () => Promise<Stored>): Promise<Stored> {
-    const { stream } = place
-    const known = this.#known.get(stream)
-    const isKnown = known !== undefined && performance.now() < known.until
-    if (!(isKnown ? known.isLimited : await this.#wait(this.#look(place), deadline))) return store()
+  async admit(
+    target: QueueStream,
+    message: Outgoing,
+    deadline: Deadline,
+    store: () => Promise<Stored>,
+  ): Promise<Stored> {
+    const { stream } = target
+    let known = this.#known.get(stream)
+    if (known === undefined || performance.now() >= known.until) {
+      known = await this.#wait(
+        this.#known.refresh(stream, () => this.#look(target)),
+        deadline,
+      )
+    }
+    if (!known.isLimited) return store()
     const before = this.#lines.get(stream) ?? Promise.resolve()
     const stored = this.#wait(before, deadline).then(async () => {
       for (;;) {
         const info = await streamInfo(this.#api, stream, deadline)
-        if (info !== undefined && !hasRoom(info, message)) throw full(place)
+        if (info !== undefined && !hasRoom(info, message)) throw full(target)
         // Let NATS refuse the message if another program has taken the room meanwhile.
         message.headers.set('Nats-Expected-Last-Sequence', `${info?.state.last_seq ?? 0}`)
         const result = await unless(store(), ERRORS.wrongSequence, ERRORS.unsettledSequence)
@@ -64,33 +75,24 @@ export class QueueLimits {
   }
 
   /** Finds out whether NATS deletes messages at a limit of the stream. All callers wait for the same request. */
-  #look(place: QueuePlace): Promise<boolean> {
-    const { stream } = place
-    const look = async (): Promise<boolean> => {
-      try {
-        const info = await streamInfo(this.#api, stream, new Deadline({}))
-        const isLimited = info !== undefined && limitsOf(info).some(Number.isFinite)
-        this.#known.set(stream, { isLimited, until: performance.now() + KNOWN_MS })
-        if ((info?.config.max_age ?? 0) > 0) this.#warnOfAge(place)
-        return isLimited
-      } catch (error) {
-        // Keep the last answer while the stream has no leader: the message itself waits for one.
-        if (!isTroupeError(error, 'NO_QUORUM')) throw error
-        return this.#known.get(stream)?.isLimited ?? false
-      } finally {
-        this.#looks.delete(stream)
-      }
+  async #look(target: QueueStream): Promise<Known> {
+    try {
+      const info = await streamInfo(this.#api, target.stream, new Deadline({}))
+      if ((info?.config.max_age ?? 0) > 0) this.#warnOfAge(target)
+      const isLimited = info !== undefined && limitsOf(info).some(Number.isFinite)
+      return { isLimited, until: performance.now() + KNOWN_MS }
+    } catch (error) {
+      // Keep the last answer while the stream has no leader: the message itself waits for one.
+      if (!isTroupeError(error, 'NO_QUORUM')) throw error
+      return this.#known.get(target.stream) ?? { isLimited: false, until: 0 }
     }
-    const looking = this.#looks.get(stream) ?? look()
-    this.#looks.set(stream, looking)
-    return looking
   }
 
-  #warnOfAge({ name, stream }: QueuePlace): void {
+  #warnOfAge({ name, stream }: QueueStream): void {
     if (name.endsWith('.dead') || this.#warned.get(name) === true) return
     this.#warned.set(name, true)
     const message = `the stream ${stream} has a \`max_age\`, so NATS deletes messages of the queue '${name}' that no worker has handled: remove this limit to keep them`
-    process.emitWarning(message, { type: 'TroupeWarning', code: 'TROUPE_NATS' })
+    warn('TROUPE_NATS', message)
   }
 
   #wait<Result>(promised: Promise<Result>, deadline: Deadline): Promise<Result> {
@@ -113,7 +115,7 @@ function hasRoom(info: StreamInfo, message: Outgoing): boolean {
   return 2 * (info.state.messages + 1) <= messages && 2 * (info.state.bytes + size) <= bytes
 }
 
-function full({ name, stream }: QueuePlace): TroupeError {
+function full({ name, stream }: QueueStream): TroupeError {
   return new TroupeError(
     'FULL',
     `queue '${name}' may fill half of the limits of its stream ${stream}, at which NATS would delete messages: add workers, or raise the limits`,

@@ -15,18 +15,15 @@ import type {
   Sent,
 } from '../../contract/contract.ts'
 import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
-import { Members } from '../shared/queue/members.ts'
 import type { JetStream, Stored } from './api.ts'
 import { hasSchedules } from './check.ts'
-import type { Deadline } from './deadline.ts'
-import { ID, SENT, writeHeaders } from './headers.ts'
-import { type Bury, type MessageParts, NatsMessage, originOf, type Taken } from './held-message.ts'
-import type { Payloads } from './payloads.ts'
+import type { Deadline } from './client.ts'
+import { type Bury, NatsSettler, natsMessage, originOf, type Taken } from './held-message.ts'
+import { ID, type Payloads, SENT, writeHeaders } from './message-format.ts'
 import { checkSize, MESSAGE_ID, type Outgoing, publish } from './publisher.ts'
-import type { QueuePlace, QueuePlaces, WantedQueue } from './queue-catalog.ts'
+import type { QueueCatalog, QueueStream, WantedQueue } from './queue-catalog.ts'
 import { QueueLimits } from './queue-limits.ts'
-import { Returns } from './returns.ts'
-import { WorkerFeed } from './worker-feed.ts'
+import { fetchMessages } from './worker-feed.ts'
 
 /** How many bytes of headers a dead letter has beyond those of its message. */
 const DEATH_BYTES = 8192
@@ -46,57 +43,60 @@ const SILENCE = new TextEncoder().encode(
 
 export class NatsQueues implements Queues {
   readonly #api: JetStream
-  readonly #places: QueuePlaces
+  readonly #catalog: QueueCatalog
   readonly #receipt: Receipt
-  readonly #returns: Returns
   readonly #limits: QueueLimits
-  readonly #parts: MessageParts
-  readonly #consumers = new Consumers()
-  readonly members: Members = new Members()
+  readonly #payloads: Payloads
+  readonly #settler: NatsSettler
+  readonly consumers: Consumers = new Consumers()
 
-  constructor(api: JetStream, places: QueuePlaces, { receipt, payloads }: MessageOptions) {
+  constructor(api: JetStream, catalog: QueueCatalog, { receipt, payloads }: MessageOptions) {
     this.#api = api
-    this.#places = places
+    this.#catalog = catalog
     this.#receipt = receipt
     this.#limits = new QueueLimits(api)
-    this.#returns = new Returns(api)
-    this.#parts = { client: api.client, bury: this.#bury, returned: this.#returns, payloads }
+    this.#payloads = payloads
+    this.#settler = new NatsSettler(api, this.#bury)
   }
 
   send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
     const { client, backlog } = this.#api
     const send = async (deadline: Deadline): Promise<Sent> => {
-      const place = await this.#places.find(queue, deadline)
+      const target = await this.#catalog.find(queue, deadline)
       const headers = client.headers()
       writeHeaders(headers, message.key, message.headers)
-      const payload = this.#parts.payloads.write(message.payload, headers)
+      const payload = this.#payloads.write(message.payload, headers)
       checkSize(this.#api, { payload, headers }, DEATH_BYTES)
       const later = laterThan(message.delay)
-      const id = later === undefined ? undefined : this.#schedule(place, headers, later)
-      const subject = id === undefined ? place.subject : `${place.later}.${id}`
-      const stored = await this.#publish(queue, place, { subject, payload, headers }, deadline)
+      const id = later === undefined ? undefined : this.#schedule(target, headers, later)
+      const subject = id === undefined ? target.subject : `${target.later}.${id}`
+      const stored = await this.#publish(queue, target, { subject, payload, headers }, deadline)
       return { id: id ?? `${stored.sequence}`, isDuplicate: stored.isDuplicate, receipt: this.#receipt }
     }
     return client.run(options, (deadline) => backlog.during(message.payload, () => send(deadline)))
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
-    return this.#consumers.consume(options, (feed) => {
-      this.members.add(queue.name, options, feed)
-      const workers = new WorkerFeed(this.#api.client, this.#places, feed, { queue, draining: options.draining })
-      return workers.run((message, place, takenAt) =>
-        this.#take({ message, origin: originOf(message), place, takenAt, returns: 0 }, feed),
-      )
-    })
+    return this.consumers.consume(queue.name, options, (feed) =>
+      fetchMessages({
+        client: this.#api.client,
+        catalog: this.#catalog,
+        queue,
+        feed,
+        draining: options.draining,
+        take: (original, target, takenAt) =>
+          this.#take({ original, origin: originOf(original), target, takenAt, returns: 0 }, feed),
+      }),
+    )
   }
 
   close(): Promise<void> {
-    return this.#consumers.close()
+    return this.consumers.close()
   }
 
   #take(taken: Taken, feed: MessageFeed): Promise<void> | undefined {
     if (taken.origin.deliveries > 1) return this.#takeAgain(taken, feed)
-    feed.deliver(new NatsMessage(taken, this.#parts), taken.takenAt)
+    feed.deliver(natsMessage(taken, this.#payloads), this.#settler, taken.takenAt)
     return undefined
   }
 
@@ -105,17 +105,20 @@ export class NatsQueues implements Queues {
    * when its lease ends.
    */
   async #takeAgain(taken: Taken, feed: MessageFeed): Promise<void> {
-    const { place, origin, takenAt } = taken
-    const count = (deadline: Deadline): Promise<number> => this.#returns.count(place, origin.sequence, deadline)
+    const { target, origin, takenAt } = taken
+    const count = (deadline: Deadline): Promise<number> => this.#settler.returnsOf(target, origin.sequence, deadline)
     const returns = await this.#api.client.run({}, count).catch(() => undefined)
     if (returns === undefined) return
-    const message = new NatsMessage({ ...taken, returns }, this.#parts)
-    if (message.attempt <= place.rules.maxAttempts) feed.deliver(message, takenAt)
-    else await message.reject('attempts', SILENCE, {}).catch(() => undefined)
+    const message = natsMessage({ ...taken, returns }, this.#payloads)
+    if (message.attempt <= target.rules.maxAttempts) feed.deliver(message, this.#settler, takenAt)
+    else
+      await this.#settler
+        .settle(message, { type: 'reject', reason: 'attempts', error: SILENCE }, {})
+        .catch(() => undefined)
   }
 
   /** Lets the server deliver the message at a later time. Returns the id of the message. */
-  #schedule({ subject }: QueuePlace, headers: MsgHdrs, at: WallMillis): string {
+  #schedule({ subject }: QueueStream, headers: MsgHdrs, at: WallMillis): string {
     const { server } = this.#api.client
     if (!hasSchedules(server)) {
       throw new TroupeError(
@@ -131,12 +134,12 @@ export class NatsQueues implements Queues {
     return id
   }
 
-  #publish(queue: WantedQueue, place: QueuePlace, message: Outgoing, deadline: Deadline): Promise<Stored> {
+  #publish(queue: WantedQueue, target: QueueStream, message: Outgoing, deadline: Deadline): Promise<Stored> {
     const again = async (): Promise<string> => {
-      this.#places.forget(queue.name)
-      return (await this.#places.find(queue, deadline)).stream
+      this.#catalog.forget(queue.name)
+      return (await this.#catalog.find(queue, deadline)).stream
     }
-    return this.#limits.admit(place, message, deadline, () => publish(this.#api, message, deadline, again))
+    return this.#limits.admit(target, message, deadline, () => publish(this.#api, message, deadline, again))
   }
 
   /**
@@ -144,9 +147,9 @@ export class NatsQueues implements Queues {
    */
   readonly #bury: Bury = (message, reason, error, options) =>
     this.#api.client.run(options, async (deadline) => {
-      const { name, rules } = message.place
+      const { name, rules } = message.target
       const queue = { name: `${name}.dead`, keepMs: rules.deadKeepMs }
-      const place = await this.#places.find(queue, deadline)
+      const target = await this.#catalog.find(queue, deadline)
       const headers = this.#api.client.headers()
       writeHeaders(headers, message.key, {
         ...message.headers,
@@ -157,8 +160,8 @@ export class NatsQueues implements Queues {
       // Give the dead letter an id. If its reply is lost, the message dies again, and the stream knows the letter
       // already. The id has the time, because a queue that was created again repeats its sequences.
       headers.set(MESSAGE_ID, `dead-${message.sequence}-${message.sentAt}`)
-      const payload = this.#parts.payloads.copy(message.original, headers)
-      await this.#publish(queue, place, { subject: place.subject, payload, headers }, deadline)
+      const payload = this.#payloads.copy(message.original, headers)
+      await this.#publish(queue, target, { subject: target.subject, payload, headers }, deadline)
     })
 }
 

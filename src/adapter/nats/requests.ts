@@ -2,10 +2,11 @@
  * Sends the requests for messages of one consumer in NATS, over one connection. The server answers them in their order.
  */
 
-import { clearTimeout, setTimeout } from 'node:timers'
 import type { Msg, Subscription } from '@nats-io/transport-node'
 import type { Millis } from '../../base/time.ts'
-import type { Link } from './link.ts'
+import { atDeadline } from '../../call/deadlines.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { NatsLink } from './link.ts'
 import { nanos } from './streams.ts'
 
 /** How much later than promised the server may end a request. */
@@ -24,13 +25,13 @@ export interface Pull {
   readonly waitMs: Millis
 }
 
-export interface ConsumerPlace {
+export interface ConsumerName {
   readonly stream: string
   readonly consumer: string
 }
 
-export class Requests {
-  readonly #link: Link
+export class PullRequests {
+  readonly #link: NatsLink
   readonly #subject: string
   readonly #take: (message: Msg, askedAt: Millis) => void
   readonly #inbox: string
@@ -46,7 +47,7 @@ export class Requests {
   #end: (end: End) => void = () => {}
 
   /** @param take gets each message, with the time of `performance.now()` at which it was asked for */
-  constructor(link: Link, { stream, consumer }: ConsumerPlace, take: (message: Msg, askedAt: Millis) => void) {
+  constructor(link: NatsLink, { stream, consumer }: ConsumerName, take: (message: Msg, askedAt: Millis) => void) {
     this.#link = link
     this.#subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`
     this.#take = take
@@ -81,9 +82,9 @@ export class Requests {
       this.#link.connection.publish(this.#subject, JSON.stringify(request), { reply: this.#inbox })
     }
     this.#enough = Math.floor(this.#missing / 2)
-    const timer = setTimeout(() => this.#end('lost'), waitMs + LATE_MS)
+    const timer = atDeadline(REAL_TIME, performance.now() + waitMs + LATE_MS, () => this.#end('lost'))
     const end = await ended
-    clearTimeout(timer)
+    timer.cancel()
     return end
   }
 

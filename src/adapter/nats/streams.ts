@@ -1,18 +1,32 @@
 /** Creates the streams and consumers of the driver, and creates them again when they are gone. */
 
 import { RecentNames } from '../../base/collection/recent-names.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import { ERRORS, type JetStream, JetStreamRefusal } from './api.ts'
-import type { Deadline } from './deadline.ts'
-import type { Names } from './names.ts'
-import type { Warn } from './warning.ts'
+import type { Deadline } from './client.ts'
+import type { NatsNames } from './names.ts'
+
+/** Tells that something was gone in NATS, and that the driver has created it again. */
+export interface NatsWarning {
+  /**
+   * The kind of thing that was gone. `'stream'`: its messages are gone. `'consumer'`: workers get unfinished messages
+   * again, as their first attempt.
+   */
+  readonly recreated: 'stream' | 'consumer'
+  /** The name of the stream in NATS. */
+  readonly stream: string
+  /** The queue or topic. */
+  readonly name: string
+  /** A sentence that says what may have been missed. */
+  readonly message: string
+}
 
 /** The settings that all streams of a driver have in common. */
 export interface StreamOptions {
-  readonly names: Names
+  readonly names: NatsNames
   /** How many copies each stream has; undefined for the default. */
   readonly replicas: number | undefined
-  readonly warn: Warn
+  readonly warn: (warning: NatsWarning) => void
 }
 
 /** The settings of a stream that the driver uses. Durations are in nanoseconds. */
@@ -137,6 +151,30 @@ export function streamInfo(
   return unless(api.call<StreamInfo>(`STREAM.INFO.${stream}`, filter, deadline), ERRORS.streamNotFound)
 }
 
+/** How to find a message: the newest of a subject, or the first from a position on. */
+type Search = { readonly last_by_subj: string } | { readonly next_by_subj: string; readonly seq: number }
+
+interface FoundMessage {
+  readonly message: { readonly seq: number; readonly time: string; readonly data?: string }
+}
+
+/** Reads one message of a stream. Undefined if there is no such message, or no such stream. */
+export async function findMessage(
+  api: JetStream,
+  stream: string,
+  search: Search,
+  deadline: Deadline,
+): Promise<{ readonly seq: number; readonly time: WallMillis; readonly text: string } | undefined> {
+  const call = api.call<FoundMessage>(`STREAM.MSG.GET.${stream}`, search, deadline)
+  const { message } = (await unless(call, ERRORS.noMessage, ERRORS.streamNotFound)) ?? {}
+  if (message === undefined) return undefined
+  return {
+    seq: message.seq,
+    time: Date.parse(message.time),
+    text: Buffer.from(message.data ?? '', 'base64').toString(),
+  }
+}
+
 /** The queue or topic to which a stream belongs. */
 export interface Owner {
   readonly kind: 'queue' | 'topic'
@@ -146,9 +184,9 @@ export interface Owner {
 /** Creates the streams of a driver, and warns if a stream was gone. */
 export class Streams {
   readonly api: JetStream
-  readonly names: Names
+  readonly names: NatsNames
   readonly #replicas: number | undefined
-  readonly #warn: Warn
+  readonly #warn: (warning: NatsWarning) => void
   /** The streams that this process has seen lately, with the names of their consumers. */
   readonly #seen = new RecentNames<Set<string>>()
 
@@ -230,7 +268,7 @@ export class Streams {
 }
 
 interface ConsumerInfo {
-  /** `stream_seq` is the place of the last message before the first one that the consumer delivers. */
+  /** `stream_seq` is the position of the last message before the first one that the consumer delivers. */
   readonly delivered: { readonly stream_seq: number }
 }
 

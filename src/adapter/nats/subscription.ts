@@ -5,25 +5,28 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Msg } from '@nats-io/transport-node'
+import { Backoff, type Pauses } from '../../base/backoff.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { Feed } from '../../call/feed.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import type { Feed } from '../../call/feed.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { NamedTopic, Position, ReadRecord, RecordBatch, SubscribeOptions } from '../../contract/contract.ts'
 import { checkOffset, reportGap } from '../../contract/convention/topic.ts'
-import { Patience } from '../shared/denial.ts'
+import type { OpenFeeds } from '../shared/feeds.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { denialRetry } from '../shared/warning.ts'
 import { ERRORS, type JetStream, JetStreamRefusal } from './api.ts'
-import { Deadline, pause } from './deadline.ts'
-import { readHeaders, readKey } from './headers.ts'
+import { Deadline } from './client.ts'
 import { originOf } from './held-message.ts'
-import { type Link, NoReply } from './link.ts'
-import type { Payloads } from './payloads.ts'
-import { Requests } from './requests.ts'
+import { type NatsLink, NoReply } from './link.ts'
+import { type Payloads, readHeaders, readKey } from './message-format.ts'
+import { PullRequests } from './requests.ts'
 import { type ConsumerConfig, createConsumer, nanos, streamInfo } from './streams.ts'
-import type { TopicPlace, TopicPlaces } from './topic-catalog.ts'
+import type { TopicCatalog, TopicStream } from './topic-catalog.ts'
 
 const WAIT_MS: Millis = 5000
-const PAUSE_MS: Millis = 100
-const LONGEST_PAUSE_MS: Millis = 1000
+const PAUSES: Pauses = { firstMs: 100, longestMs: 1000 }
 /** How long NATS keeps the consumer of a reader that is gone. */
 const FORGET_MS: Millis = 60_000
 /** How many batches may wait for the reader. */
@@ -34,23 +37,23 @@ const PASSING: readonly number[] = [ERRORS.streamNotFound, ERRORS.noJetStream]
 export interface SubscriptionOptions extends SubscribeOptions {
   readonly payloads: Payloads
   /** The only partition to read, for a consumer group; undefined for all. */
-  readonly partition?: number
-  /** Called when the subscription begins. Throws if it must not begin. */
-  readonly begun: () => void
-  readonly ended: () => void
+  readonly partition?: number | undefined
+  readonly feeds: OpenFeeds
 }
 
-/** The position from which reading goes on: a place of the stream, or a time. */
+/** The position from which reading goes on: a position of the stream, or a time. */
 type Start = Pick<ConsumerConfig, 'deliver_policy' | 'opt_start_seq' | 'opt_start_time'>
 
-export class Subscription implements AsyncIterator<RecordBatch, undefined> {
+export class NatsSubscription {
+  readonly feed: Feed<RecordBatch>
   readonly #api: JetStream
-  readonly #places: TopicPlaces
+  readonly #catalog: TopicCatalog
   readonly #topic: NamedTopic
   readonly #options: SubscriptionOptions
   readonly #over = new AbortController()
-  readonly #feed: Feed<RecordBatch>
-  readonly #patience: Patience
+  /** The batches that the reader has not taken. */
+  readonly #batches: RecordBatch[] = []
+  readonly #denials: DenialRetry
   /** The position that the reader has asked for. */
   #from: Position
   #start: Start | undefined
@@ -58,64 +61,42 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   #last = 0
   #wake: () => void = () => {}
 
-  constructor(api: JetStream, places: TopicPlaces, topic: NamedTopic, options: SubscriptionOptions) {
+  constructor(api: JetStream, catalog: TopicCatalog, topic: NamedTopic, options: SubscriptionOptions) {
     this.#api = api
-    this.#places = places
+    this.#catalog = catalog
     this.#topic = topic
     this.#options = options
-    this.#patience = new Patience(`the subscription to '${topic.name}'`)
+    this.#denials = denialRetry(`the subscription to '${topic.name}'`)
     this.#from = options.from ?? 'latest'
-    const { signal } = options
-    const aborted = (): void => this.fail(signal?.reason)
-    this.#feed = new Feed({
-      begin: () => {
-        options.begun()
-        signal?.addEventListener('abort', aborted, { once: true })
-        this.#run().catch((error: unknown) => this.fail(error))
+    this.feed = options.feeds.create(topic.name, options.signal, {
+      begin: () => void this.#run().catch((error: unknown) => this.feed.fail(error)),
+      take: () => {
+        this.#wake()
+        return this.#batches.shift()
       },
       end: () => {
-        signal?.removeEventListener('abort', aborted)
-        this.#over.abort(
-          new TroupeError('LEASE_LOST', `the subscription to '${topic.name}' has ended: stop handling this batch`),
-        )
+        const message = `the subscription to '${topic.name}' has ended: stop handling this batch`
+        this.#over.abort(new TroupeError('LEASE_LOST', message))
         this.#wake()
-        options.ended()
       },
     })
   }
 
-  get topic(): string {
-    return this.#topic.name
-  }
-
-  next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#feed.next()
-    this.#wake()
-    return next
-  }
-
-  return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    return this.#feed.return()
-  }
-
-  fail(error: unknown): void {
-    this.#feed.fail(error)
-  }
-
   async #run(): Promise<void> {
     const { signal } = this.#over
-    for (let wait = PAUSE_MS; !signal.aborted; wait = Math.min(wait * 2, LONGEST_PAUSE_MS)) {
+    const backoff = new Backoff(PAUSES, REAL_TIME.random)
+    while (!signal.aborted) {
       try {
         const deadline = new Deadline({ signal })
-        const place = await this.#places.find(this.#topic, deadline)
-        await this.#checkStart(place, deadline)
-        if (await this.#follow(await this.#api.client.connect(deadline), place, deadline)) wait = PAUSE_MS
+        const target = await this.#catalog.find(this.#topic, deadline)
+        await this.#checkStart(target, deadline)
+        if (await this.#follow(await this.#api.client.connect(deadline), target, deadline)) backoff.reset()
       } catch (error) {
         // Try again later if the server is out of reach, or refuses for now.
-        if (!isPassing(error) && !this.#patience.bears(error)) throw error
+        if (!isPassing(error) && !this.#denials.shouldRetry(error)) throw error
       }
-      this.#places.forget(this.#topic.name)
-      await pause(wait, signal)
+      this.#catalog.forget(this.#topic.name)
+      await pauseUnlessAborted(REAL_TIME, backoff.next(), signal)
     }
   }
 
@@ -123,10 +104,10 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
    * Finds the position at which reading begins, once. A stream that ends before the last record is a new one, and is
    * read from its beginning.
    */
-  async #checkStart(place: TopicPlace, deadline: Deadline): Promise<void> {
-    const end = (await streamInfo(this.#api, place.stream, deadline))?.state.last_seq ?? 0
+  async #checkStart(target: TopicStream, deadline: Deadline): Promise<void> {
+    const end = (await streamInfo(this.#api, target.stream, deadline))?.state.last_seq ?? 0
     if (this.#start === undefined) {
-      this.#start = startOf(this.#from, end, place, this.#options.partition)
+      this.#start = startOf(this.#from, end, target, this.#options.partition)
       this.#last = (this.#start.opt_start_seq ?? 1) - 1
     }
     if (this.#last <= end) return
@@ -136,15 +117,15 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   /** Reads until a request for records is lost. Returns whether any request has ended well. */
-  async #follow(link: Link, place: TopicPlace, deadline: Deadline): Promise<boolean> {
-    const { stream, subject } = place
+  async #follow(link: NatsLink, target: TopicStream, deadline: Deadline): Promise<boolean> {
+    const { stream, subject } = target
     const start = this.#last === 0 ? (this.#start ?? { deliver_policy: 'all' }) : atSequence(this.#last + 1)
     const config = readerConfig(`${subject}.${this.#options.partition ?? '*'}`, start)
     await createConsumer(this.#api, stream, config, deadline)
-    this.#patience.begin()
+    this.#denials.admitted()
     const messages: Msg[] = []
     let count = 0
-    const requests: Requests = new Requests(link, { stream, consumer: config.name }, (message) => {
+    const requests: PullRequests = new PullRequests(link, { stream, consumer: config.name }, (message) => {
       // Begin again after a gap: NATS drops messages between servers that lose their connection.
       if (originOf(message).number !== count + 1) return requests.stop()
       count += 1
@@ -158,7 +139,7 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
         let end = await requests.next({ count: this.#options.batch, waitMs: 0 })
         while (end === 'done' && requests.missing > 0) end = await requests.next({ count: 0, waitMs: 0 })
         if (end === 'done' && messages.length === 0) end = await requests.next({ count: 1, waitMs: WAIT_MS })
-        this.#push(messages.splice(0), place)
+        this.#push(messages.splice(0), target)
         if (end !== 'done') return wentWell
       }
     } finally {
@@ -168,14 +149,14 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
   }
 
   async #whenRoom(): Promise<void> {
-    while (this.#feed.size >= MOST_WAITING && !this.#over.signal.aborted) {
+    while (this.#batches.length >= MOST_WAITING && !this.#over.signal.aborted) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
     }
   }
 
-  #push(messages: readonly Msg[], { name, partitions }: TopicPlace): void {
+  #push(messages: readonly Msg[], { name, partitions }: TopicStream): void {
     const batches = new Map<number, ReadRecord[]>()
     let pending = 0
     for (const message of messages) {
@@ -198,15 +179,16 @@ export class Subscription implements AsyncIterator<RecordBatch, undefined> {
     for (const [partition, records] of batches) {
       const waited = pending === 0 ? 0 : Math.max(0, Date.now() - (records.at(-1)?.time ?? 0))
       const lag = { records: pending, ms: waited }
-      this.#feed.push({ topic: name, partition, records, lag, lost: this.#over.signal, commit: async () => {} })
+      this.#batches.push({ topic: name, partition, records, lag, lost: this.#over.signal, commit: async () => {} })
     }
+    this.feed.wake()
   }
 }
 
 /** Returns the offset of the first record of a partition since a time: JetStream tells it when a consumer begins there. */
 export async function offsetSince(
   api: JetStream,
-  { stream, subject }: TopicPlace,
+  { stream, subject }: TopicStream,
   { partition, time }: { readonly partition: number; readonly time: WallMillis },
   deadline: Deadline,
 ): Promise<number> {
@@ -241,12 +223,12 @@ function atSequence(sequence: number): Start {
 }
 
 /**
- * Returns the place in the stream at which reading begins.
+ * Returns the position in the stream at which reading begins.
  *
- * @param end the place of the newest record
+ * @param end the position of the newest record
  * @param only the partition to read, if it is one
  */
-function startOf(from: Position, end: number, { name: topic, partitions }: TopicPlace, only?: number): Start {
+function startOf(from: Position, end: number, { name: topic, partitions }: TopicStream, only?: number): Start {
   if (from === 'earliest') return { deliver_policy: 'all' }
   if (from === 'latest') return atSequence(end + 1)
   if ('time' in from) return { deliver_policy: 'by_start_time', opt_start_time: new Date(from.time).toISOString() }

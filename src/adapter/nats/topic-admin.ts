@@ -13,9 +13,17 @@ import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup
 import { GroupRecord } from '../shared/group/record.ts'
 import type { GroupState, Start } from '../shared/group/state.ts'
 import { ERRORS } from './api.ts'
-import type { Deadline } from './deadline.ts'
+import type { Deadline, NatsClient } from './client.ts'
 import { GroupStore } from './group-store.ts'
-import { describedIn, describedRules, type StreamInfo, type Streams, streamInfo, unless } from './streams.ts'
+import {
+  describedIn,
+  describedRules,
+  findMessage,
+  type StreamInfo,
+  type Streams,
+  streamInfo,
+  unless,
+} from './streams.ts'
 import type { NatsTopics } from './topics.ts'
 
 const NO_LIMIT = Number.POSITIVE_INFINITY
@@ -28,24 +36,19 @@ interface StreamPage {
   readonly streams: readonly StreamInfo[] | null
 }
 
-interface FoundMessage {
-  readonly message: { readonly seq: number; readonly time: string; readonly data?: string }
-}
-
-/** How to find a message: the newest of a subject, or the first from a place on. */
-type Search = { readonly last_by_subj: string } | { readonly next_by_subj: string; readonly seq: number }
-
 export class NatsTopicAdmin implements TopicAdmin {
+  readonly #client: NatsClient
   readonly #streams: Streams
   readonly #topics: NatsTopics
 
   constructor(streams: Streams, topics: NatsTopics) {
+    this.#client = streams.api.client
     this.#streams = streams
     this.#topics = topics
   }
 
   topics(options: CallOptions): Promise<readonly NamedTopic[]> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const topics: NamedTopic[] = []
       for (const { config } of await listStreams(this.#streams, 'topics', deadline)) {
         const { topic: name } = describedIn(config)
@@ -56,7 +59,7 @@ export class NatsTopicAdmin implements TopicAdmin {
   }
 
   partitions({ name, rules }: NamedTopic, options: CallOptions): Promise<readonly PartitionStatus[]> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const { stream, subject } = this.#streams.names.topic(name)
       const filter = { subjects_filter: `${subject}.*` }
       const { state } = (await streamInfo(this.#streams.api, stream, deadline, filter)) ?? {}
@@ -65,8 +68,8 @@ export class NatsTopicAdmin implements TopicAdmin {
         const records = state?.subjects?.[own] ?? 0
         const end = BigInt(state?.last_seq ?? 0)
         if (records === 0) return { partition, first: end, end, records, bytes: 0, newest: undefined }
-        const first = await this.#find(stream, { next_by_subj: own, seq: 1 }, deadline)
-        const last = await this.#find(stream, { last_by_subj: own }, deadline)
+        const first = await findMessage(this.#streams.api, stream, { next_by_subj: own, seq: 1 }, deadline)
+        const last = await findMessage(this.#streams.api, stream, { last_by_subj: own }, deadline)
         return {
           partition,
           first: BigInt((first?.seq ?? 1) - 1),
@@ -74,7 +77,7 @@ export class NatsTopicAdmin implements TopicAdmin {
           records,
           // JetStream counts only the bytes of the whole stream.
           bytes: Math.round(((state?.bytes ?? 0) * records) / (state?.messages ?? 1)),
-          newest: last && Date.parse(last.time),
+          newest: last?.time,
         }
       }
       return Promise.all(Array.from({ length: rules.partitions }, describe))
@@ -82,20 +85,16 @@ export class NatsTopicAdmin implements TopicAdmin {
   }
 
   groups(topic: string, options: CallOptions): Promise<readonly GroupOffsets[]> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       const states = await this.#groupsOf(topic, deadline)
       const { stream, subject } = this.#streams.names.topic(topic)
       const progressOf = async (partition: number, next: Start) => {
         const own = `${subject}.${partition}`
         const committed = Number(next)
-        const first = await this.#find(stream, { next_by_subj: own, seq: committed + 1 }, deadline)
-        const last = first && (await this.#find(stream, { last_by_subj: own }, deadline))
+        const first = await findMessage(this.#streams.api, stream, { next_by_subj: own, seq: committed + 1 }, deadline)
+        const last = first && (await findMessage(this.#streams.api, stream, { last_by_subj: own }, deadline))
         const end = BigInt(last?.seq ?? committed)
-        return {
-          committed: BigInt(committed),
-          end,
-          lagMs: first ? Math.max(0, Date.now() - Date.parse(first.time)) : 0,
-        }
+        return { committed: BigInt(committed), end, lagMs: first ? Math.max(0, Date.now() - first.time) : 0 }
       }
       return Promise.all(states.map((state) => describeGroup(state, Date.now(), progressOf)))
     })
@@ -112,7 +111,7 @@ export class NatsTopicAdmin implements TopicAdmin {
   }
 
   delete(topic: string, options: CallOptions): Promise<void> {
-    return this.#run(options, async (deadline) => {
+    return this.#client.runConnected(options, async (deadline) => {
       checkNoMembers(topic, await this.#groupsOf(topic, deadline), Date.now())
       const { api, names } = this.#streams
       for (const { stream } of [names.groups(topic), names.topic(topic)]) {
@@ -123,15 +122,8 @@ export class NatsTopicAdmin implements TopicAdmin {
     })
   }
 
-  #run<Result>(options: CallOptions, call: (deadline: Deadline) => Promise<Result>): Promise<Result> {
-    return this.#streams.api.client.run(options, async (deadline) => {
-      await this.#streams.api.client.connect(deadline)
-      return call(deadline)
-    })
-  }
-
   #until<Result>(options: CallOptions, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    return this.#run(options, (deadline) => this.#streams.api.client.until(deadline, call))
+    return this.#client.runConnected(options, (deadline) => this.#client.until(deadline, call))
   }
 
   #group(topic: string, group: string): KnownGroup {
@@ -143,16 +135,12 @@ export class NatsTopicAdmin implements TopicAdmin {
     const { stream, subject } = this.#streams.names.groups(topic)
     const info = await streamInfo(this.#streams.api, stream, deadline, { subjects_filter: `${subject}.*` })
     const found = await Promise.all(
-      Object.keys(info?.state.subjects ?? {}).map((own) => this.#find(stream, { last_by_subj: own }, deadline)),
+      Object.keys(info?.state.subjects ?? {}).map((own) =>
+        findMessage(this.#streams.api, stream, { last_by_subj: own }, deadline),
+      ),
     )
-    const texts = found.map((message) => Buffer.from(message?.data ?? '', 'base64').toString())
-    const states = texts.filter((text) => text !== '').map((text): GroupState => JSON.parse(text))
+    const states = found.flatMap((message): GroupState[] => (message?.text ? [JSON.parse(message.text)] : []))
     return states.sort((a, b) => (a.name < b.name ? -1 : 1))
-  }
-
-  async #find(stream: string, search: Search, deadline: Deadline): Promise<FoundMessage['message'] | undefined> {
-    const call = this.#streams.api.call<FoundMessage>(`STREAM.MSG.GET.${stream}`, search, deadline)
-    return (await unless(call, ERRORS.noMessage, ERRORS.streamNotFound))?.message
   }
 }
 

@@ -1,27 +1,27 @@
-/** Finds and creates the places of topics: each topic has a stream, with a subject for each partition. */
+/** Finds and creates the streams of topics: each topic has a stream, with a subject for each partition. */
 
 import { TroupeError } from '../../base/error.ts'
 import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
 import { otherPartitions } from '../../contract/errors.ts'
 import { warnOfChanges } from '../shared/warning.ts'
-import { Places } from './catalog.ts'
-import type { Deadline } from './deadline.ts'
+import { NatsCatalog } from './catalog.ts'
+import type { Deadline } from './client.ts'
 import type { TopicNames } from './names.ts'
 import { ageOf, describedIn, describedRules, type Streams } from './streams.ts'
 
 /** A topic whose stream exists. */
-export interface TopicPlace extends TopicNames {
+export interface TopicStream extends TopicNames {
   readonly name: string
   readonly partitions: number
 }
 
-export type TopicPlaces = Places<NamedTopic, TopicPlace>
+export type TopicCatalog = NatsCatalog<NamedTopic, TopicStream>
 
-export function topicPlaces(streams: Streams): TopicPlaces {
-  return new Places(streams.api.client, (topic, deadline) => prepareTopic(streams, topic, deadline))
+export function topicCatalog(streams: Streams): TopicCatalog {
+  return new NatsCatalog(streams.api.client, (topic, deadline) => prepareTopic(streams, topic, deadline))
 }
 
-async function prepareTopic(streams: Streams, { name, rules }: NamedTopic, deadline: Deadline): Promise<TopicPlace> {
+async function prepareTopic(streams: Streams, { name, rules }: NamedTopic, deadline: Deadline): Promise<TopicStream> {
   const names = streams.names.topic(name)
   const limits = limitsOf(rules)
   const description = JSON.stringify({ topic: name, rules })

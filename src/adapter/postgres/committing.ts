@@ -5,9 +5,9 @@ import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
 import { checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
-import { bytesArray, numbersArray } from './arrays.ts'
 import type { Statement } from './database.ts'
-import { bytesOf, topicOf } from './names.ts'
+import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
 import { columnsOf, full, storable, wholeOf } from './sending.ts'
 import { type Lease, surely } from './settling.ts'
@@ -26,7 +26,7 @@ export interface Committed extends Lease {
 }
 
 export async function commit(
-  { database, defined, own, wakeups }: QueueParts,
+  { database, defined, own, notifier }: QueueParts,
   { queue, id, token }: Committed,
   effects: readonly Effect[],
   options: CallOptions,
@@ -63,11 +63,11 @@ export async function commit(
   }
   if (client !== undefined) await database.runOn(client, COMMIT, values).catch(refuse)
   else {
-    await surely(options, (call) => database.call(call, (signal) => database.run(COMMIT, values, signal)).catch(refuse))
+    await surely(options, (call) => database.query(call, COMMIT, values).catch(refuse))
   }
   for (const topic of [...topics, topicOf('room', queue), ...changes.map(({ map }) => topicOf('map', map))]) {
-    if (client === undefined) wakeups.ring(topic)
-    else await wakeups.ringWithin(client, topic)
+    if (client === undefined) notifier.notify(topic)
+    else await notifier.notifyWithin(client, topic)
   }
 }
 

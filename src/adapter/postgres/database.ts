@@ -1,16 +1,17 @@
 /** Sends statements to PostgreSQL over a pool of connections. */
 
-import { clearTimeout, setTimeout } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client, ClientConfig, Pool, PoolClient } from 'pg'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { CallOptions } from '../../contract/contract.ts'
-import { Calls, orAborted } from '../shared/calls.ts'
+import { atDeadline } from '../../call/deadlines.ts'
+import { orAborted } from '../../call/pause.ts'
+import { isRetryable, type RetryPolicy, retry } from '../../call/retry.ts'
+import type { CallOptions, Receipt } from '../../contract/contract.ts'
+import { Calls } from '../shared/calls.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { type StoredValues, TYPES } from './encoding.ts'
 import { failureOf, LATE, late } from './failure.ts'
 import { loadClient } from './load-client.ts'
-import { TYPES } from './row.ts'
-import type { StoredValues } from './stored-values.ts'
 
 export interface Statement {
   /** The SQL of the statement, in which `@.` stands for the driver's schema. */
@@ -35,8 +36,9 @@ interface DatabaseOptions {
 const CONNECT_MS: Millis = 5000
 /** How long a statement may take until its connection is closed. */
 const ANSWER_MS: Millis = 10_000
-const FIRST_PAUSE_MS: Millis = 20
-const LONGEST_PAUSE_MS: Millis = 1000
+const RETRY: RetryPolicy = { firstMs: 20, longestMs: 1000, isTransient: isRetryable }
+
+export const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 
 export class Database {
   readonly schema: string
@@ -64,17 +66,13 @@ export class Database {
   }
 
   /** Runs a statement, and repeats it as long as it had no effect and may succeed. */
-  async run<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
-    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
-      try {
-        return await this.attempt<Row>(statement, values, signal)
-      } catch (error) {
-        if (signal.aborted || !isTroupeError(error) || !error.retryable) throw error
-        await sleep(pause, undefined, { signal }).catch(() => {})
-        // Report the failure of the last attempt, which says more than the timeout that follows it.
-        if (signal.aborted) throw isTroupeError(signal.reason, 'TIMEOUT') ? error : signal.reason
-      }
-    }
+  run<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
+    return retry(REAL_TIME, RETRY, signal, () => this.attempt<Row>(statement, values, signal))
+  }
+
+  /** Like `run`, for a call that consists of one statement. */
+  query<Row extends object>(options: CallOptions, statement: Statement, values: Values): Promise<Row[]> {
+    return this.call(options, (signal) => this.run<Row>(statement, values, signal))
   }
 
   /** Runs a statement once. */
@@ -100,7 +98,7 @@ export class Database {
 
   /** Opens a connection that the caller ends. It emits `end` when it is lost. */
   async dial(name = 'troupe'): Promise<Client> {
-    const { Client: PgClient } = await this.#load()
+    const { Client: PgClient } = await loadClient(this.#config.password)
     const client = new PgClient({ ...this.#config, application_name: name })
     client.on('error', () => {})
     await client.connect()
@@ -137,7 +135,7 @@ export class Database {
   }
 
   async #open(): Promise<Pool> {
-    const { Client: PgClient, Pool: PgPool } = await this.#load().catch((error: unknown) => {
+    const { Client: PgClient, Pool: PgPool } = await loadClient(this.#config.password).catch((error: unknown) => {
       this.#pool = undefined
       throw error
     })
@@ -159,7 +157,7 @@ export class Database {
       const end = (isBroken: boolean): void => {
         if (isOver) return
         isOver = true
-        clearTimeout(timer)
+        timer.cancel()
         signal.removeEventListener('abort', aborted)
         client.release(isBroken)
       }
@@ -171,7 +169,7 @@ export class Database {
         if (isTroupeError(signal.reason, 'TIMEOUT', 'CLOSED')) end(true)
         reject(signal.reason)
       }
-      const timer = setTimeout(() => giveUp(late()), ANSWER_MS)
+      const timer = atDeadline(REAL_TIME, performance.now() + ANSWER_MS, () => giveUp(late()))
       signal.addEventListener('abort', aborted, { once: true })
       client.query(query as { text: string }).then(
         ({ rows }) => {
@@ -184,9 +182,5 @@ export class Database {
         },
       )
     })
-  }
-
-  #load(): ReturnType<typeof loadClient> {
-    return loadClient(this.#config.password)
   }
 }

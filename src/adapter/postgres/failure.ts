@@ -1,7 +1,7 @@
 /** Turns the errors of PostgreSQL and its client into those of the driver contract. */
 
-import { randomUUID } from 'node:crypto'
 import { type ErrorCode, isTroupeError, TroupeError } from '../../base/error.ts'
+import { outcomeUnknown } from '../shared/errors.ts'
 
 interface Kind {
   /** The beginnings of the SQLSTATE codes of this kind of error (PostgreSQL's documentation, appendix A). */
@@ -81,10 +81,9 @@ export function failureOf(error: unknown, { mayHaveHappened }: { readonly mayHav
 }
 
 export function unclear(cause: unknown): TroupeError {
-  return new TroupeError(
-    'OUTCOME_UNKNOWN',
+  return outcomeUnknown(
     'PostgreSQL did not answer a write: it may have happened, or may still happen. Read the data to find out.',
-    { cause, details: { operationId: randomUUID() } },
+    cause,
   )
 }
 

@@ -8,11 +8,12 @@ import { headerOf, NO_RESULT, WAITING_FOR_CHILDREN } from '../../contract/conven
 import { messageId, readMessageId } from '../../contract/convention/message.ts'
 import { deadLetter, removedMessage } from '../../contract/errors.ts'
 import { refusalOf } from './committing.ts'
-import type { Statement } from './database.ts'
+import { RECEIPT, type Statement } from './database.ts'
+import { bytesOf } from './encoding.ts'
 import type { PostgresMessages } from './messages.ts'
-import { bytesOf, topicOf } from './names.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
-import { columnsOf, RECEIPT, storable } from './sending.ts'
+import { columnsOf, storable } from './sending.ts'
 
 const SEND: Statement = {
   text: `SELECT * FROM @.send_flow(${Array.from({ length: 14 }, (_, at) => `$${at + 1}`).join(', ')})`,
@@ -35,7 +36,7 @@ export class PostgresFlows implements Flows {
 
   async sendFlow({ queue, name, message, children }: OutgoingFlow, options: CallOptions): Promise<Sent> {
     checkInteger('the number of children', children.length, 1, CHILDREN_LIMIT)
-    const { database, defined, own, wakeups } = this.#parts
+    const { database, defined, own, notifier } = this.#parts
     own.refuse('a flow')
     const queues = [queue, ...children.map((child) => child.queue)]
     for (const each of queues) await defined.define(each)
@@ -52,10 +53,8 @@ export class PostgresFlows implements Flows {
       ...columnsOf(messages.map((each) => storable(each, database.values))),
     ]
     try {
-      const [sent] = await database.call(options, (signal) =>
-        database.run<{ id: bigint; isDuplicate: boolean }>(SEND, values, signal),
-      )
-      for (const each of new Set(queues.map((target) => target.name))) wakeups.ring(topicOf('queue', each))
+      const [sent] = await database.query<{ id: bigint; isDuplicate: boolean }>(options, SEND, values)
+      for (const each of new Set(queues.map((target) => target.name))) notifier.notify(topicOf('queue', each))
       return { id: messageId(0, Number(sent?.id)), isDuplicate: sent?.isDuplicate === true, receipt: RECEIPT }
     } catch (error) {
       throw refusalOf(error, name)
@@ -65,19 +64,17 @@ export class PostgresFlows implements Flows {
   async children(queue: string, id: string, options: CallOptions): Promise<readonly (Uint8Array | undefined)[]> {
     const { database } = this.#parts
     const { number } = readMessageId(id, 1)
-    const rows = await database.call(options, (signal) =>
-      database.run<{ result: Uint8Array | null }>(CHILDREN, [queue, number], signal),
-    )
+    const rows = await database.query<{ result: Uint8Array | null }>(options, CHILDREN, [queue, number])
     return rows.map(({ result }) => result ?? undefined)
   }
 
   result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
     const late = `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`
-    const { database, wakeups } = this.#parts
+    const { database, notifier } = this.#parts
     return database.call(
       options,
       (signal) =>
-        wakeups.during(topicOf('room', queue), async (bell) => {
+        notifier.during(topicOf('room', queue), async (wakeup) => {
           // The database keeps no trace of a removed message. But a request that is done always leaves a result.
           for (let isRequest = false; ; ) {
             const message = await this.#messages.inspect(queue, id, { signal, timeout: Number.POSITIVE_INFINITY })
@@ -85,7 +82,7 @@ export class PostgresFlows implements Flows {
             if (message === undefined || message.state === 'done') return message?.result
             if (message.state === 'dead') throw deadLetter(queue, message)
             isRequest = message.headers[REQUEST_HEADER] !== undefined
-            await bell.wait(signal)
+            await wakeup.wait(signal)
             signal.throwIfAborted()
           }
         }),

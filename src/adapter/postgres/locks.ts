@@ -8,13 +8,12 @@ import type { Millis } from '../../base/time.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../contract/contract.ts'
 import { otherPermits } from '../../contract/errors.ts'
-import { Patience } from '../shared/denial.ts'
-import type { Bell } from './bell.ts'
+import type { Wakeup } from '../shared/wakeup.ts'
+import { denialRetry } from '../shared/warning.ts'
 import type { Database, Statement } from './database.ts'
-import { newId } from './id.ts'
-import type { LeaseKeeper } from './lease-renewer.ts'
-import { bytesOf, textOf, topicOf } from './names.ts'
-import type { Wakeups } from './notifier.ts'
+import { bytesOf, newId, textOf } from './encoding.ts'
+import type { PostgresLeases } from './leases.ts'
+import { type PostgresNotifier, topicOf } from './notifier.ts'
 
 /** The statement that acquires a lock. It has the same effect if it is repeated. */
 const ACQUIRE: Statement = { text: 'SELECT * FROM @.acquire($1, $2, $3, $4, $5, $6, $7, $8)', isWrite: false }
@@ -38,13 +37,13 @@ interface Candidate {
 
 export class PostgresLocks implements Locks, Elections {
   readonly #database: Database
-  readonly #wakeups: Wakeups
-  readonly #keeper: LeaseKeeper
+  readonly #notifier: PostgresNotifier
+  readonly #leases: PostgresLeases
 
-  constructor(database: Database, wakeups: Wakeups, keeper: LeaseKeeper) {
+  constructor(database: Database, notifier: PostgresNotifier, leases: PostgresLeases) {
     this.#database = database
-    this.#wakeups = wakeups
-    this.#keeper = keeper
+    this.#notifier = notifier
+    this.#leases = leases
   }
 
   async acquire(name: string, options: AcquireOptions): Promise<Hold> {
@@ -54,7 +53,7 @@ export class PostgresLocks implements Locks, Elections {
     try {
       return await this.#database.call(
         options,
-        (signal) => this.#wakeups.during(topic, (bell) => this.#acquire(name, holder, options, { bell, signal })),
+        (signal) => this.#notifier.during(topic, (wakeup) => this.#acquire(name, holder, options, { wakeup, signal })),
         late,
       )
     } catch (error) {
@@ -66,16 +65,12 @@ export class PostgresLocks implements Locks, Elections {
   }
 
   async verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {
-    const [row] = await this.#database.call(options, (signal) =>
-      this.#database.run<{ isHeld: boolean }>(VERIFY, [bytesOf(name), token], signal),
-    )
+    const [row] = await this.#database.query<{ isHeld: boolean }>(options, VERIFY, [bytesOf(name), token])
     return row?.isHeld === true
   }
 
   async locks(options: CallOptions): Promise<readonly LockStatus[]> {
-    const candidates = await this.#database.call(options, (signal) =>
-      this.#database.run<Candidate>(STATUS, [null], signal),
-    )
+    const candidates = await this.#database.query<Candidate>(options, STATUS, [null])
     const byName = new Map<string, Candidate[]>()
     for (const candidate of candidates) {
       const name = textOf(candidate.name)
@@ -95,22 +90,22 @@ export class PostgresLocks implements Locks, Elections {
 
   async *#observe(name: string, signal: AbortSignal): AsyncGenerator<LockStatus, void> {
     const topic = topicOf('lock', name)
-    const bell = this.#wakeups.add(topic)
-    const patience = new Patience(`the observer of '${name}'`)
+    const wakeup = this.#notifier.add(topic)
+    const denials = denialRetry(`the observer of '${name}'`)
     try {
       for (let last = ''; ; ) {
-        const candidates = await patience.read(
+        const candidates = await denials.poll(
           () => this.#database.run<Candidate>(STATUS, [bytesOf(name)], signal),
           signal,
         )
         const state = candidates.map(({ token }) => token ?? 'waits').join()
         if (last !== `=${state}`) yield statusOf(name, candidates)
         last = `=${state}`
-        await bell.wait(signal)
+        await wakeup.wait(signal)
         signal.throwIfAborted()
       }
     } finally {
-      this.#wakeups.remove(topic, bell)
+      this.#notifier.remove(topic, wakeup)
     }
   }
 
@@ -118,33 +113,33 @@ export class PostgresLocks implements Locks, Elections {
     name: string,
     holder: bigint,
     { permits, of, value, ttl, lockDelay, wait }: AcquireOptions,
-    { bell, signal }: { readonly bell: Bell; readonly signal: AbortSignal },
+    { wakeup, signal }: { readonly wakeup: Wakeup; readonly signal: AbortSignal },
   ): Promise<Hold> {
     const values = [holder, bytesOf(name), permits, of, value, Math.ceil(ttl), Math.ceil(lockDelay), wait]
-    const patience = new Patience(`the request for '${name}'`)
+    const denials = denialRetry(`the request for '${name}'`)
     let sentAt: Millis = 0
     const ask = (): Promise<{ token: bigint | null; other: bigint | null }[]> => {
       sentAt = performance.now()
       return this.#database.run(ACQUIRE, values, signal)
     }
     for (;;) {
-      const [row] = await patience.read(ask, signal)
+      const [row] = await denials.poll(ask, signal)
       const { token = null, other = null } = row ?? {}
       if (other !== null) throw otherPermits(name, Number(other))
       if (token !== null) {
         const release: Hold['release'] = ({ to, ...call }) => this.#end(name, holder, call, to)
-        return { name, token, lost: this.#keeper.keep(holder, ttl, sentAt), release }
+        return { name, token, lost: this.#leases.keep(holder, ttl, sentAt), release }
       }
       if (!wait) throw new TroupeError('LOCKED', `the lock '${name}' is held: try again later, or wait for it`)
       // Ask again after a while, which also renews the place in the line.
-      await bell.wait(signal, ttl / 3)
+      await wakeup.wait(signal, ttl / 3)
       signal.throwIfAborted()
     }
   }
 
   async #end(name: string, holder: bigint, options?: CallOptions, successor?: Uint8Array): Promise<void> {
-    await this.#keeper.end(holder, options, successor)
-    this.#wakeups.ring(topicOf('lock', name))
+    await this.#leases.end(holder, options, successor)
+    this.#notifier.notify(topicOf('lock', name))
   }
 }
 

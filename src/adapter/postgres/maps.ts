@@ -1,6 +1,6 @@
 /** Provides maps in PostgreSQL: each entry is a row. */
 
-import { TroupeError } from '../../base/error.ts'
+import type { TroupeError } from '../../base/error.ts'
 import type {
   Absent,
   CallOptions,
@@ -17,19 +17,18 @@ import type {
   Written,
 } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
+import { leaseEnded } from '../shared/errors.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
-import { bytesArray, numbersArray } from './arrays.ts'
-import { Batches, NamedBatches } from './batches.ts'
-import type { Database, Statement } from './database.ts'
-import { bytesOf, topicOf } from './names.ts'
-import type { Wakeups } from './notifier.ts'
+import { PostgresBatches } from './batches.ts'
+import { type Database, RECEIPT, type Statement } from './database.ts'
+import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { type PostgresNotifier, topicOf } from './notifier.ts'
 import type { OwnTransactions } from './own-transactions.ts'
 import { scan } from './scan.ts'
 
-const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 /** The answer about a read that would also accept an older value: the server always has the newest one. */
 const LOCAL: Receipt = { ...RECEIPT, guarantee: 'local' }
-const READ_LANES = 4
+const CONCURRENT_READS = 4
 
 const READ: Statement = { text: 'SELECT * FROM @.read($1, $2)', isWrite: false }
 const WRITE: Statement = { text: 'SELECT * FROM @.write($1, $2, $3, $4, $5, $6, $7)', isWrite: true }
@@ -70,27 +69,27 @@ interface Changed {
 
 export class PostgresMaps implements Maps {
   readonly #database: Database
-  readonly #wakeups: Wakeups
+  readonly #notifier: PostgresNotifier
   readonly #own: OwnTransactions
-  readonly #reads: Batches<Place, StoredValue | Absent>
-  readonly #writes: NamedBatches<Change, Changed>
+  readonly #reads: PostgresBatches<Place, StoredValue | Absent>
+  readonly #writes: PostgresBatches<Change, Changed>
 
-  constructor(database: Database, wakeups: Wakeups, own: OwnTransactions, starts: WatchStarts) {
+  constructor(database: Database, notifier: PostgresNotifier, own: OwnTransactions, starts: WatchStarts) {
     this.#database = database
     this.#own = own
-    this.#wakeups = wakeups
-    this.#reads = new Batches(database.calls, {
-      send: (places, signal) => this.#read(places, signal),
-      lanes: READ_LANES,
+    this.#notifier = notifier
+    this.#reads = new PostgresBatches(database.calls, {
+      send: (_, places, signal) => this.#read(places, signal),
+      concurrency: CONCURRENT_READS,
       isWrite: false,
       bytesOf: ({ key }) => key.length,
     })
-    this.#writes = new NamedBatches(database.calls, {
+    this.#writes = new PostgresBatches(database.calls, {
       send: async (map, changes, signal) => {
         await starts.wait(map)
         return this.#write(map, changes, signal)
       },
-      lanes: 1,
+      concurrency: 1,
       isWrite: true,
       bytesOf: ({ key, value }) => key.length + (value?.length ?? 0),
       // Send a write with a fence or lease in a statement of its own, because a statement has one fence or lease for
@@ -100,7 +99,7 @@ export class PostgresMaps implements Maps {
   }
 
   async get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
-    const found = await this.#reads.run({ map, key }, options)
+    const found = await this.#reads.add('', { map, key }, options)
     return options.read === undefined || options.read === 'linearizable' ? found : { ...found, receipt: LOCAL }
   }
 
@@ -122,17 +121,15 @@ export class PostgresMaps implements Maps {
   ): Promise<{ readonly revision: bigint; readonly existed: boolean }> {
     this.#own.refuse('a change of a map')
     const value = change.value && this.#database.values.toStored(change.value)
-    const changed = await this.#writes.run(map, { ...change, value, condition, fence }, call)
+    const changed = await this.#writes.add(map, { ...change, value, condition, fence }, call)
     const present = changed.present ?? 0n
     if (condition !== undefined && condition !== present) throw wrongRevision(condition, present)
     return { revision: changed.revision ?? present, existed: present !== 0n }
   }
 
   async clear(map: string, options: CallOptions): Promise<number> {
-    const [answer] = await this.#database.call(options, (signal) =>
-      this.#database.run<{ count: bigint }>(CLEAR, [map], signal),
-    )
-    this.#wakeups.ring(topicOf('map', map))
+    const [answer] = await this.#database.query<{ count: bigint }>(options, CLEAR, [map])
+    this.#notifier.notify(topicOf('map', map))
     return Number(answer?.count ?? 0)
   }
 
@@ -141,7 +138,7 @@ export class PostgresMaps implements Maps {
   }
 
   list(options: CallOptions): Promise<readonly MapSize[]> {
-    return this.#database.call(options, (signal) => this.#database.run<MapSize>(LIST, [], signal))
+    return this.#database.query<MapSize>(options, LIST, [])
   }
 
   async #read(places: readonly Place[], signal: AbortSignal): Promise<readonly (StoredValue | Absent)[]> {
@@ -169,15 +166,10 @@ export class PostgresMaps implements Maps {
       ],
       signal,
     )
-    if (rows.some(({ revision }) => revision !== null)) this.#wakeups.ring(topicOf('map', map))
-    if (rows.length === 0) return changes.map((change) => outdated(change))
+    if (rows.some(({ revision }) => revision !== null)) this.#notifier.notify(topicOf('map', map))
+    if (rows.length === 0) return changes.map(() => (fence === undefined ? leaseEnded() : fenced(fence)))
     const answers: Changed[] = []
     for (const row of rows) answers[Number(row.at) - 1] = row
     return answers
   }
-}
-
-function outdated({ fence }: Change): TroupeError {
-  if (fence !== undefined) return fenced(fence)
-  return new TroupeError('FENCED', 'the lease has ended: create a new one with `troupe.lease`')
 }

@@ -12,9 +12,9 @@ import type {
   RedriveFilter,
 } from '../../contract/contract.ts'
 import { doneMessage, messageId, readMessageId } from '../../contract/convention/message.ts'
-import { numbersArray } from './arrays.ts'
 import type { Statement, Values } from './database.ts'
-import { bytesOf, textOf, topicOf } from './names.ts'
+import { bytesOf, numbersArray, textOf } from './encoding.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
 import { full } from './sending.ts'
 
@@ -75,7 +75,7 @@ export class PostgresMessages implements Messages {
   ): AsyncGenerator<InspectedMessage> {
     let last = after === undefined ? 0n : numberOf(after)
     for (let left = limit; left > 0; ) {
-      const page = await this.#run<MessageRow>(call, PEEK, [queue, state, last, Math.min(left, PAGE)])
+      const page = await this.#parts.database.query<MessageRow>(call, PEEK, [queue, state, last, Math.min(left, PAGE)])
       for (const row of page) yield this.#inspected(row)
       left -= page.length
       last = page.at(-1)?.id ?? last
@@ -84,15 +84,18 @@ export class PostgresMessages implements Messages {
   }
 
   async find(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined> {
-    const [row] = await this.#run<{ id: bigint | null }>(options, FIND, [queue, bytesOf(deduplicationId)])
+    const [row] = await this.#parts.database.query<{ id: bigint | null }>(options, FIND, [
+      queue,
+      bytesOf(deduplicationId),
+    ])
     return row === undefined || row.id === null ? undefined : idOf(row.id)
   }
 
   async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
     const values = [queue, numberOf(id)]
-    const [row] = await this.#run<MessageRow>(options, INSPECT, values)
+    const [row] = await this.#parts.database.query<MessageRow>(options, INSPECT, values)
     if (row !== undefined) return this.#inspected(row)
-    const [result] = await this.#run<{ value: Uint8Array }>(options, RESULT, values)
+    const [result] = await this.#parts.database.query<{ value: Uint8Array }>(options, RESULT, values)
     return result && doneMessage(id, result.value)
   }
 
@@ -102,8 +105,12 @@ export class PostgresMessages implements Messages {
     { dueAt }: { readonly dueAt: WallMillis },
     options: CallOptions,
   ): Promise<boolean> {
-    const [row] = await this.#run<{ isThere: boolean }>(options, MOVE, [queue, numberOf(id), Math.ceil(dueAt)])
-    this.#ring(queue)
+    const [row] = await this.#parts.database.query<{ isThere: boolean }>(options, MOVE, [
+      queue,
+      numberOf(id),
+      Math.ceil(dueAt),
+    ])
+    this.#notify(queue)
     return row?.isThere === true
   }
 
@@ -128,7 +135,7 @@ export class PostgresMessages implements Messages {
     const count = await this.#count(queue, call, FORGET, values)
     if (to === undefined) return count
     if (count < 0) throw full(to.name)
-    this.#ring(to.name)
+    this.#notify(to.name)
     return count
   }
 
@@ -137,18 +144,13 @@ export class PostgresMessages implements Messages {
   }
 
   async #count(queue: string, options: CallOptions, statement: Statement, values: Values): Promise<number> {
-    const [row] = await this.#run<{ count: bigint }>(options, statement, values)
-    this.#ring(queue)
+    const [row] = await this.#parts.database.query<{ count: bigint }>(options, statement, values)
+    this.#notify(queue)
     return Number(row?.count ?? 0)
   }
 
-  #ring(queue: string): void {
-    for (const kind of ['queue', 'consumers', 'room'] as const) this.#parts.wakeups.ring(topicOf(kind, queue))
-  }
-
-  #run<Row extends object>(options: CallOptions, statement: Statement, values: Values): Promise<Row[]> {
-    const { database } = this.#parts
-    return database.call(options, (signal) => database.run<Row>(statement, values, signal))
+  #notify(queue: string): void {
+    for (const kind of ['queue', 'consumers', 'room'] as const) this.#parts.notifier.notify(topicOf(kind, queue))
   }
 }
 

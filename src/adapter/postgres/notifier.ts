@@ -1,19 +1,22 @@
-/** Rings the bells of this process, which wake its loops, when something changes here or in another process. */
+/** Wakes the loops of this process when something changes here or in another process. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from 'pg'
+import { type Pauses, withJitter } from '../../base/backoff.ts'
 import type { Millis } from '../../base/time.ts'
-import { orAborted } from '../shared/calls.ts'
-import { Bell, type Patience } from './bell.ts'
+import { orAborted, pause, pauseUnlessAborted } from '../../call/pause.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { Wakeup } from '../shared/wakeup.ts'
 import type { Database, PostgresClient, Statement } from './database.ts'
-import { newId } from './id.ts'
+import { newId } from './encoding.ts'
 
+/** The longest topic of a notification, which may have 8000 bytes in all. */
+const TOPIC_LENGTH = 1000
 const RECONNECT_MS: Millis = 500
 const PING_MS: Millis = 10_000
 /** The least time between two statements that notify other processes. */
 const GAP_MS: Millis = 5
-const LISTENING: Patience = { shortest: 1000, longest: 1000 }
-const POLLING: Patience = { shortest: 10, longest: 250 }
+const LISTENING: Pauses = { firstMs: 1000, longestMs: 1000 }
+const POLLING: Pauses = { firstMs: 10, longestMs: 250 }
 const NOTIFY: Statement = { text: 'SELECT pg_notify($1, topic) FROM unnest($2::text[]) topic', isWrite: false }
 
 /**
@@ -27,10 +30,10 @@ const OTHERS: Statement = {
   isWrite: false,
 }
 
-export class Wakeups {
+export class PostgresNotifier {
   readonly #database: Database
   readonly #id = newId().toString(36)
-  readonly #bells = new Map<string, Set<Bell>>()
+  readonly #wakeups = new Map<string, Set<Wakeup>>()
   #unsent = new Set<string>()
   #isSending = false
   /** Whether other processes listen for notifications. */
@@ -42,28 +45,28 @@ export class Wakeups {
     this.#database = database
   }
 
-  /** Calls a loop, and gives it a bell that wakes the loop when the topic changes. */
-  async during<Result>(topic: string, loop: (bell: Bell) => Promise<Result>): Promise<Result> {
-    const bell = this.add(topic)
+  /** Calls a loop, and gives it a wakeup that wakes the loop when the topic changes. */
+  async during<Result>(topic: string, loop: (wakeup: Wakeup) => Promise<Result>): Promise<Result> {
+    const wakeup = this.add(topic)
     try {
-      return await loop(bell)
+      return await loop(wakeup)
     } finally {
-      this.remove(topic, bell)
+      this.remove(topic, wakeup)
     }
   }
 
-  add(topic: string): Bell {
+  add(topic: string): Wakeup {
     if (!this.#hasBegun) void this.#listen()
     this.#hasBegun = true
-    const bell = new Bell(() => (this.#isListening ? LISTENING : POLLING))
-    this.#bells.set(topic, (this.#bells.get(topic) ?? new Set()).add(bell))
-    return bell
+    const wakeup = new Wakeup(() => (this.#isListening ? LISTENING : POLLING))
+    this.#wakeups.set(topic, (this.#wakeups.get(topic) ?? new Set()).add(wakeup))
+    return wakeup
   }
 
-  remove(topic: string, bell: Bell): void {
-    const bells = this.#bells.get(topic)
-    bells?.delete(bell)
-    if (bells?.size === 0) this.#bells.delete(topic)
+  remove(topic: string, wakeup: Wakeup): void {
+    const wakeups = this.#wakeups.get(topic)
+    wakeups?.delete(wakeup)
+    if (wakeups?.size === 0) this.#wakeups.delete(topic)
   }
 
   /**
@@ -77,28 +80,28 @@ export class Wakeups {
     this.#hasOthers = row?.isThere !== false
   }
 
-  /** Rings the bells for a topic, here and in other processes. Call this after the change is committed. */
-  ring(topic: string): void {
-    this.#ringHere(topic)
+  /** Wakes the loops of a topic, here and in other processes. Call this after the change is committed. */
+  notify(topic: string): void {
+    this.#notifyHere(topic)
     if (!this.#hasOthers) return
     this.#unsent.add(topic)
-    if (!this.#isSending) void this.#notify()
+    if (!this.#isSending) void this.#sendUnsent()
   }
 
-  /** Rings all bells, also here, when a transaction of the application commits. */
-  async ringWithin(client: PostgresClient, topic: string): Promise<void> {
+  /** Wakes all loops of a topic, also here, when a transaction of the application commits. */
+  async notifyWithin(client: PostgresClient, topic: string): Promise<void> {
     await this.#database.runOn(client, NOTIFY, [this.#database.schema, [topic]])
   }
 
-  #ringHere(topic: string): void {
-    for (const bell of this.#bells.get(topic) ?? []) bell.ring()
+  #notifyHere(topic: string): void {
+    for (const wakeup of this.#wakeups.get(topic) ?? []) wakeup.wake()
   }
 
   /**
    * Notifies other processes by a statement of its own, apart from the change: PostgreSQL commits transactions that
    * notify one after the other.
    */
-  async #notify(): Promise<void> {
+  async #sendUnsent(): Promise<void> {
     const { schema, calls } = this.#database
     this.#isSending = true
     while (this.#unsent.size > 0 && !calls.closing.aborted) {
@@ -106,7 +109,7 @@ export class Wakeups {
       this.#unsent = new Set()
       // Ignore a failure, because other processes find the change when they look again.
       await this.#database.attempt(NOTIFY, [schema, topics], calls.closing).catch(() => {})
-      await sleep(GAP_MS, undefined, { signal: calls.closing }).catch(() => {})
+      await pauseUnlessAborted(REAL_TIME, GAP_MS, calls.closing)
     }
     this.#isSending = false
   }
@@ -123,7 +126,7 @@ export class Wakeups {
         this.#isListening = false
         client?.end().catch(() => {})
       }
-      await sleep(RECONNECT_MS, undefined, { signal: closing }).catch(() => {})
+      await pauseUnlessAborted(REAL_TIME, withJitter(RECONNECT_MS, REAL_TIME.random), closing)
     }
   }
 
@@ -134,15 +137,13 @@ export class Wakeups {
   async #hear(client: Client, closing: AbortSignal): Promise<boolean> {
     const { rows } = await orAborted(client.query<{ id: number }>('SELECT pg_backend_pid() AS id'), closing)
     if (rows[0]?.id !== (client as Client & { readonly processID?: number }).processID) return false
-    client.on('notification', ({ payload = '' }) => this.#ringHere(payload))
+    client.on('notification', ({ payload = '' }) => this.#notifyHere(payload))
     await orAborted(client.query(`LISTEN ${this.#database.schema}`), closing)
     this.#isListening = true
-    for (const topic of this.#bells.keys()) this.#ringHere(topic)
+    for (const topic of this.#wakeups.keys()) this.#notifyHere(topic)
     for (;;) {
-      await sleep(PING_MS, undefined, { signal: closing })
-      const late = sleep(PING_MS, undefined, { signal: closing }).then(() => Promise.reject(new Error('no answer')))
-      late.catch(() => {})
-      await Promise.race([client.query('SELECT 1'), late])
+      await pause(REAL_TIME, PING_MS, closing)
+      await this.#database.call({ timeout: PING_MS }, (signal) => orAborted(client.query('SELECT 1'), signal))
     }
   }
 }
@@ -150,4 +151,9 @@ export class Wakeups {
 /** Returns the name of the connection on which a process listens. */
 function nameOf(schema: string, id: string): string {
   return `troupe.${schema}.${id}`
+}
+
+/** Returns the topic of notifications about the map, lock or queue with this name. */
+export function topicOf(kind: 'map' | 'lock' | 'queue' | 'consumers' | 'room', name: string): string {
+  return `${kind} ${name.replaceAll('\0', '')}`.slice(0, TOPIC_LENGTH)
 }

@@ -5,16 +5,16 @@ import { badArgument, checkChoice, checkDuration, checkInteger, refuseUnknownOpt
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Connection, Facets } from '../../contract/contract.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
-import { Tender } from './cleaner.ts'
+import { clean } from './cleaner.ts'
 import { Database, type PostgresClient } from './database.ts'
+import { AS_ENCODED, asJson } from './encoding.ts'
 import { PostgresFlows } from './flows.ts'
-import { LeaseKeeper } from './lease-renewer.ts'
 import { PostgresLeases } from './leases.ts'
 import { PostgresLocks } from './locks.ts'
 import { PostgresMaps } from './maps.ts'
 import { PostgresMessages } from './messages.ts'
 import { prepareSchema } from './migration.ts'
-import { Wakeups } from './notifier.ts'
+import { PostgresNotifier } from './notifier.ts'
 import { OwnTransactions } from './own-transactions.ts'
 import { PostgresQueueAdmin } from './queue-admin.ts'
 import type { QueueParts } from './queue-parts.ts'
@@ -22,7 +22,6 @@ import { DefinedQueues } from './queue-rules.ts'
 import { PostgresQueues } from './queues.ts'
 import { PostgresSchedules } from './schedules.ts'
 import { checkSettings, checkWritable } from './settings.ts'
-import { AS_ENCODED, asJson } from './stored-values.ts'
 import { PostgresWatches } from './watches.ts'
 
 /** Options of the driver for PostgreSQL. */
@@ -102,25 +101,25 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
     ...(tls === undefined ? {} : { ssl: tls }),
   }
   const database = new Database(config, { schema, connections, values: codec === 'json' ? asJson() : AS_ENCODED })
-  const wakeups = new Wakeups(database)
+  const notifier = new PostgresNotifier(database)
   const own = new OwnTransactions()
-  const keeper = new LeaseKeeper(database)
   const starts = new WatchStarts()
-  const maps = new PostgresMaps(database, wakeups, own, starts)
-  const locks = new PostgresLocks(database, wakeups, keeper)
-  const tender = new Tender(database, wakeups, historyMs)
+  const maps = new PostgresMaps(database, notifier, own, starts)
+  const leases = new PostgresLeases(database, maps)
+  const locks = new PostgresLocks(database, notifier, leases)
+  let cleaning: Promise<void> | undefined
   const defined = new DefinedQueues(database)
-  const parts: QueueParts = { database, wakeups, defined, own }
+  const parts: QueueParts = { database, notifier, defined, own }
   const queues = new PostgresQueues(parts)
   const messages = new PostgresMessages(parts)
   const schedules = new PostgresSchedules(parts)
   return {
     name: 'postgres',
     maps,
-    watches: new PostgresWatches(database, wakeups, starts),
+    watches: new PostgresWatches(database, notifier, starts),
     locks,
     elections: locks,
-    leases: new PostgresLeases(database, maps, keeper),
+    leases,
     queues,
     queueAdmin: new PostgresQueueAdmin(parts),
     messages,
@@ -131,13 +130,12 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
       database.call({ timeout: CONNECT_MS, ...call }, async (signal) => {
         await checkSettings(database, signal)
         await prepareSchema(database, codec ?? 'troupe', signal)
-        tender.start()
+        cleaning ??= clean(database, notifier, historyMs)
         void schedules.run()
       }),
     ping: (call) => database.call(call, (signal) => checkWritable(database, signal)),
     async close() {
-      tender.stop()
-      await Promise.all([queues.close(), keeper.close()])
+      await Promise.all([queues.close(), leases.close()])
       await database.close()
     },
   }

@@ -11,7 +11,7 @@ import type {
 } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
 import type { Statement } from './database.ts'
-import { topicOf } from './names.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
 
 const NAMES: Statement = { text: "SELECT name FROM @.queues WHERE name <> '' ORDER BY name", isWrite: false }
@@ -46,7 +46,7 @@ export class PostgresQueueAdmin implements QueueAdmin {
   }
 
   queues(options: CallOptions): Promise<readonly NamedQueue[]> {
-    return this.#run(options, NAMES, [])
+    return this.#parts.database.query(options, NAMES, [])
   }
 
   async stats(queue: string, options: CallOptions): Promise<QueueStats> {
@@ -61,45 +61,36 @@ export class PostgresQueueAdmin implements QueueAdmin {
   }
 
   async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
-    await this.#run(options, PAUSE, [queue, isPaused])
-    this.#parts.wakeups.ring(topicOf('queue', queue))
+    await this.#parts.database.query(options, PAUSE, [queue, isPaused])
+    this.#parts.notifier.notify(topicOf('queue', queue))
   }
 
   async purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
-    const [row] = await this.#run<{ count: bigint }>(options, PURGE, [queue, what])
-    this.#parts.wakeups.ring(topicOf('consumers', queue))
-    this.#parts.wakeups.ring(topicOf('room', queue))
+    const [row] = await this.#parts.database.query<{ count: bigint }>(options, PURGE, [queue, what])
+    this.#parts.notifier.notify(topicOf('consumers', queue))
+    this.#parts.notifier.notify(topicOf('room', queue))
     return Number(row?.count ?? 0)
   }
 
   async delete(queue: string, options: CallOptions): Promise<number> {
-    const [row] = await this.#run<{ count: bigint | null }>(options, DROP, [queue])
+    const [row] = await this.#parts.database.query<{ count: bigint | null }>(options, DROP, [queue])
     if (row?.count === null) {
       const { consumers } = await this.stats(queue, options)
-      const schedules = (await this.#run(options, SCHEDULES, [queue])).length
+      const schedules = (await this.#parts.database.query(options, SCHEDULES, [queue])).length
       checkUnused(`queue '${queue}'`, { consumers: consumers.length, schedules })
     }
     this.#parts.defined.forget(queue)
-    this.#parts.wakeups.ring(topicOf('room', queue))
+    this.#parts.notifier.notify(topicOf('room', queue))
     return Number(row?.count ?? 0)
   }
 
   async #stats(queue: string | null, options: CallOptions): Promise<readonly NamedQueueStats[]> {
-    const counts = await this.#run<Counted>(options, COUNT, [queue])
-    const consumers = await this.#run<CountedConsumer>(options, CONSUMERS, [queue])
+    const counts = await this.#parts.database.query<Counted>(options, COUNT, [queue])
+    const consumers = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
     return counts.map((count) => ({
       ...count,
       consumers: consumers.filter((each) => each.queue === count.name).map(({ queue: _queue, ...status }) => status),
     }))
-  }
-
-  #run<Row extends object>(
-    options: CallOptions,
-    statement: Statement,
-    values: readonly (string | boolean | null)[],
-  ): Promise<Row[]> {
-    const { database } = this.#parts
-    return database.call(options, (signal) => database.run<Row>(statement, values, signal))
   }
 }
 

@@ -1,5 +1,6 @@
 /** Tells the database the rules of queues, with the first call and whenever they change. */
 
+import { Once } from '../../call/once.ts'
 import type { NamedQueue, QueueRules } from '../../contract/contract.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { warnOfReplaced } from '../shared/warning.ts'
@@ -31,7 +32,7 @@ const RULES: Readonly<Record<string, keyof QueueRules>> = {
 export class DefinedQueues {
   readonly #database: Database
   readonly #known = new KnownRules()
-  readonly #underWay = new Map<string, Promise<unknown>>()
+  readonly #definitions = new Once<true>()
 
   constructor(database: Database) {
     this.#database = database
@@ -39,17 +40,18 @@ export class DefinedQueues {
 
   /** Returns a promise while the rules of the queue are on their way; undefined if the database has them. */
   define({ name, rules }: NamedQueue): Promise<unknown> | undefined {
-    if (rules === undefined || !this.#known.isNew(name, rules)) return this.#underWay.get(name)
-    const defining = this.#database
-      .call({}, (signal) => this.#database.run<Defined>(DEFINE, [name, rowOf(rules)], signal))
-      .then(([defined]) => warnOfColumns(name, rules, defined?.replaced ?? ''))
-      .catch((error: unknown) => {
+    if (rules === undefined || !this.#known.isNew(name, rules)) return this.#definitions.pending(name)
+    this.#definitions.discard(name)
+    return this.#definitions.refresh(name, async () => {
+      try {
+        const [defined] = await this.#database.query<Defined>({}, DEFINE, [name, rowOf(rules)])
+        warnOfColumns(name, rules, defined?.replaced ?? '')
+        return true
+      } catch (error) {
         this.forget(name)
         throw error
-      })
-      .finally(() => this.#underWay.delete(name))
-    this.#underWay.set(name, defining)
-    return defining
+      }
+    })
   }
 
   /** Forgets the rules of a deleted queue: the next call with rules defines the queue again. */

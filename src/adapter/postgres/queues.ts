@@ -1,9 +1,11 @@
 /** Provides queues in PostgreSQL: each message is a row, which a consumer has under a lease. */
 
 import { performance } from 'node:perf_hooks'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { isTroupeError } from '../../base/error.ts'
+import { withJitter } from '../../base/backoff.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { isRetryable } from '../../call/retry.ts'
 import type {
   CallOptions,
   ConsumeOptions,
@@ -14,16 +16,18 @@ import type {
   Queues,
   Sent,
 } from '../../contract/contract.ts'
+import { messageId } from '../../contract/convention/message.ts'
 import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
-import { numbersArray } from './arrays.ts'
+import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { Wakeup } from '../shared/wakeup.ts'
 import { commit } from './committing.ts'
 import type { Statement } from './database.ts'
-import { HeldRow, type Holder, type TakenRow } from './held-message.ts'
-import { newId } from './id.ts'
-import { textOf, topicOf } from './names.ts'
+import { newId, numbersArray, type StoredValues, textOf } from './encoding.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
 import { Sending } from './sending.ts'
-import { Settling } from './settling.ts'
+import { type Change, type Lease, Settling } from './settling.ts'
 
 const MOST_TAKEN = 1000
 /** How often a consumer tells the database that it is there, and asks whether its messages were taken from it. */
@@ -34,24 +38,36 @@ const PAUSE_MS: Millis = 200
 /** The statement that takes messages. A consumer that asks again with the same token gets the same messages. */
 const TAKE: Statement = { text: 'SELECT * FROM @.take($1, $2, $3, $4, $5)', isWrite: false }
 const GIVE_BACK: Statement = { text: 'SELECT @.give_back($1, $2)', isWrite: false }
-const PATIENCE: Statement = { text: 'SELECT @.patience($1) AS ms', isWrite: false }
+const NEXT_DUE: Statement = { text: 'SELECT @.patience($1) AS ms', isWrite: false }
 const ATTEND: Statement = { text: 'SELECT @.attend($1, $2, $3, $4, $5) AS id', isWrite: false }
 const LEAVE: Statement = { text: 'DELETE FROM @.consumers WHERE id = $1', isWrite: false }
 
-/** A consumer of this process, with the messages that it has. */
-interface Presence {
+interface TakenRow {
   readonly id: bigint
-  readonly queue: NamedQueue
-  readonly name: string
-  readonly held: Map<bigint, HeldRow>
+  /** The key of the message; null if the message has none. */
+  readonly key: Uint8Array | null
+  readonly payload: Uint8Array
+  /** An object as JSON. */
+  readonly headers: string
+  readonly attempt: number
+  readonly sentAt: bigint
+  /** Null for no limit. */
+  readonly leaseMs: bigint | null
+  readonly attemptMs: bigint | null
+}
+
+interface PostgresMessage extends HeldMessage {
+  readonly lease: Lease
+  /** Tells the handler that it has lost the message. */
+  revoke: ((reason: Error) => void) | undefined
 }
 
 export class PostgresQueues implements Queues {
   readonly #parts: QueueParts
   readonly #sending: Sending
   readonly #settling: Settling
-  readonly #consumers = new Consumers()
-  readonly #feeding = new Set<Promise<unknown>>()
+  /** After the end of a consumer, its queue has no trace of it. */
+  readonly #consumers = new Consumers({ awaitsFeeding: true })
 
   constructor(parts: QueueParts) {
     this.#parts = parts
@@ -64,145 +80,176 @@ export class PostgresQueues implements Queues {
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
-    return {
-      [Symbol.asyncIterator]: () => {
-        let ended: Promise<unknown> = Promise.resolve()
-        const consuming = this.#consumers.consume(options, (feed) => {
-          const feeding = this.#feed(queue, options.consumer, feed)
-          ended = feeding.catch(() => {}).finally(() => this.#feeding.delete(ended))
-          this.#feeding.add(ended)
-          return feeding
-        })
-        const deliveries = consuming[Symbol.asyncIterator]()
-        return {
-          next: () => deliveries.next(),
-          // Ends the consumer. Afterwards the queue has no trace of it.
-          return: async () => {
-            await deliveries.return?.()
-            await ended
-            return { done: true, value: undefined }
-          },
-        }
-      },
-    }
+    return this.#consumers.consume(queue.name, options, (feed) =>
+      new PostgresConsumer(this.#parts, this.#settling, queue, options.consumer).run(feed),
+    )
   }
 
   /** Ends all consumers, and resolves when their messages are back in their queues. */
-  async close(): Promise<void> {
-    await this.#consumers.close()
-    await Promise.all(this.#feeding)
+  close(): Promise<void> {
+    return this.#consumers.close()
+  }
+}
+
+class PostgresConsumer implements Settler<PostgresMessage> {
+  readonly supports = ['postpone', 'progress', 'commit'] as const
+  readonly #parts: QueueParts
+  readonly #settling: Settling
+  readonly #queue: NamedQueue
+  readonly #name: string
+  readonly #id = newId()
+  readonly #held = new Map<bigint, PostgresMessage>()
+
+  constructor(parts: QueueParts, settling: Settling, queue: NamedQueue, name: string) {
+    this.#parts = parts
+    this.#settling = settling
+    this.#queue = queue
+    this.#name = name.replaceAll('\0', '')
   }
 
-  async #feed(queue: NamedQueue, name: string, feed: MessageFeed): Promise<void> {
-    const presence: Presence = { id: newId(), queue, name: name.replaceAll('\0', ''), held: new Map() }
-    const { database } = this.#parts
+  async run(feed: MessageFeed): Promise<void> {
+    const { database, notifier } = this.#parts
     // A queue with a consumer cannot be deleted, so the consumer must be known before it gets a message.
-    await this.#findLost(presence)
+    await this.#findLost()
     const over = new AbortController()
-    const attending = this.#attend(presence, over.signal)
+    const attending = notifier.during(topicOf('consumers', this.#queue.name), (wakeup) =>
+      this.#attend(wakeup, over.signal),
+    )
     try {
-      await this.#fetch(presence, feed)
+      await notifier.during(topicOf('queue', this.#queue.name), (wakeup) => this.#fetch(wakeup, feed))
     } finally {
       over.abort()
       await attending
-      await database.call({ timeout: PAUSE_MS }, (signal) => database.run(LEAVE, [presence.id], signal)).catch(() => {})
+      await database.query({ timeout: PAUSE_MS }, LEAVE, [this.#id]).catch(() => {})
     }
   }
 
-  async #fetch(presence: Presence, feed: MessageFeed): Promise<void> {
-    const { database, defined, wakeups } = this.#parts
-    const { queue } = presence
-    const topic = topicOf('queue', queue.name)
-    const bell = wakeups.add(topic)
+  async settle(message: PostgresMessage, outcome: MessageOutcome, options: CallOptions): Promise<void> {
+    const { lease } = message
+    const queue = this.#queue.name
+    // Until a settlement has failed, the consumer does not regard the message as its own.
+    const isEnd = outcome.type !== 'extend' && outcome.type !== 'progress'
+    if (isEnd) this.#held.delete(lease.id)
     try {
-      while (!feed.signal.aborted) {
-        const room = await feed.whenRoom()
-        // Stop here if the consumer has ended: its end makes room, too.
-        if (feed.signal.aborted) return
-        try {
-          await defined.define(queue)
-          if ((await this.#take(presence, Math.min(room, MOST_TAKEN), feed)) > 0) continue
-          const [{ ms } = { ms: null }] = await database.run<{ ms: bigint | null }>(PATIENCE, [queue.name], feed.signal)
-          await bell.wait(feed.signal, ms === null ? undefined : Math.max(1, Number(ms)))
-        } catch (error) {
-          if (!isPassing(error)) throw error
-          await sleep(PAUSE_MS, undefined, { signal: feed.signal }).catch(() => {})
-        }
-      }
-    } finally {
-      wakeups.remove(topic, bell)
+      if (outcome.type === 'acknowledge') await this.#settling.acknowledge(queue, lease, options)
+      else if (outcome.type === 'commit') await commit(this.#parts, { queue, ...lease }, outcome.effects, options)
+      else await this.#settling.change(queue, { ...lease, ...changeOf(outcome) }, options)
+    } catch (error) {
+      if (isEnd) this.#held.set(lease.id, message)
+      throw error
     }
   }
 
-  /** Takes messages for a consumer, and returns their number. */
-  async #take(presence: Presence, room: number, feed: MessageFeed): Promise<number> {
-    const { queue, name, held } = presence
-    const { database, wakeups } = this.#parts
+  expired({ lease }: PostgresMessage): void {
+    this.#held.delete(lease.id)
+  }
+
+  async #fetch(wakeup: Wakeup, feed: MessageFeed): Promise<void> {
+    const { database, defined } = this.#parts
+    const { signal } = feed
+    while (!signal.aborted) {
+      const room = await feed.whenRoom()
+      // Stop here if the consumer has ended: its end makes room, too.
+      if (signal.aborted) return
+      try {
+        await defined.define(this.#queue)
+        if ((await this.#take(Math.min(room, MOST_TAKEN), feed)) > 0) continue
+        const [{ ms } = { ms: null }] = await database.run<{ ms: bigint | null }>(NEXT_DUE, [this.#queue.name], signal)
+        await wakeup.wait(signal, ms === null ? undefined : Math.max(1, Number(ms)))
+      } catch (error) {
+        if (!isRetryable(error)) throw error
+        await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)
+      }
+    }
+  }
+
+  /** Takes messages, and returns their number. */
+  async #take(room: number, feed: MessageFeed): Promise<number> {
+    const { database, notifier } = this.#parts
+    const { name: queue, rules } = this.#queue
     const token = newId()
     const takenAt = performance.now()
-    // Let the statement end even if the consumer has: nobody would know which messages an aborted statement has taken.
-    const rows = await this.#insist((asksAgain) => {
-      const values = [queue.name, room, token, name, asksAgain]
-      return database.attempt<TakenRow>(TAKE, values, database.calls.closing)
-    }, feed.signal)
+    const rows = await this.#ask(room, token, feed.signal)
     if (feed.signal.aborted) {
       if (rows.length === 0) return 0
-      await database.attempt(GIVE_BACK, [queue.name, token], database.calls.closing)
-      wakeups.ring(topicOf('queue', queue.name))
+      await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)
+      notifier.notify(topicOf('queue', queue))
       return 0
     }
-    const holder: Holder = {
-      queue: queue.name,
-      token,
-      held,
-      settling: this.#settling,
-      values: database.values,
-      commit: (effects, lease, call) => commit(this.#parts, { queue: queue.name, ...lease }, effects, call),
-    }
     // In an ordered queue, a second message of a key means that the first one was taken from the consumer.
-    const keys = new Set(Array.from(held.values(), ({ key }) => key))
-    const hasLost = queue.rules?.order !== 'none' && rows.some(({ key }) => key !== null && keys.has(textOf(key)))
-    if (hasLost) await this.#findLost(presence)
+    const keys = new Set(Array.from(this.#held.values(), ({ key }) => key))
+    const hasLost = rules?.order !== 'none' && rows.some(({ key }) => key !== null && keys.has(textOf(key)))
+    if (hasLost) await this.#findLost()
     for (const row of rows) {
-      const message = new HeldRow(row, holder)
-      message.revoke = feed.deliver(message, takenAt)
+      const message = messageOf(row, token, database.values)
+      this.#held.set(row.id, message)
+      message.revoke = feed.deliver(message, this, takenAt)
     }
     return rows.length
   }
 
-  async #insist<Result>(ask: (isAgain: boolean) => Promise<Result>, signal: AbortSignal): Promise<Result> {
+  /**
+   * Asks for messages until the server answers. An attempt runs to its end even if the consumer ends, and one more
+   * follows a failed one: otherwise nobody would know which messages the statement has taken.
+   */
+  async #ask(room: number, token: bigint, signal: AbortSignal): Promise<TakenRow[]> {
+    const { database } = this.#parts
     for (let isAgain = false; ; isAgain = true) {
       try {
-        return await ask(isAgain)
+        const values = [this.#queue.name, room, token, this.#name, isAgain]
+        return await database.attempt<TakenRow>(TAKE, values, database.calls.closing)
       } catch (error) {
-        if (signal.aborted || !isPassing(error)) throw error
-        await sleep(PAUSE_MS, undefined, { signal }).catch(() => {})
+        if (signal.aborted || !isRetryable(error)) throw error
+        await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)
       }
     }
   }
 
-  async #attend(presence: Presence, signal: AbortSignal): Promise<void> {
-    await this.#parts.wakeups.during(topicOf('consumers', presence.queue.name), async (bell) => {
-      while (!signal.aborted) {
-        await bell.wait(signal, ATTEND_MS)
-        if (!signal.aborted) await this.#findLost(presence)
-      }
-    })
+  async #attend(wakeup: Wakeup, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      await wakeup.wait(signal, ATTEND_MS)
+      if (!signal.aborted) await this.#findLost()
+    }
   }
 
   /** Tells the database that the consumer is there, and revokes the messages that others have taken from it. */
-  async #findLost({ id, queue, name, held }: Presence): Promise<void> {
+  async #findLost(): Promise<void> {
     const { database } = this.#parts
-    const present = [...held.values()]
-    const numbers = numbersArray(present.map((message) => message.number))
-    const values = [queue.name, id, name, numbers, numbersArray(present.map(({ token }) => token))]
+    const asked = [...this.#held.values()]
+    const [ids, tokens] = [asked.map(({ lease }) => lease.id), asked.map(({ lease }) => lease.token)]
+    const values = [this.#queue.name, this.#id, this.#name, numbersArray(ids), numbersArray(tokens)]
     // Ignore a failure, because the next round finds the same messages.
     const lost = await database.attempt<{ id: bigint }>(ATTEND, values, database.calls.closing).catch(() => [])
-    for (const { id: number } of lost) held.get(number)?.lose(present)
+    for (const { id } of lost) {
+      const message = this.#held.get(id)
+      // The answer says nothing about a message that was settled or taken again since the question.
+      if (message === undefined || !asked.includes(message)) continue
+      this.#held.delete(id)
+      const reason = `the lease of message ${message.id} is over, because the message was removed, replaced, moved or has expired: stop handling it`
+      message.revoke?.(new TroupeError('LEASE_LOST', reason))
+    }
   }
 }
 
-/** Whether a consumer tries again after this error, because the server will be back or ready. */
-function isPassing(error: unknown): boolean {
-  return isTroupeError(error) && error.retryable
+function messageOf(row: TakenRow, token: bigint, values: StoredValues): PostgresMessage {
+  return {
+    id: messageId(0, Number(row.id)),
+    key: row.key === null ? '' : textOf(row.key),
+    payload: values.fromStored(row.payload),
+    headers: row.headers === '{}' ? {} : JSON.parse(row.headers),
+    attempt: row.attempt,
+    sentAt: Number(row.sentAt),
+    leaseMs: row.leaseMs === null ? Number.POSITIVE_INFINITY : Number(row.leaseMs),
+    attemptMs: row.attemptMs === null ? undefined : Number(row.attemptMs),
+    lease: { id: row.id, token },
+    revoke: undefined,
+  }
+}
+
+function changeOf(outcome: Exclude<MessageOutcome, { type: 'acknowledge' | 'commit' }>): Omit<Change, keyof Lease> {
+  if (outcome.type === 'release') return { kind: 'release', delay: 0, error: undefined }
+  if (outcome.type === 'reject') return { kind: outcome.reason, delay: 0, error: outcome.error }
+  if (outcome.type === 'extend') return { kind: 'extend', delay: outcome.lease, error: undefined }
+  if (outcome.type === 'progress') return { kind: 'progress', delay: 0, error: outcome.value }
+  return { kind: outcome.type, delay: outcome.delay, error: outcome.error }
 }

@@ -2,7 +2,7 @@
 
 import type { KeyRange, ScannedEntry, ScanOptions } from '../../contract/contract.ts'
 import type { Database, Statement } from './database.ts'
-import { bytesOf, textOf } from './names.ts'
+import { bytesOf, textOf } from './encoding.ts'
 
 const FIRST_PAGE = 16
 const LARGEST_PAGE = 1000
@@ -41,9 +41,7 @@ export async function* scan(
   let until = range.until === '' ? null : bytesOf(range.until)
   for (let size = FIRST_PAGE; left > 0; ) {
     const most = Math.min(size, left)
-    const page = await database.call(options, (signal) =>
-      database.run<Entry>(options.reverse ? REVERSE : FORWARDS, [map, from, until, most], signal),
-    )
+    const page = await database.query<Entry>(options, options.reverse ? REVERSE : FORWARDS, [map, from, until, most])
     let bytes = 0
     for (const { key, value, revision } of page) {
       options.signal?.throwIfAborted()

@@ -14,14 +14,11 @@ import {
   type PlannedSchedule,
   ScheduleTimes,
 } from '../../contract/convention/schedule.ts'
-import { bytesArray, numbersArray } from './arrays.ts'
-import { Bell } from './bell.ts'
-import type { Statement, Values } from './database.ts'
-import { bytesOf, textOf, topicOf } from './names.ts'
+import { Wakeup } from '../shared/wakeup.ts'
+import type { Statement } from './database.ts'
+import { bytesArray, bytesOf, numbersArray, textOf } from './encoding.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
-
-/** The longest time until a process finds a schedule that another one has set. */
-const ROUND_MS: Millis = 1000
 
 const COLUMNS = `queue, id, rule::text, payload, next_at::float8 AS "nextAt", version, is_paused AS "isPaused",
   last_firing AS "lastFiring", missed_count::float8 AS "missedCount", skipped_count::float8 AS "skippedCount",
@@ -66,7 +63,8 @@ interface ScheduleRow {
 export class PostgresSchedules implements Schedules {
   readonly #parts: QueueParts
   readonly #times = new ScheduleTimes(planCron)
-  readonly #bell = new Bell(() => ({ shortest: ROUND_MS, longest: ROUND_MS }))
+  /** Ends its wait each second, to find the schedules that other processes have set. */
+  readonly #wakeup = new Wakeup()
 
   constructor(parts: QueueParts) {
     this.#parts = parts
@@ -79,12 +77,12 @@ export class PostgresSchedules implements Schedules {
     const { payload, ...plain } = { ...rule, payload: database.values.toStored(rule.payload) }
     // Try again if another process has changed the schedule at the same time.
     for (let isDone = false; !isDone; ) {
-      const [row] = await this.#run<ScheduleRow>(options, ONE, [queue.name, bytesOf(id)])
+      const [row] = await this.#parts.database.query<ScheduleRow>(options, ONE, [queue.name, bytesOf(id)])
       const known = row && this.#planned(row)
       if (known !== undefined && isSameRule(known.rule, rule)) return
       const now = row?.now ?? (await this.#now(options))
       const next = this.#times.next(rule, known, now)
-      const [answer] = await this.#run<{ isDone: boolean }>(options, SET, [
+      const [answer] = await this.#parts.database.query<{ isDone: boolean }>(options, SET, [
         queue.name,
         bytesOf(id),
         JSON.stringify(plain),
@@ -95,11 +93,11 @@ export class PostgresSchedules implements Schedules {
       ])
       isDone = answer?.isDone === true
     }
-    this.#bell.ring()
+    this.#wakeup.wake()
   }
 
   async unschedule(queue: string, id: string, options: CallOptions): Promise<boolean> {
-    return (await this.#run(options, REMOVE, [queue, bytesOf(id)])).length > 0
+    return (await this.#parts.database.query(options, REMOVE, [queue, bytesOf(id)])).length > 0
   }
 
   async pauseSchedule(
@@ -110,15 +108,15 @@ export class PostgresSchedules implements Schedules {
     const names = [queue, bytesOf(id)]
     // Before a schedule resumes, fire the times that passed during its pause. They have a lower limit for being late
     // than times that passed during an outage.
-    const [row] = isPaused ? [] : await this.#run<ScheduleRow>(options, ONE, names)
+    const [row] = isPaused ? [] : await this.#parts.database.query<ScheduleRow>(options, ONE, names)
     if (row?.isPaused === true) await this.#fire(row, LATENESS_MS.pause)
-    const found = await this.#run(options, PAUSE, [...names, isPaused])
-    this.#bell.ring()
+    const found = await this.#parts.database.query(options, PAUSE, [...names, isPaused])
+    this.#wakeup.wake()
     return found.length > 0
   }
 
   async schedules(options: CallOptions): Promise<readonly ScheduleStatus[]> {
-    const rows = await this.#run<ScheduleRow>(options, ALL, [])
+    const rows = await this.#parts.database.query<ScheduleRow>(options, ALL, [])
     return rows.map((row) => {
       const planned = this.#planned(row)
       const { queue, isPaused, missedCount, skippedCount, lastFiring } = row
@@ -155,14 +153,14 @@ export class PostgresSchedules implements Schedules {
       } catch {
         // Ignore the failure, because the next round tries again.
       }
-      await this.#bell.wait(closing, ms === null ? undefined : Math.max(1, ms))
+      await this.#wakeup.wait(closing, ms === null ? undefined : Math.max(1, ms))
     }
   }
 
-  async #fire(row: ScheduleRow, patience: Millis): Promise<void> {
-    const { database, wakeups } = this.#parts
+  async #fire(row: ScheduleRow, lateness: Millis): Promise<void> {
+    const { database, notifier } = this.#parts
     const planned = this.#planned(row)
-    const { nextAt, missed, due } = this.#times.passed(planned, patience, row.now)
+    const { nextAt, missed, due } = this.#times.passed(planned, lateness, row.now)
     const messages = due.map((at) => firingOf(textOf(row.id), planned.rule, at))
     const values = [
       row.queue,
@@ -175,8 +173,8 @@ export class PostgresSchedules implements Schedules {
       bytesArray(messages.map(({ deduplication }) => bytesOf(deduplication?.id ?? ''))),
     ]
     await database.run(FIRE, values, database.calls.closing)
-    wakeups.ring(topicOf('queue', row.queue))
-    wakeups.ring(topicOf('consumers', row.queue))
+    notifier.notify(topicOf('queue', row.queue))
+    notifier.notify(topicOf('consumers', row.queue))
   }
 
   #planned({ rule, payload, nextAt }: ScheduleRow): PlannedSchedule {
@@ -186,13 +184,8 @@ export class PostgresSchedules implements Schedules {
   }
 
   async #now(options: CallOptions): Promise<WallMillis> {
-    const [row] = await this.#run<{ now: WallMillis }>(options, NEXT, [])
+    const [row] = await this.#parts.database.query<{ now: WallMillis }>(options, NEXT, [])
     return row?.now ?? 0
-  }
-
-  #run<Row extends object>(options: CallOptions, statement: Statement, values: Values): Promise<Row[]> {
-    const { database } = this.#parts
-    return database.call(options, (signal) => database.run<Row>(statement, values, signal))
   }
 }
 

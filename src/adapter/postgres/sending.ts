@@ -5,23 +5,18 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Receipt, Sent } from '../../contract/contract.ts'
+import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../contract/contract.ts'
 import { messageId } from '../../contract/convention/message.ts'
 import { fenced } from '../../contract/errors.ts'
-import { bytesArray, numbersArray } from './arrays.ts'
-import { NamedBatches } from './batches.ts'
-import type { Database, PostgresClient, Statement, Values } from './database.ts'
-import { bytesOf, topicOf } from './names.ts'
-import type { Wakeups } from './notifier.ts'
-import type { OwnTransactions } from './own-transactions.ts'
+import { PostgresBatches } from './batches.ts'
+import { type PostgresClient, RECEIPT, type Statement, type Values } from './database.ts'
+import { bytesArray, bytesOf, numbersArray, type StoredValues } from './encoding.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
-import type { DefinedQueues } from './queue-rules.ts'
-import type { StoredValues } from './stored-values.ts'
 
 /** A sender that waits for room makes its last attempt at least so many milliseconds before a long timeout. */
 const LAST_ATTEMPT_MS = 1000
 
-export const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 const SEND: Statement = {
   text: 'SELECT * FROM @.send($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)',
   isWrite: true,
@@ -46,20 +41,14 @@ interface Answer {
 }
 
 export class Sending {
-  readonly #database: Database
-  readonly #wakeups: Wakeups
-  readonly #defined: DefinedQueues
-  readonly #own: OwnTransactions
-  readonly #batches: NamedBatches<Outgoing, Answer>
+  readonly #parts: QueueParts
+  readonly #batches: PostgresBatches<Outgoing, Answer>
 
-  constructor({ database, wakeups, defined, own }: Pick<QueueParts, 'database' | 'wakeups' | 'defined' | 'own'>) {
-    this.#own = own
-    this.#database = database
-    this.#wakeups = wakeups
-    this.#defined = defined
-    this.#batches = new NamedBatches(database.calls, {
+  constructor(parts: QueueParts) {
+    this.#parts = parts
+    this.#batches = new PostgresBatches(parts.database.calls, {
       send: (queue, items, signal) => this.#send(queue, items, signal),
-      lanes: 1,
+      concurrency: 1,
       isWrite: true,
       bytesOf: ({ message }) => message.payload.length + message.key.length,
       uniqueOf: ({ message, fence }) => (fence === undefined ? (message.deduplication?.id ?? '') : undefined),
@@ -71,16 +60,16 @@ export class Sending {
     message: OutgoingMessage,
     { fence, ...call }: CallOptions & { readonly fence?: Fence },
   ): Promise<Sent> {
-    const stored = storable(message, this.#database.values)
-    const { client } = this.#own
+    const stored = storable(message, this.#parts.database.values)
+    const { client } = this.#parts.own
     if (client !== undefined) return this.#sendWithin(client, queue, { message: stored, fence })
     const { timeout = DEFAULT_TIMEOUT_MS } = call
     const end = performance.now() + timeout
     for (;;) {
       call.signal?.throwIfAborted()
-      await this.#defined.define(queue)
+      await this.#parts.defined.define(queue)
       const left = Math.max(1, end - performance.now())
-      const answer = await this.#batches.run(queue.name, { message: stored, fence }, { ...call, timeout: left })
+      const answer = await this.#batches.add(queue.name, { message: stored, fence }, { ...call, timeout: left })
       if (answer.id !== null) return sentAs(answer)
       // Wait for room if the caller's rules say so. Without rules, those of the queue decide.
       if ((queue.rules?.overflow ?? answer.overflow) !== 'block') throw full(queue.name)
@@ -92,21 +81,21 @@ export class Sending {
 
   /** Sends a message in a transaction of the application, which also carries the notification. */
   async #sendWithin(client: PostgresClient, queue: NamedQueue, outgoing: Outgoing): Promise<Sent> {
-    await this.#own.leave(() => this.#defined.define(queue))
-    const [answer] = await this.#database.runOn<Answer>(client, SEND, valuesOf(queue.name, [outgoing]))
+    await this.#parts.own.leave(() => this.#parts.defined.define(queue))
+    const [answer] = await this.#parts.database.runOn<Answer>(client, SEND, valuesOf(queue.name, [outgoing]))
     if (answer === undefined) throw outgoing.fence === undefined ? full(queue.name) : fenced(outgoing.fence)
     if (answer.id === null) throw full(queue.name)
-    await this.#wakeups.ringWithin(client, topicOf('queue', queue.name))
+    await this.#parts.notifier.notifyWithin(client, topicOf('queue', queue.name))
     return sentAs(answer)
   }
 
   #room(queue: string, call: CallOptions): Promise<void> {
     const late = 'the queue stayed full until the timeout, and nothing was sent: try again later, or add workers'
-    return this.#database.call(
+    return this.#parts.database.call(
       call,
       (signal) =>
-        this.#wakeups.during(topicOf('room', queue), async (bell) => {
-          await bell.wait(signal)
+        this.#parts.notifier.during(topicOf('room', queue), async (wakeup) => {
+          await wakeup.wait(signal)
           signal.throwIfAborted()
         }),
       late,
@@ -118,12 +107,12 @@ export class Sending {
     items: readonly Outgoing[],
     signal: AbortSignal,
   ): Promise<readonly (Answer | TroupeError)[]> {
-    const answers = await this.#database.attempt<Answer>(SEND, valuesOf(queue, items), signal)
+    const answers = await this.#parts.database.attempt<Answer>(SEND, valuesOf(queue, items), signal)
     const [{ fence } = { fence: undefined }] = items
     if (answers.length === 0 && fence !== undefined) return items.map(() => fenced(fence))
-    this.#wakeups.ring(topicOf('queue', queue))
+    this.#parts.notifier.notify(topicOf('queue', queue))
     const mayRevoke = answers.some(({ isDuplicate, overflow }) => isDuplicate || overflow === 'drop-oldest')
-    if (mayRevoke) this.#wakeups.ring(topicOf('consumers', queue))
+    if (mayRevoke) this.#parts.notifier.notify(topicOf('consumers', queue))
     return answers
   }
 }

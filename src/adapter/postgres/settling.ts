@@ -5,15 +5,13 @@ import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { CallOptions, DeathReason } from '../../contract/contract.ts'
 import { staleDelivery } from '../../contract/errors.ts'
-import { bytesArray, numbersArray } from './arrays.ts'
-import { NamedBatches } from './batches.ts'
-import type { Database, PostgresClient, Statement } from './database.ts'
-import { topicOf } from './names.ts'
-import type { Wakeups } from './notifier.ts'
-import type { OwnTransactions } from './own-transactions.ts'
+import { PostgresBatches } from './batches.ts'
+import type { PostgresClient, Statement } from './database.ts'
+import { bytesArray, numbersArray } from './encoding.ts'
+import { topicOf } from './notifier.ts'
 import type { QueueParts } from './queue-parts.ts'
 
-const LANES = 2
+const CONCURRENT_STATEMENTS = 2
 const ACKNOWLEDGE: Statement = { text: 'SELECT @.acknowledge($1, $2, $3) AS id', isWrite: true }
 const SETTLE: Statement = { text: 'SELECT @.settle($1, $2, $3, $4, $5, $6) AS id', isWrite: true }
 
@@ -24,9 +22,9 @@ export interface Lease {
 }
 
 /** The change of a message when it is settled. With a reason of its death, the message becomes a dead letter. */
-export type Settlement = 'extend' | 'progress' | 'release' | 'retry' | 'postpone' | DeathReason
+type Settlement = 'extend' | 'progress' | 'release' | 'retry' | 'postpone' | DeathReason
 
-interface Change extends Lease {
+export interface Change extends Lease {
   readonly kind: Settlement
   readonly delay: Millis
   /** The error of the failed attempt, or the progress of the handler. */
@@ -34,24 +32,21 @@ interface Change extends Lease {
 }
 
 export class Settling {
-  readonly #database: Database
-  readonly #wakeups: Wakeups
-  readonly #own: OwnTransactions
-  readonly #done: NamedBatches<Lease, true>
-  readonly #changes: NamedBatches<Change, true>
+  readonly #parts: QueueParts
+  readonly #done: PostgresBatches<Lease, true>
+  readonly #changes: PostgresBatches<Change, true>
 
-  constructor({ database, wakeups, own }: QueueParts) {
-    this.#own = own
-    this.#database = database
-    this.#wakeups = wakeups
+  constructor(parts: QueueParts) {
+    const { database } = parts
+    this.#parts = parts
     // A statement answers with the ids of messages, so it can have only one delivery of each.
-    const shared = { lanes: LANES, isWrite: true, uniqueOf: ({ id }: Lease) => `${id}` }
-    this.#done = new NamedBatches<Lease, true>(database.calls, {
+    const shared = { concurrency: CONCURRENT_STATEMENTS, isWrite: true, uniqueOf: ({ id }: Lease) => `${id}` }
+    this.#done = new PostgresBatches<Lease, true>(database.calls, {
       ...shared,
       send: (queue, leases) => this.#settle(ACKNOWLEDGE, queue, leases),
       bytesOf: () => 0,
     })
-    this.#changes = new NamedBatches<Change, true>(database.calls, {
+    this.#changes = new PostgresBatches<Change, true>(database.calls, {
       ...shared,
       send: (queue, changes) => this.#settle(SETTLE, queue, changes, changeValues(changes)),
       bytesOf: ({ error }) => error?.length ?? 0,
@@ -59,21 +54,21 @@ export class Settling {
   }
 
   acknowledge(queue: string, lease: Lease, options: CallOptions): Promise<void> {
-    const { client } = this.#own
+    const { client } = this.#parts.own
     if (client !== undefined) return this.#acknowledgeWithin(client, queue, lease)
-    return surely(options, (call) => this.#done.run(queue, lease, call))
+    return surely(options, (call) => this.#done.add(queue, lease, call))
   }
 
   async #acknowledgeWithin(client: PostgresClient, queue: string, { id, token }: Lease): Promise<void> {
     const values = [queue, numbersArray([id]), numbersArray([token])]
-    const settled = await this.#database.runOn(client, ACKNOWLEDGE, values)
+    const settled = await this.#parts.database.runOn(client, ACKNOWLEDGE, values)
     if (settled.length === 0) throw staleDelivery(`0.${id}`)
-    await this.#wakeups.ringWithin(client, topicOf('queue', queue))
+    await this.#parts.notifier.notifyWithin(client, topicOf('queue', queue))
   }
 
   async change(queue: string, change: Change, options: CallOptions): Promise<void> {
-    this.#own.refuse('a failure or the return of a message')
-    await surely(options, (call) => this.#changes.run(queue, change, call))
+    this.#parts.own.refuse('a failure or the return of a message')
+    await surely(options, (call) => this.#changes.add(queue, change, call))
   }
 
   async #settle(
@@ -82,14 +77,14 @@ export class Settling {
     leases: readonly Lease[],
     more: readonly (Uint8Array | readonly string[])[] = [],
   ): Promise<readonly (true | TroupeError)[]> {
-    const { closing } = this.#database.calls
+    const { closing } = this.#parts.database.calls
     const [ids, tokens] = [leases.map(({ id }) => id), leases.map(({ token }) => token)]
     const values = [queue, numbersArray(ids), numbersArray(tokens), ...more]
     const settled = new Set(
-      (await this.#database.attempt<{ id: bigint }>(statement, values, closing)).map(({ id }) => id),
+      (await this.#parts.database.attempt<{ id: bigint }>(statement, values, closing)).map(({ id }) => id),
     )
-    this.#wakeups.ring(topicOf('queue', queue))
-    this.#wakeups.ring(topicOf('room', queue))
+    this.#parts.notifier.notify(topicOf('queue', queue))
+    this.#parts.notifier.notify(topicOf('room', queue))
     return ids.map((id) => settled.has(id) || staleDelivery(`0.${id}`))
   }
 }

@@ -4,11 +4,11 @@ import { TroupeError } from '../../base/error.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
-import { Patience } from '../shared/denial.ts'
+import { denialRetry } from '../shared/warning.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { Database, Statement } from './database.ts'
-import { bytesOf, textOf, topicOf } from './names.ts'
-import type { Wakeups } from './notifier.ts'
+import { bytesOf, textOf } from './encoding.ts'
+import { type PostgresNotifier, topicOf } from './notifier.ts'
 
 const NEWEST: Statement = { text: 'SELECT @.newest($1) AS revision', isWrite: false }
 const NEXT: Statement = { text: 'SELECT * FROM @.changes_after($1, $2, $3, $4)', isWrite: false }
@@ -23,12 +23,12 @@ interface StoredChange {
 
 export class PostgresWatches implements Watches {
   readonly #database: Database
-  readonly #wakeups: Wakeups
+  readonly #notifier: PostgresNotifier
   readonly #starts: WatchStarts
 
-  constructor(database: Database, wakeups: Wakeups, starts: WatchStarts) {
+  constructor(database: Database, notifier: PostgresNotifier, starts: WatchStarts) {
     this.#database = database
-    this.#wakeups = wakeups
+    this.#notifier = notifier
     this.#starts = starts
   }
 
@@ -48,16 +48,16 @@ export class PostgresWatches implements Watches {
     signal: AbortSignal,
   ): AsyncGenerator<Change, void> {
     const topic = topicOf('map', map)
-    const bell = this.#wakeups.add(topic)
+    const wakeup = this.#notifier.add(topic)
     try {
       let at = from === undefined ? await this.#starts.add(map, this.#newest(map, signal)) : revisionOf(from)
-      const patience = new Patience(`the watch of '${map}'`)
-      if (from === undefined) patience.begin()
+      const denials = denialRetry(`the watch of '${map}'`)
+      if (from === undefined) denials.admitted()
       await onStanding?.()
       for (;;) {
         const until = range.until === '' ? null : bytesOf(range.until)
         const values = [map, at, bytesOf(range.from), until]
-        const page = await patience.read(() => this.#database.run<StoredChange>(NEXT, values, signal), signal)
+        const page = await denials.poll(() => this.#database.run<StoredChange>(NEXT, values, signal), signal)
         let isIdle = true
         for (const { revision, key, value } of page) {
           if (revision === null) throw compacted(map, at)
@@ -69,11 +69,11 @@ export class PostgresWatches implements Watches {
             ? { type: 'delete', ...change }
             : { type: 'set', ...change, value: this.#database.values.fromStored(value) }
         }
-        if (isIdle) await bell.wait(signal)
+        if (isIdle) await wakeup.wait(signal)
         signal.throwIfAborted()
       }
     } finally {
-      this.#wakeups.remove(topic, bell)
+      this.#notifier.remove(topic, wakeup)
     }
   }
 

@@ -1,24 +1,24 @@
 /** Fetches the messages of a queue for one consumer, over a channel of its own. */
 
 import { clearInterval, setInterval } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
+import { Backoff } from '../../base/backoff.ts'
 import { TurnoverMap } from '../../base/collection/turnover.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { ConsumeOptions, QueueRules } from '../../contract/contract.ts'
 import { staleDelivery } from '../../contract/errors.ts'
 import type { MessageFeed } from '../shared/queue/consumers.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { Envelopes } from './envelope.ts'
-import { type Origin, RabbitmqMessage } from './held-message.ts'
-import type { Link, Session } from './link.ts'
+import { type Origin, type RabbitmqMessage, RabbitmqSettler } from './held-message.ts'
+import { PAUSES, type RabbitmqLink, type Session } from './link.ts'
 import { denialOf } from './refusal.ts'
-import type { Post } from './sender.ts'
-import type { Destination, Topology } from './topology.ts'
+import type { Sender } from './sender.ts'
+import type { Destination, QueueTopology } from './topology.ts'
 
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 2000
 /** How long a channel stays open after its consumer has ended, for messages that are being settled. */
 const SETTLE_MS: Millis = 2000
 /**
@@ -33,9 +33,9 @@ const MOST_PREFETCHED = 65_535
 const FINAL = ['FORBIDDEN', 'CONFLICT', 'UNSUPPORTED', 'CLOSED'] as const
 
 export interface ConsumerParts {
-  readonly link: Link
-  readonly topology: Topology
-  readonly post: Post<Destination>
+  readonly link: RabbitmqLink
+  readonly topology: QueueTopology
+  readonly sender: Sender<Destination>
   readonly envelopes: Envelopes
 }
 
@@ -47,12 +47,13 @@ export async function consume(
 ): Promise<void> {
   const { signal } = feed
   const isOver = (): boolean => signal.aborted || options.draining?.aborted === true
-  for (let pause = FIRST_PAUSE_MS; !isOver(); pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+  const backoff = new Backoff(PAUSES, REAL_TIME.random)
+  while (!isOver()) {
     try {
       const session = await parts.link.lasting(signal)
       await parts.topology.create(session, { queue, delay: 0 })
-      const channel = new ConsumerChannel(session, await session.channel(), { queue, rules, post: parts.post })
-      pause = FIRST_PAUSE_MS
+      const channel = new ConsumerChannel(session, await session.channel(), { queue, rules, sender: parts.sender })
+      backoff.reset()
       if ((await channel.serve(feed, parts.envelopes, options)) === 'idle') continue
     } catch (error) {
       const refusal = denialOf(error, `queue '${queue}'`) ?? error
@@ -61,7 +62,7 @@ export async function consume(
     if (!signal.aborted) {
       // Look for the queue again, because it may have been deleted.
       parts.topology.forget()
-      await sleep(pause, undefined, { signal }).catch(() => undefined)
+      await pauseUnlessAborted(REAL_TIME, backoff.next(), signal)
     }
   }
 }
@@ -69,9 +70,10 @@ export async function consume(
 class ConsumerChannel implements Origin {
   readonly queue: string
   readonly rules: QueueRules
-  readonly post: Post<Destination>
+  readonly sender: Sender<Destination>
   readonly #channel: Channel
   readonly #acknowledgements: Acknowledgements
+  readonly #settler = new RabbitmqSettler(this)
   /** The functions that revoke the messages which are not settled, in the order of their delivery tags. */
   readonly #held = new TurnoverMap<number, (reason: Error) => void>()
   #received = 0
@@ -82,7 +84,11 @@ class ConsumerChannel implements Origin {
   /** Ends the waiting for the end of the consumer. */
   #leave = (): void => {}
 
-  constructor(session: Session, channel: Channel, { queue, rules, post }: Pick<Origin, 'queue' | 'rules' | 'post'>) {
+  constructor(
+    session: Session,
+    channel: Channel,
+    { queue, rules, sender }: Pick<Origin, 'queue' | 'rules' | 'sender'>,
+  ) {
     this.#channel = channel
     this.#acknowledgements = new Acknowledgements({
       channel,
@@ -91,7 +97,7 @@ class ConsumerChannel implements Origin {
     })
     this.queue = queue
     this.rules = rules
-    this.post = post
+    this.sender = sender
   }
 
   /** Resolves when all messages are settled or revoked: after an error, at the end of the consumer, and when it is idle. */
@@ -106,7 +112,7 @@ class ConsumerChannel implements Origin {
       await channel.basicQos({ prefetchCount: Math.min(credit, MOST_PREFETCHED) })
       const { consumerTag } = await channel.basicConsume({ queue: this.queue }, receive)
       const cancel = (): void => void channel.basicCancel(consumerTag).catch(() => undefined)
-      const leave = onAbort(draining, cancel)
+      const leave = whenAborted(draining, cancel)
       const end = await this.#end(feed.signal, cancel)
       this.#leave()
       leave()
@@ -141,14 +147,16 @@ class ConsumerChannel implements Origin {
     if (this.#held.size === 0) this.#settled?.()
   }
 
-  #receive(message: AsyncMessage, feed: MessageFeed, envelopes: Envelopes): void {
+  #receive(original: AsyncMessage, feed: MessageFeed, envelopes: Envelopes): void {
     // Leave this message alone: RabbitMQ gets it back when the channel has closed.
     if (this.#isOver) return
-    const { deliveryTag } = message
+    const { deliveryTag } = original
     if (deliveryTag !== ++this.#received) this.#missed = Math.min(this.#missed, this.#received)
     this.#held.set(deliveryTag, () => undefined)
-    const revoke = feed.deliver(new RabbitmqMessage(message, envelopes.unpack(message), this))
-    this.#held.set(deliveryTag, revoke)
+    const { id, key, payload, headers, attempt, sentAt } = envelopes.unpack(original)
+    const { leaseMs, attemptMs } = this.rules
+    const message = { id, key, payload, headers, attempt, sentAt, leaseMs, attemptMs, original, settled: undefined }
+    this.#held.set(deliveryTag, feed.deliver<RabbitmqMessage>(message, this.#settler))
   }
 
   /** Resolves when the consumer ends or is idle, or when RabbitMQ has ended it and has its messages back. */
@@ -159,7 +167,7 @@ class ConsumerChannel implements Origin {
         if (this.#held.size === 0 && received === this.#received) resolve('idle')
         received = this.#received
       }, IDLE_MS).unref()
-      const leave = onAbort(signal, () => {
+      const leave = whenAborted(signal, () => {
         cancel()
         resolve('ended')
       })
@@ -180,7 +188,7 @@ class ConsumerChannel implements Origin {
       this.#settled = resolve
       this.#channel.on('close', resolve)
     })
-    await Promise.race([settled, sleep(SETTLE_MS, undefined, { signal: late.signal }).catch(() => undefined)])
+    await Promise.race([settled, pauseUnlessAborted(REAL_TIME, SETTLE_MS, late.signal)])
     late.abort()
   }
 
@@ -195,7 +203,7 @@ class ConsumerChannel implements Origin {
 }
 
 /** Calls `run` when the signal aborts, or at once if it has aborted. Returns a function that takes this back. */
-function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
+function whenAborted(signal: AbortSignal | undefined, run: () => void): () => void {
   if (signal?.aborted === true) run()
   else signal?.addEventListener('abort', run, { once: true })
   return () => signal?.removeEventListener('abort', run)

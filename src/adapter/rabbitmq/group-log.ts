@@ -7,11 +7,12 @@
 import { randomUUID } from 'node:crypto'
 import { TroupeError } from '../../base/error.ts'
 import { ValueCodec } from '../../base/value/codec.ts'
+import { orAborted } from '../../call/pause.ts'
 import type { NamedTopic, ReadRecord } from '../../contract/contract.ts'
-import { type Calls, orAborted } from '../shared/calls.ts'
+import type { Calls } from '../shared/calls.ts'
 import type { StoredText, TextStore } from '../shared/group/record.ts'
 import { PartitionReader, type ReaderParts } from './partition-reader.ts'
-import type { Post } from './sender.ts'
+import type { Sender } from './sender.ts'
 import type { Partition } from './streams.ts'
 
 /** How many bytes of records are kept. A new member reads them all. */
@@ -22,7 +23,7 @@ const BATCH = 1000
 
 /** The parts of the driver with which a log is read and written. */
 export interface LogParts extends ReaderParts {
-  readonly post: Post<Partition>
+  readonly sender: Sender<Partition>
   readonly calls: Calls
 }
 
@@ -42,7 +43,7 @@ interface Waiting {
 
 export class GroupLog implements TextStore {
   readonly #parts: LogParts
-  readonly #place: Partition
+  readonly #target: Partition
   readonly #codec = new ValueCodec()
   readonly #ending = new AbortController()
   #isReading = false
@@ -55,16 +56,16 @@ export class GroupLog implements TextStore {
   constructor(parts: LogParts, { name, rules }: NamedTopic, group: string) {
     const topic = { name: `${name}.group.${group}`, rules: { ...rules, partitions: 1, keepBytes: KEPT_BYTES } }
     this.#parts = parts
-    this.#place = { topic, partition: 0 }
+    this.#target = { topic, partition: 0 }
   }
 
   async read(signal: AbortSignal): Promise<StoredText> {
-    await this.#post({}, signal)
+    await this.#append({}, signal)
     return this.#state ?? NONE
   }
 
   replace({ revision }: StoredText, text: string, signal: AbortSignal): Promise<StoredText | undefined> {
-    return this.#post({ replaces: Number(revision), text }, signal)
+    return this.#append({ replaces: Number(revision), text }, signal)
   }
 
   close(): void {
@@ -73,7 +74,7 @@ export class GroupLog implements TextStore {
 
   #follow(): void {
     this.#isReading = true
-    const reader = new PartitionReader(this.#parts, this.#place, 'earliest', () => {
+    const reader = new PartitionReader(this.#parts, this.#target, 'earliest', () => {
       for (const record of reader.take(BATCH)) this.#apply(record)
     })
     reader.run(this.#ending.signal).catch((cause: unknown) => {
@@ -83,7 +84,7 @@ export class GroupLog implements TextStore {
       this.#early.clear()
       const lost = new TroupeError(
         'UNREACHABLE',
-        `cannot read the RabbitMQ stream '${this.#place.topic.name}': check that RabbitMQ runs, and try again`,
+        `cannot read the RabbitMQ stream '${this.#target.topic.name}': check that RabbitMQ runs, and try again`,
         { cause },
       )
       for (const { reject } of this.#waiting.values()) reject(lost)
@@ -94,9 +95,9 @@ export class GroupLog implements TextStore {
    * Adds a record, and waits until it has come back. If that takes too long, the caller has to find out whether the
    * record counts.
    */
-  async #post(content: Omit<Entry, 'id'>, signal: AbortSignal): Promise<StoredText | undefined> {
+  async #append(content: Omit<Entry, 'id'>, signal: AbortSignal): Promise<StoredText | undefined> {
     if (!this.#isReading) this.#follow()
-    const { post, envelopes, calls } = this.#parts
+    const { sender, envelopes, calls } = this.#parts
     const id = randomUUID()
     const returned = new Promise<StoredText | undefined>((resolve, reject) => {
       this.#waiting.set(id, { resolve, reject })
@@ -104,14 +105,14 @@ export class GroupLog implements TextStore {
     returned.catch(() => undefined)
     const record = { key: '', payload: this.#codec.encode({ id, ...content }, Number.POSITIVE_INFINITY), headers: {} }
     const run = async (end: AbortSignal): Promise<StoredText | undefined> => {
-      await post.send(this.#place, envelopes.pack(record, post.addressOf(this.#place)), { signal: end })
+      await sender.send(this.#target, envelopes.pack(record, sender.addressOf(this.#target)), { signal: end })
       return orAborted(returned, end)
     }
     try {
       return await calls.run(
         { signal },
         run,
-        `RabbitMQ did not deliver a record of '${this.#place.topic.name}' in time`,
+        `RabbitMQ did not deliver a record of '${this.#target.topic.name}' in time`,
       )
     } finally {
       this.#waiting.delete(id)

@@ -1,19 +1,23 @@
 /** Keeps a connection to RabbitMQ, which is opened when it is first needed, and again whenever it breaks. */
 
 import { Socket } from 'node:net'
-import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
+import { setImmediate as turn } from 'node:timers/promises'
 import type { Channel, Connection } from 'rabbitmq-client'
+import type { Pauses } from '../../base/backoff.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
+import { retry } from '../../call/retry.ts'
 import { missingClient } from '../../contract/errors.ts'
-import { type Calls, orAborted } from '../shared/calls.ts'
+import type { Calls } from '../shared/calls.ts'
 import { secretOf } from '../shared/secret.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { connectionOptions, type RabbitmqLogin, shownAddress } from './address.ts'
 import { keepBytes } from './body.ts'
 import { dialError, textOf } from './refusal.ts'
 
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 2000
+/** The pauses before a further attempt to connect or to consume. */
+export const PAUSES: Pauses = { firstMs: 50, longestMs: 2000 }
 /** How long `close` waits for the orderly end of a connection. */
 const CLOSE_MS: Millis = 1000
 
@@ -105,13 +109,13 @@ export class Session {
   async close(): Promise<void> {
     const late = new AbortController()
     for (const channel of this.#channels) void channel.close()
-    await Promise.race([this.#connection.close(), sleep(CLOSE_MS, undefined, { signal: late.signal }).catch(() => {})])
+    await Promise.race([this.#connection.close(), pauseUnlessAborted(REAL_TIME, CLOSE_MS, late.signal)])
     late.abort()
     this.#end.abort()
   }
 }
 
-export class Link {
+export class RabbitmqLink {
   readonly #addresses: readonly URL[]
   readonly #login: RabbitmqLogin
   readonly #calls: Calls
@@ -126,7 +130,7 @@ export class Link {
     this.#addresses = addresses
     this.#login = login
     this.#calls = calls
-    this.#next = Math.floor(Math.random() * addresses.length)
+    this.#next = Math.floor(REAL_TIME.random.next() * addresses.length)
   }
 
   /** Aborts when the driver closes. */
@@ -143,13 +147,12 @@ export class Link {
 
   /** Opens the connection like `session`, but tries until that succeeds or the signal aborts. */
   async lasting(signal: AbortSignal): Promise<Session> {
-    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
-      signal.throwIfAborted()
-      try {
-        return await orAborted(this.session(), signal)
-      } catch {
-        await sleep(pause, undefined, { signal }).catch(() => undefined)
-      }
+    try {
+      return await retry(REAL_TIME, { ...PAUSES, isTransient: () => true }, signal, () =>
+        orAborted(this.session(), signal),
+      )
+    } catch {
+      throw signal.reason
     }
   }
 
@@ -192,7 +195,9 @@ export class Link {
    * the old password.
    */
   async #dial(url: URL): Promise<Session> {
-    const { Connection } = await loadClient()
+    const { Connection } = await import('rabbitmq-client').catch((cause: unknown) => {
+      throw missingClient('RabbitMQ', 'rabbitmq-client@5', cause)
+    })
     const { password, ...login } = this.#login
     const secret = password === undefined ? undefined : await secretOf(password, this.#calls)
     const end = new AbortController()
@@ -214,13 +219,5 @@ export class Link {
       this.closing.removeEventListener('abort', abort)
     }
     return session
-  }
-}
-
-async function loadClient(): Promise<Pick<typeof import('rabbitmq-client'), 'Connection'>> {
-  try {
-    return await import('rabbitmq-client')
-  } catch (cause) {
-    throw missingClient('RabbitMQ', 'rabbitmq-client@5', cause)
   }
 }

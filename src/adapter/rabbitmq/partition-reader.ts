@@ -1,20 +1,21 @@
 /** Reads a stream from a position on, also through outages of RabbitMQ. */
 
 import { clearInterval, setInterval } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
+import { Backoff } from '../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
+import type { DenialRetry } from '../../call/denial.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { ReadRecord, SubscribeOptions } from '../../contract/contract.ts'
 import { reportGap } from '../../contract/convention/topic.ts'
-import { Patience } from '../shared/denial.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { denialRetry } from '../shared/warning.ts'
 import { type Envelopes, timeOf } from './envelope.ts'
-import type { Link } from './link.ts'
+import { PAUSES, type RabbitmqLink } from './link.ts'
 import { codeOf, denialOf } from './refusal.ts'
-import { type Partition, type Streams, streamOf } from './streams.ts'
+import { type Partition, type StreamTopology, streamOf } from './streams.ts'
 
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 2000
 /** The most records of a partition that wait in this process. */
 const WINDOW = 256
 /**
@@ -29,8 +30,8 @@ const SECOND_MS: Millis = 1000
 export type Start = 'earliest' | 'latest' | { readonly time: WallMillis } | { readonly offset: bigint }
 
 export interface ReaderParts extends Pick<SubscribeOptions, 'onSkipped'> {
-  readonly link: Link
-  readonly streams: Streams
+  readonly link: RabbitmqLink
+  readonly streams: StreamTopology
   readonly envelopes: Envelopes
 }
 
@@ -42,10 +43,10 @@ interface Waiting {
 
 export class PartitionReader {
   readonly #parts: ReaderParts
-  readonly #place: Partition
+  readonly #target: Partition
   readonly #start: Start
   readonly #arrived: () => void
-  readonly #patience: Patience
+  readonly #denials: DenialRetry
   #waiting: Waiting[] = []
   /** The offset after the last record; undefined before the first one. */
   #next: bigint | undefined
@@ -53,17 +54,17 @@ export class PartitionReader {
   #received = 0
 
   /** @param arrived called for each record */
-  constructor(parts: ReaderParts, place: Partition, start: Start, arrived: () => void) {
+  constructor(parts: ReaderParts, target: Partition, start: Start, arrived: () => void) {
     this.#parts = parts
-    this.#place = place
+    this.#target = target
     this.#start = start
     this.#arrived = arrived
-    this.#patience = new Patience(`the subscription to '${place.topic.name}'`)
+    this.#denials = denialRetry(`the subscription to '${target.topic.name}'`)
     if (typeof start === 'object' && 'offset' in start) this.#next = start.offset
   }
 
   get partition(): number {
-    return this.#place.partition
+    return this.#target.partition
   }
 
   /** Takes the next records, at most `limit`. */
@@ -75,20 +76,21 @@ export class PartitionReader {
 
   /** Reads until the signal aborts. Rejects with errors that do not pass by themselves. */
   async run(signal: AbortSignal): Promise<void> {
-    for (let pause = FIRST_PAUSE_MS; !signal.aborted; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+    const backoff = new Backoff(PAUSES, REAL_TIME.random)
+    while (!signal.aborted) {
       try {
         const session = await this.#parts.link.lasting(signal)
-        await this.#parts.streams.create(session, this.#place)
+        await this.#parts.streams.create(session, this.#target)
         const received = this.#received
         const end = await this.#read(await session.channel(), signal)
-        if (this.#received > received) pause = FIRST_PAUSE_MS
+        if (this.#received > received) backoff.reset()
         if (end === 'idle') continue
       } catch (error) {
-        const refusal = denialOf(error, `topic '${this.#place.topic.name}'`) ?? error
-        if (isTroupeError(refusal) && !this.#patience.bears(refusal)) throw refusal
+        const refusal = denialOf(error, `topic '${this.#target.topic.name}'`) ?? error
+        if (isTroupeError(refusal) && !this.#denials.shouldRetry(refusal)) throw refusal
         if (codeOf(error) === 'NOT_FOUND') this.#parts.streams.forget()
       }
-      await sleep(pause, undefined, { signal }).catch(() => undefined)
+      await pauseUnlessAborted(REAL_TIME, backoff.next(), signal)
     }
   }
 
@@ -103,10 +105,10 @@ export class PartitionReader {
         failure = this.#receive(message, channel)
         if (failure !== undefined) void channel.close()
       }
-      const queue = streamOf(this.#place)
+      const queue = streamOf(this.#target)
       await channel.basicConsume({ queue, arguments: { 'x-stream-offset': this.#from() } }, receive)
       this.#startedAt ??= performance.now()
-      this.#patience.begin()
+      this.#denials.admitted()
       const end = await ended
       if (failure !== undefined) throw failure
       return end
@@ -155,13 +157,13 @@ export class PartitionReader {
 
   /** Returns an error if the stream does not have the records from which reading should go on. */
   #receive(message: AsyncMessage, channel: Channel): TroupeError | undefined {
-    const { topic, partition } = this.#place
+    const { topic, partition } = this.#target
     const offset = BigInt(message.headers?.['x-stream-offset'] ?? 0)
     const done = (): void => {
       if (channel.active) channel.basicAck({ deliveryTag: message.deliveryTag, multiple: true })
     }
     if (this.#next !== undefined && offset < this.#next) {
-      if (offset < this.#next - 1n) return beyondEnd(this.#place, this.#next)
+      if (offset < this.#next - 1n) return beyondEnd(this.#target, this.#next)
       done()
       return undefined
     }

@@ -1,15 +1,18 @@
 /** Publishes messages over a channel, and waits until RabbitMQ has confirmed each of them. */
 
 import { setImmediate } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Channel, Envelope } from 'rabbitmq-client'
+import { Backoff, type Pauses } from '../../base/backoff.ts'
+import { TurnoverSet } from '../../base/collection/turnover.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { type PendingCall, PendingCalls } from '../../call/pending-calls.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
 import type { Backlog } from '../shared/backlog.ts'
-import { type PendingCall, PendingCalls } from '../shared/pending-calls.ts'
-import type { Link, Session } from './link.ts'
+import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
+import type { RabbitmqLink, Session } from './link.ts'
 import { codeOf, requestError, textOf } from './refusal.ts'
 
 export interface Address {
@@ -26,9 +29,8 @@ export interface Letter {
 /** Sends a message again that RabbitMQ has stored nowhere, because its queue is gone. */
 export type Resend = (left: Millis) => Promise<void>
 
-/** The first and the longest pause before a further attempt to open a channel. */
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 1000
+/** The pauses before a further attempt to open a channel. */
+const PAUSES: Pauses = { firstMs: 50, longestMs: 1000 }
 
 /** How long RabbitMQ may confirm nothing until a call that times out ends its channel. */
 const SILENCE_MS: Millis = 8000
@@ -43,19 +45,19 @@ interface Sending extends PendingCall {
 
 /** The parts of the driver that publishers share. */
 export interface PublisherParts {
-  readonly link: Link
+  readonly link: RabbitmqLink
   readonly backlog: Backlog
 }
 
-export class Publisher {
-  readonly #link: Link
+export class RabbitmqPublisher {
+  readonly #link: RabbitmqLink
   readonly #backlog: Backlog
   readonly #forgetExchanges: () => void
   /** The messages that are not confirmed yet, in the order of the calls. */
-  readonly #sendings = new PendingCalls<Sending>({
-    late: (sending) => this.#expire(sending),
-    aborted: (sending) => this.#abort(sending),
-  })
+  readonly #sendings = new TurnoverSet<Sending>()
+  readonly #pending = new PendingCalls<Sending>(BACKGROUND_TIME, (sending, isLate) =>
+    isLate ? this.#expire(sending) : this.#giveUp(sending, sending.signal?.reason),
+  )
   #session: Session | undefined
   #channel: Channel | undefined
   #isRunning = false
@@ -66,7 +68,7 @@ export class Publisher {
   #failure: string | undefined
   /** When the first message was written since RabbitMQ last answered one. */
   #silentSince: Millis | undefined
-  #pause: Millis = FIRST_PAUSE_MS
+  readonly #backoff = new Backoff(PAUSES, REAL_TIME.random)
   readonly #ended = new AbortController()
 
   /**
@@ -96,10 +98,21 @@ export class Publisher {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       if (this.#link.closing.aborted) throw closed()
-      this.#backlog.add(letter.body)
-      const dueAt = performance.now() + timeout
-      const sending: Sending = { letter, signal, dueAt, resolve, reject, resend, isSent: false }
+      this.#backlog.add(letter.body.length)
+      const sending: Sending = {
+        letter,
+        signal,
+        resolve,
+        reject,
+        resend,
+        isSent: false,
+        deadline: 0,
+        deadlineList: undefined,
+        earlier: undefined,
+        later: undefined,
+      }
       this.#sendings.add(sending)
+      this.#pending.add(sending, timeout)
       if (this.#channel === undefined) this.#run()
       else this.#write(this.#channel, sending)
     })
@@ -143,13 +156,12 @@ export class Publisher {
       this.#channel = channel
       this.#failure = undefined
       this.#silentSince = undefined
-      this.#pause = FIRST_PAUSE_MS
+      this.#backoff.reset()
       this.#writeAll()
     } catch (error) {
       this.#failure = textOf(error)
       if (isTroupeError(error, 'UNAUTHENTICATED', 'FORBIDDEN', 'UNSUPPORTED')) this.#refuse(error)
-      await sleep(this.#pause, undefined, { signal: this.#link.closing }).catch(() => undefined)
-      this.#pause = Math.min(this.#pause * 2, LONGEST_PAUSE_MS)
+      await pauseUnlessAborted(REAL_TIME, this.#backoff.next(), this.#link.closing)
     }
   }
 
@@ -198,7 +210,7 @@ export class Publisher {
   }
 
   #sendAgain(sending: Sending): void {
-    if (this.#forget(sending)) sending.resolve(sending.resend(sending.dueAt - performance.now()))
+    if (this.#forget(sending)) sending.resolve(sending.resend(sending.deadline - performance.now()))
   }
 
   #fail(sending: Sending, error: unknown): void {
@@ -220,12 +232,12 @@ export class Publisher {
     for (const sending of this.#sendings) if (!sending.isSent) this.#end(sending, error)
   }
 
-  #abort(sending: Sending): void {
-    this.#end(sending, sending.isSent ? unanswered(sending, sending.signal?.reason) : sending.signal?.reason)
+  #giveUp(sending: Sending, reason: unknown): void {
+    this.#end(sending, sending.isSent ? unanswered(sending, reason) : reason)
   }
 
   #close(): void {
-    for (const sending of this.#sendings) this.#end(sending, sending.isSent ? unanswered(sending, closed()) : closed())
+    for (const sending of this.#pending.clear()) this.#giveUp(sending, closed())
   }
 
   #end(sending: Sending, error: unknown): void {
@@ -235,7 +247,8 @@ export class Publisher {
   /** Forgets a message that was sent. Returns false if the message was given up before. */
   #forget(sending: Sending): boolean {
     if (!this.#sendings.delete(sending)) return false
-    this.#backlog.remove(sending.letter.body)
+    this.#pending.remove(sending)
+    this.#backlog.remove(sending.letter.body.length)
     if (this.#sendings.size === 0) for (const settled of this.#settled.splice(0)) settled()
     return true
   }

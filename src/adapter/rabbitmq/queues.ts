@@ -35,17 +35,17 @@ export class RabbitmqQueues implements Queues {
 
   async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
     this.#rulesOf(queue)
-    const { post, envelopes } = this.#parts
+    const { sender, envelopes } = this.#parts
     const delay = typeof message.delay === 'number' ? message.delay : message.delay.at - Date.now()
-    const place = { queue: queue.name, delay }
-    const letter = envelopes.pack(message, post.addressOf(place))
-    await post.send(place, letter, options)
+    const target = { queue: queue.name, delay }
+    const letter = envelopes.pack(message, sender.addressOf(target))
+    await sender.send(target, letter, options)
     return { id: letter.envelope.messageId, isDuplicate: false, receipt: RECEIPT }
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
     const source = { queue: queue.name, rules: this.#rulesOf(queue) }
-    return this.#consumers.consume(options, (feed) => consume(this.#parts, source, { feed, options }))
+    return this.#consumers.consume(queue.name, options, (feed) => consume(this.#parts, source, { feed, options }))
   }
 
   /** Ends all consumers. Resolves when their messages are back in their queues. */

@@ -1,20 +1,21 @@
 /** Provides `rabbitmq()`, the driver for RabbitMQ. */
 
 import { checkChoice, refuseUnknownOptions } from '../../base/argument.ts'
+import { orAborted } from '../../call/pause.ts'
 import type { BrokerLack, Connection, Emulation, FacetDriver, Facets } from '../../contract/contract.ts'
 import { Backlog } from '../shared/backlog.ts'
-import { Calls, orAborted } from '../shared/calls.ts'
+import { Calls } from '../shared/calls.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
 import { addressesOf, type RabbitmqLogin } from './address.ts'
 import { Envelopes } from './envelope.ts'
-import { Link } from './link.ts'
-import { Publisher } from './publisher.ts'
+import { RabbitmqLink } from './link.ts'
+import { RabbitmqPublisher } from './publisher.ts'
 import { RabbitmqQueues } from './queues.ts'
-import { Post } from './sender.ts'
+import { Sender } from './sender.ts'
 import { StreamPublishers } from './stream-publishers.ts'
-import { Streams } from './streams.ts'
+import { StreamTopology } from './streams.ts'
 import { RabbitmqTopics } from './topics.ts'
-import { Topology } from './topology.ts'
+import { QueueTopology } from './topology.ts'
 
 const CONNECT_MS = 10_000
 const LATE = 'RabbitMQ does not answer: check its address'
@@ -71,15 +72,15 @@ export function rabbitmq(addresses: string | readonly string[], options: Rabbitm
   // Publish over a connection of its own: RabbitMQ stops reading from connections that send while it lacks memory.
   // Workers go on over theirs.
   const [calls, envelopes] = [new Calls(), new Envelopes(codec)]
-  const [sending, working] = [new Link(urls, login, calls), new Link(urls, login, calls)]
-  const [topology, streams] = [new Topology(), new Streams()]
+  const [sending, working] = [new RabbitmqLink(urls, login, calls), new RabbitmqLink(urls, login, calls)]
+  const [topology, streams] = [new QueueTopology(), new StreamTopology()]
   const parts = { link: sending, backlog: new Backlog('RabbitMQ'), calls }
-  const publisher = new Publisher(parts, () => topology.forget())
+  const publisher = new RabbitmqPublisher(parts, () => topology.forget())
   const streamPublishers = new StreamPublishers(parts)
-  const toQueues = new Post({ ...parts, publisher }, topology)
-  const toStreams = new Post({ ...parts, publisher: streamPublishers }, streams)
-  const queues = new RabbitmqQueues({ link: working, topology, post: toQueues, envelopes })
-  const topics = new RabbitmqTopics({ link: working, streams, post: toStreams, envelopes, calls })
+  const toQueues = new Sender({ ...parts, publisher }, topology)
+  const toStreams = new Sender({ ...parts, publisher: streamPublishers }, streams)
+  const queues = new RabbitmqQueues({ link: working, topology, sender: toQueues, envelopes })
+  const topics = new RabbitmqTopics({ link: working, streams, sender: toStreams, envelopes, calls })
   return {
     name: 'rabbitmq',
     lacks: LACKS,

@@ -8,7 +8,7 @@
  */
 
 import type { CallOptions } from '../../contract/contract.ts'
-import { type Letter, Publisher, type PublisherParts, type Resend } from './publisher.ts'
+import { type Letter, type PublisherParts, RabbitmqPublisher, type Resend } from './publisher.ts'
 
 /**
  * The number of channels from which on those without messages are closed. By default, RabbitMQ allows 2047 in a
@@ -16,10 +16,10 @@ import { type Letter, Publisher, type PublisherParts, type Resend } from './publ
  */
 const MANY = 1000
 
-export class StreamPublishers implements Pick<Publisher, 'send' | 'settled'> {
+export class StreamPublishers implements Pick<RabbitmqPublisher, 'send' | 'settled'> {
   readonly #parts: PublisherParts
   /** The publishers by the names of their streams. */
-  readonly #publishers = new Map<string, Publisher>()
+  readonly #publishers = new Map<string, RabbitmqPublisher>()
 
   constructor(parts: PublisherParts) {
     this.#parts = parts
@@ -40,9 +40,9 @@ export class StreamPublishers implements Pick<Publisher, 'send' | 'settled'> {
     await Promise.all(Array.from(this.#publishers.values(), (publisher) => publisher.settled()))
   }
 
-  #add(stream: string): Publisher {
+  #add(stream: string): RabbitmqPublisher {
     if (this.#publishers.size >= MANY) this.#endIdle()
-    const publisher = new Publisher(this.#parts, () => undefined)
+    const publisher = new RabbitmqPublisher(this.#parts, () => undefined)
     this.#publishers.set(stream, publisher)
     return publisher
   }

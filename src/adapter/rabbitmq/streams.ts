@@ -5,12 +5,13 @@
 
 import type { Channel } from 'rabbitmq-client'
 import { badArgument } from '../../base/argument.ts'
+import { Once } from '../../call/once.ts'
 import type { NamedTopic, TopicRules } from '../../contract/contract.ts'
 import { otherPartitions } from '../../contract/errors.ts'
 import type { Session } from './link.ts'
-import { Creations, inChannel, type Places } from './places.ts'
 import type { Address } from './publisher.ts'
 import { codeOf, textOf } from './refusal.ts'
+import { inChannel, type Topology } from './sender.ts'
 
 /** The longest name of a topic for which every stream has a name of at most 255 bytes. */
 const NAME_LIMIT_BYTES = 230
@@ -28,23 +29,23 @@ export function streamOf({ topic, partition }: Partition): string {
   return `${topic.name}-${partition}`
 }
 
-export class Streams implements Places<Partition> {
-  readonly #creations = new Creations()
+export class StreamTopology implements Topology<Partition> {
+  readonly #creations = new Once<true>()
 
   addressOf(partition: Partition): Address {
     return { exchange: '', routingKey: streamOf(partition) }
   }
 
   isReady({ topic }: Partition): boolean {
-    return this.#creations.has(keyOf(topic))
+    return this.#creations.get(keyOf(topic)) === true
   }
 
-  create(session: Session, { topic }: Partition): Promise<void> {
-    return this.#creations.once(keyOf(topic), () => createTopic(session, topic))
+  async create(session: Session, { topic }: Partition): Promise<void> {
+    await this.#creations.ensure(keyOf(topic), () => createTopic(session, topic))
   }
 
   forget(): void {
-    this.#creations.forget()
+    this.#creations.forgetAll()
   }
 }
 
@@ -56,7 +57,7 @@ function keyOf({ name, rules }: NamedTopic): string {
   return `${name}/${rules.partitions}`
 }
 
-async function createTopic(session: Session, topic: NamedTopic): Promise<void> {
+async function createTopic(session: Session, topic: NamedTopic): Promise<true> {
   const { name, rules } = topic
   if (Buffer.byteLength(name) > NAME_LIMIT_BYTES) {
     throw badArgument('the name of a topic', `at most ${NAME_LIMIT_BYTES} bytes long with RabbitMQ`, name)
@@ -65,6 +66,7 @@ async function createTopic(session: Session, topic: NamedTopic): Promise<void> {
   for (let partition = 0; partition < rules.partitions; partition++) {
     await inChannel(session, `topic '${name}'`, (channel) => createStream(channel, { topic, partition }))
   }
+  return true
 }
 
 /**
@@ -81,9 +83,9 @@ async function createExchange(channel: Channel, { name, rules }: NamedTopic): Pr
   }
 }
 
-async function createStream(channel: Channel, place: Partition): Promise<void> {
-  const { topic, partition } = place
-  const queue = streamOf(place)
+async function createStream(channel: Channel, target: Partition): Promise<void> {
+  const { topic, partition } = target
+  const queue = streamOf(target)
   try {
     await channel.queueDeclare({ queue, durable: true, arguments: argumentsOf(topic.rules) })
   } catch (error) {

@@ -1,6 +1,6 @@
 /** Provides topics in RabbitMQ, with a stream for each partition. */
 
-import { Feed } from '../../call/feed.ts'
+import type { Feed } from '../../call/feed.ts'
 import type {
   CallOptions,
   NamedTopic,
@@ -16,9 +16,9 @@ import type {
 import { partitionOf } from '../../contract/convention/topic.ts'
 import { closed } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
-import type { Calls } from '../shared/calls.ts'
+import { OpenFeeds } from '../shared/feeds.ts'
 import type { Start } from '../shared/group/state.ts'
-import { GroupSubscription } from '../shared/group/subscription.ts'
+import { type GroupParts, GroupSubscription } from '../shared/group/subscription.ts'
 import { GroupLog, type LogParts } from './group-log.ts'
 import { PartitionReader, type Start as ReaderStart } from './partition-reader.ts'
 
@@ -30,7 +30,7 @@ const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durabi
 
 export class RabbitmqTopics implements Topics {
   readonly #parts: LogParts
-  readonly #subscriptions = new Set<Subscription | GroupSubscription>()
+  readonly #subscriptions = new OpenFeeds()
   #published = 0
 
   constructor(parts: LogParts) {
@@ -38,11 +38,11 @@ export class RabbitmqTopics implements Topics {
   }
 
   async publish(topic: NamedTopic, record: OutgoingRecord, options: CallOptions): Promise<Published> {
-    const { post, envelopes } = this.#parts
+    const { sender, envelopes } = this.#parts
     const { partitions } = topic.rules
     const partition = record.key === '' ? this.#published++ % partitions : partitionOf(record.key, partitions)
-    const place = { topic, partition }
-    await post.send(place, envelopes.pack(record, post.addressOf(place)), options)
+    const target = { topic, partition }
+    await sender.send(target, envelopes.pack(record, sender.addressOf(target)), options)
     return {
       partition,
       receipt: RECEIPT,
@@ -61,38 +61,26 @@ export class RabbitmqTopics implements Topics {
   }
 
   /** Ends all subscriptions with `CLOSED`. Resolves when their consumer groups know it. */
-  async close(): Promise<void> {
-    await Promise.all(Array.from(this.#subscriptions, async (subscription) => subscription.fail(closed())))
+  close(): Promise<void> {
+    return this.#subscriptions.close()
   }
 
-  #read(topic: NamedTopic, options: SubscribeOptions, partition?: number): Subscription {
-    const changed = (isOpen: boolean): void => {
-      if (isOpen) this.#subscriptions.add(subscription)
-      else this.#subscriptions.delete(subscription)
-    }
+  #read(topic: NamedTopic, options: SubscribeOptions, partition?: number): Feed<RecordBatch> {
     const all = Array.from({ length: topic.rules.partitions }, (_, number) => number)
     const partitions = partition === undefined ? all : [partition]
-    const subscription: Subscription = new Subscription(this.#parts, { topic, partitions }, options, changed)
-    return subscription
+    return new RabbitmqSubscription(this.#parts, { topic, partitions }, options, this.#subscriptions).feed
   }
 
-  #join(topic: NamedTopic, group: string, options: SubscribeOptions): GroupSubscription {
-    const read = (partition: number, next: Start, signal: AbortSignal): AsyncIterable<RecordBatch> => {
-      const from = typeof next === 'number' ? { offsets: new Map([[partition, BigInt(next)]]) } : next
-      return { [Symbol.asyncIterator]: () => this.#read(topic, { ...options, signal, from }, partition) }
+  #join(topic: NamedTopic, group: string, options: SubscribeOptions): Feed<RecordBatch> {
+    const parts: GroupParts = {
+      topic: topic.name,
+      store: new GroupLog(this.#parts, topic, group),
+      calls: this.#parts.calls,
+      feeds: this.#subscriptions,
+      starts: async () => startsOf(topic, options.from),
+      read: (partition, reading) => this.#read(topic, reading, partition),
     }
-    const store = new GroupLog(this.#parts, topic, group)
-    const { calls } = this.#parts
-    const starts = async (): Promise<readonly Start[]> => startsOf(topic, options.from)
-    const parts = { topic: topic.name, store, calls, read, starts, wallTime: () => Date.now() }
-    const subscription = new GroupSubscription(parts, group, options, {
-      begun: () => this.#subscriptions.add(subscription),
-      ended: () => {
-        store.close()
-        this.#subscriptions.delete(subscription)
-      },
-    })
-    return subscription
+    return new GroupSubscription(parts, group, options).feed
   }
 }
 
@@ -111,65 +99,28 @@ interface Reading {
   readonly partitions: readonly number[]
 }
 
-class Subscription implements AsyncIterator<RecordBatch, undefined> {
-  readonly #options: SubscribeOptions
-  readonly #calls: Calls
+class RabbitmqSubscription {
+  readonly feed: Feed<RecordBatch>
   readonly #topic: string
   readonly #readers: PartitionReader[]
-  readonly #changed: (isOpen: boolean) => void
   readonly #ending = new AbortController()
-  readonly #feed = new Feed<RecordBatch>({
-    begin: () => this.#begin(),
-    end: () => this.#finish(),
-  })
   #isServing = false
 
-  /** @param changed called at the beginning and at the end */
-  constructor(
-    parts: LogParts,
-    { topic, partitions }: Reading,
-    options: SubscribeOptions,
-    changed: (isOpen: boolean) => void,
-  ) {
-    this.#options = options
-    this.#calls = parts.calls
+  constructor(parts: LogParts, { topic, partitions }: Reading, options: SubscribeOptions, feeds: OpenFeeds) {
     this.#topic = topic.name
-    this.#changed = changed
+    this.feed = feeds.create(topic.name, options.signal, {
+      begin: () => this.#begin(),
+      take: () => this.#take(options.batch),
+      end: () => this.#ending.abort(closed()),
+    })
     this.#readers = partitions.map((partition) => {
       const start = startOf(options.from ?? 'latest', partition)
       return new PartitionReader({ ...options, ...parts }, { topic, partition }, start, () => this.#serveSoon())
     })
   }
 
-  next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#feed.next()
-    this.#serve()
-    return next
-  }
-
-  return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    return this.#feed.return()
-  }
-
-  fail(error: unknown): void {
-    this.#feed.fail(error)
-  }
-
   #begin(): void {
-    const end = this.#calls.follow(this.#options.signal)
-    end.signal.addEventListener('abort', () => this.fail(end.signal.reason), { once: true })
-    this.#ending.signal.addEventListener('abort', () => end.release(), { once: true })
-    this.#changed(true)
-    for (const reader of this.#readers) {
-      reader.run(this.#ending.signal).catch((error: unknown) => {
-        if (!this.#ending.signal.aborted) this.fail(error)
-      })
-    }
-  }
-
-  #finish(): void {
-    this.#ending.abort(closed())
-    this.#changed(false)
+    for (const reader of this.#readers) reader.run(this.#ending.signal).catch((error: unknown) => this.feed.fail(error))
   }
 
   /** Passes records on at the end of the turn of the event loop, so that records of one turn come in one batch. */
@@ -178,21 +129,18 @@ class Subscription implements AsyncIterator<RecordBatch, undefined> {
     this.#isServing = true
     setImmediate(() => {
       this.#isServing = false
-      this.#serve()
+      this.feed.wake()
     })
   }
 
-  #serve(): void {
-    for (let tried = 0; tried < this.#readers.length && this.#feed.isWaiting; tried++) {
-      const [reader] = this.#readers.splice(0, 1)
-      if (reader === undefined) return
+  #take(limit: number): RecordBatch | undefined {
+    for (const reader of [...this.#readers]) {
       // Put this partition last, so that the next batch comes from another one if that has records.
-      this.#readers.push(reader)
-      const records = reader.take(this.#options.batch)
-      if (records.length === 0) continue
-      this.#feed.push(this.#batch(reader.partition, records))
-      tried = -1
+      this.#readers.push(...this.#readers.splice(0, 1))
+      const records = reader.take(limit)
+      if (records.length > 0) return this.#batch(reader.partition, records)
     }
+    return undefined
   }
 
   #batch(partition: number, records: readonly ReadRecord[]): RecordBatch {

@@ -3,9 +3,10 @@
 import type { Channel, Cmd, MethodParams } from 'rabbitmq-client'
 import { badArgument } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
+import { Once } from '../../call/once.ts'
 import type { Session } from './link.ts'
-import { Creations, inChannel, type Places } from './places.ts'
 import type { Address } from './publisher.ts'
+import { inChannel, type Topology } from './sender.ts'
 
 type Arguments = Readonly<Record<string, string | number>>
 
@@ -75,27 +76,28 @@ function digitsBefore(number: number): string {
   return '*.'.repeat(LEVELS - 1 - number)
 }
 
-export class Topology implements Places<Destination> {
-  readonly #creations = new Creations()
+export class QueueTopology implements Topology<Destination> {
+  readonly #creations = new Once<true>()
 
   addressOf({ queue, delay }: Destination): Address {
     return addressAfter(queue, delay)
   }
 
   isReady({ queue, delay }: Destination): boolean {
-    return this.#creations.has(queue) && (delay <= 0 || this.#creations.has(addressAfter(queue, delay).exchange))
+    if (this.#creations.get(queue) === undefined) return false
+    return delay <= 0 || this.#creations.get(addressAfter(queue, delay).exchange) === true
   }
 
   async create(session: Session, { queue, delay }: Destination): Promise<void> {
     const what = `queue '${queue}'`
-    await this.#creations.once(queue, () => inChannel(session, what, (channel) => createQueue(channel, queue)))
+    await this.#creations.ensure(queue, () => inChannel(session, what, (channel) => createQueue(channel, queue)))
     if (delay <= 0) return
     const { exchange } = addressAfter(queue, delay)
-    await this.#creations.once(exchange, () => inChannel(session, what, (channel) => createLevels(channel, exchange)))
+    await this.#creations.ensure(exchange, () => inChannel(session, what, (channel) => createLevels(channel, exchange)))
   }
 
   forget(): void {
-    this.#creations.forget()
+    this.#creations.forgetAll()
   }
 }
 

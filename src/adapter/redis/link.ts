@@ -1,17 +1,19 @@
-/** Holds the connection to Redis, opens a new one when it breaks, and runs programs there. */
+/** Holds the connection to Redis, opens a new one when it breaks, and runs scripts there. */
 
-import { randomUUID } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cluster, Redis } from 'ioredis'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { JoinedSignal } from '../../call/aborts.ts'
+import type { BatchedCall } from '../../call/batch.ts'
+import { orAborted } from '../../call/pause.ts'
+import { retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { missingClient } from '../../contract/errors.ts'
-import { Calls, orAborted } from '../shared/calls.ts'
+import { Calls } from '../shared/calls.ts'
+import { outcomeUnknown } from '../shared/errors.ts'
 import { secretOf } from '../shared/secret.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { refusalOf } from './refusal.ts'
-import type { Program } from './script.ts'
+import type { Script } from './script.ts'
 
 /** How the driver for Redis logs in. */
 export interface RedisLogin {
@@ -38,22 +40,16 @@ export interface Executed {
   readonly isUnclear: boolean
 }
 
-/** How far a call has come. */
-export interface Progress {
-  mayHaveHappened: boolean
-  /** The last failure. */
-  last: TroupeError | undefined
-}
+/** The calls that a request carries. They learn of each attempt, so that they can give up with the right error. */
+type Carried = readonly Pick<BatchedCall<unknown, unknown>, 'mayHaveHappened' | 'noteFailure'>[]
 
 /** After how long without an answer of Redis a connection is closed. */
 const SILENCE_MS: Millis = 4000
-const FIRST_PAUSE_MS: Millis = 20
-const LONGEST_PAUSE_MS: Millis = 1000
 export const LATE = 'Redis did not answer within the `timeout` of the call: check Redis, or allow more time'
 
 export interface LinkOptions extends RedisLogin {
-  /** The programs that Redis learns before the first call, so that calls keep their order. */
-  readonly programs: readonly Program[]
+  /** The scripts that Redis learns before the first call, so that calls keep their order. */
+  readonly scripts: readonly Script[]
   readonly addresses: readonly URL[]
   readonly isCluster: boolean
 }
@@ -69,17 +65,12 @@ export class RedisLink {
     this.#options = options
   }
 
-  /** Returns a signal that aborts when `signal` does, or when the driver closes. Throws if that has happened. */
-  follow(signal: AbortSignal | undefined): JoinedSignal {
-    return this.calls.follow(signal)
-  }
-
   run<Result>(options: CallOptions, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
     return this.calls.run(options, call, LATE)
   }
 
   /**
-   * Runs a program or a command, again and again until Redis has executed it.
+   * Runs a script or a command, again and again until Redis has executed it.
    *
    * @param isRepeatable whether a second execution does no harm. Otherwise the call rejects with `OUTCOME_UNKNOWN` when
    * the answer is lost.
@@ -88,38 +79,48 @@ export class RedisLink {
     send: (client: Client) => Promise<unknown>,
     signal: AbortSignal,
     isRepeatable: boolean,
-    progress: Progress = { mayHaveHappened: false, last: undefined },
+    carried: Carried = [],
   ): Promise<Executed> {
-    let isUnclear = false
-    for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) {
+    let [isUnclear, isPassing] = [false, false]
+    const attempt = async (): Promise<Executed> => {
       let client: Client | undefined
       try {
         client = this.#present ?? (await orAborted(this.open(), signal))
-        progress.mayHaveHappened = true
+        if (!isRepeatable) for (const call of carried) call.mayHaveHappened = true
         return { reply: (await orAborted(send(client), signal)) as Reply, isUnclear }
       } catch (error) {
         if (signal.aborted) {
-          if ((client !== undefined && !isRepeatable) || isUnclear) throw unclear(signal.reason)
-          throw reasonOf(signal, progress)
+          isUnclear ||= client !== undefined && !isRepeatable
+          throw error
         }
         const refusal = refusalOf(error, client !== undefined)
         if (refusal.needsConnection) this.#drop(client)
-        if (refusal.isUnclear && !isRepeatable) throw unclear(refusal.error)
-        if (!refusal.isPassing) throw refusal.error
+        const isLost = refusal.isUnclear && !isRepeatable
+        isPassing = refusal.isPassing && !isLost
         isUnclear ||= refusal.isUnclear
-        progress.mayHaveHappened = isUnclear
-        progress.last = refusal.error
+        if (isLost) throw unclear(refusal.error)
+        if (isPassing) for (const call of carried) call.noteFailure(refusal.error, false)
+        throw refusal.error
       }
-      await sleep(pause, undefined, { signal }).catch(() => undefined)
+    }
+    try {
+      return await retry(REAL_TIME, { firstMs: 20, longestMs: 1000, isTransient: () => isPassing }, signal, attempt)
+    } catch (error) {
+      throw signal.aborted && isUnclear ? unclear(signal.reason) : error
     }
   }
 
-  /** Runs a program in Redis on the keys of one name. */
-  async program(
-    { sha, text }: Program,
+  /** Runs a command that does no harm if Redis executes it twice. */
+  async command(send: (client: Client) => Promise<unknown>, signal: AbortSignal): Promise<Reply> {
+    return (await this.execute(send, signal, true)).reply
+  }
+
+  /** Runs a script in Redis on the keys of one name. */
+  script(
+    { sha, text }: Script,
     key: string,
     given: readonly Argument[],
-    options: { readonly signal: AbortSignal; readonly isRepeatable: boolean; readonly progress?: Progress },
+    options: { readonly signal: AbortSignal; readonly isRepeatable: boolean; readonly carried?: Carried },
   ): Promise<Executed> {
     const args = given.map((each) =>
       each instanceof Uint8Array ? Buffer.from(each.buffer, each.byteOffset, each.length) : each,
@@ -129,7 +130,7 @@ export class RedisLink {
         if (!String(error).includes('NOSCRIPT')) throw error
         return client.callBuffer('eval', text, 1, key, ...args)
       })
-    return this.execute(send, options.signal, options.isRepeatable, options.progress)
+    return this.execute(send, options.signal, options.isRepeatable, options.carried)
   }
 
   /** Returns the present connection, or opens a new one. */
@@ -138,7 +139,7 @@ export class RedisLink {
       client.once('end', () => this.#drop(client))
       const nodes = 'nodes' in client ? client.nodes('master') : [client]
       const learn = (node: Redis): Promise<unknown>[] =>
-        this.#options.programs.map(({ text }) => node.script('LOAD', text))
+        this.#options.scripts.map(({ text }) => node.script('LOAD', text))
       await Promise.all(nodes.flatMap(learn)).catch((error: unknown) => {
         client.disconnect()
         throw error
@@ -158,7 +159,9 @@ export class RedisLink {
     const { addresses, isCluster, username, password, tls } = this.#options
     const [first] = addresses
     if (first === undefined) throw new TypeError('the driver for Redis needs at least one address')
-    const { Cluster: Several, Redis: Single } = await load()
+    const { Cluster: Several, Redis: Single } = await import('ioredis').catch((cause: unknown) => {
+      throw missingClient('Redis', 'ioredis@6', cause)
+    })
     const own = password === undefined ? undefined : await secretOf(password, this.calls)
     const isSecure = first.protocol === 'rediss:'
     const options = {
@@ -172,7 +175,7 @@ export class RedisLink {
       socketTimeout: SILENCE_MS,
       lazyConnect: true,
       enableAutoPipelining: true,
-      // Do not let the client gather programs, because the driver does so itself.
+      // Do not let the client gather scripts, because the driver does so itself.
       autoPipeliningIgnoredCommands: ['evalsha', 'eval'],
       enableOfflineQueue: false,
       // Let this class open the next connection itself, so that it looks up address and password anew.
@@ -224,26 +227,26 @@ export class RedisLink {
   }
 }
 
-async function load(): Promise<Pick<typeof import('ioredis'), 'Cluster' | 'Redis'>> {
-  try {
-    return await import('ioredis')
-  } catch (cause) {
-    throw missingClient('Redis', 'ioredis@6', cause)
-  }
-}
-
-/**
- * Returns the reason why a call ends. After a timeout this is the last failure, which says more than the timeout
- * itself.
- */
-export function reasonOf(signal: Pick<AbortSignal, 'reason'>, { last }: Progress): unknown {
-  return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last : signal.reason
-}
-
 export function unclear(cause: unknown): TroupeError {
-  return new TroupeError(
-    'OUTCOME_UNKNOWN',
+  return outcomeUnknown(
     'Redis did not answer: the call may have taken effect. Read the data that it changes to find out.',
-    { cause, details: { operationId: randomUUID() } },
+    cause,
   )
+}
+
+export function listOf(reply: Reply | undefined): readonly Reply[] {
+  return Array.isArray(reply) ? reply : []
+}
+
+export function textOf(reply: Reply | undefined): string {
+  return reply === null || reply === undefined ? '' : reply.toString()
+}
+
+export function numberOf(reply: Reply | undefined): number {
+  return typeof reply === 'number' ? reply : Number(textOf(reply))
+}
+
+/** Returns a copy of the bytes of a reply; undefined if there are none. */
+export function bytesOf(reply: Reply | undefined): Uint8Array | undefined {
+  return Buffer.isBuffer(reply) ? new Uint8Array(reply) : undefined
 }

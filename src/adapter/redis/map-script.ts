@@ -1,5 +1,5 @@
 /**
- * The programs that run in Redis for each call of a map. All keys of a map begin with `KEYS[1]`.
+ * The scripts that run in Redis for each call of a map. All keys of a map begin with `KEYS[1]`.
  *
  * - `values`: each value behind its revision, by key
  * - `keys`: the keys in order
@@ -8,7 +8,7 @@
  * - `meta`: the last revision, the size of the log and of its newest part, and the last revision that the log has lost
  */
 
-import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './script.ts'
+import { CALLS, COMMANDS, forEachCall, type Script, scriptOf, WHOLE } from './script.ts'
 
 /** The number of digits of a revision, which is a time in microseconds. They are enough until the year 2286. */
 export const REVISION_DIGITS = 16
@@ -22,7 +22,7 @@ local function key(name) return base .. ':' .. name end
 local values, keys, log, meta = key('values'), key('keys'), key('log'), key('meta')
 `
 
-/** The beginning of the programs that write. They read the counters and the present values once for all calls. */
+/** The beginning of the scripts that write. They read the counters and the present values once for all calls. */
 const WRITING = `${CALLS}
 local clock = call('TIME')
 local counters = call('HMGET', meta, 'last', 'size', 'partBytes', 'partChanges')
@@ -68,13 +68,13 @@ local function done(answers)
   return answers
 end`
 
-type MapProgram = 'set' | 'delete' | 'scan' | 'changes'
+type MapScript = 'set' | 'delete' | 'scan' | 'changes'
 
 /**
- * The programs that write answer a call with a text: a letter and a revision. `w`: written. `a`: there was nothing to
+ * The scripts that write answer a call with a text: a letter and a revision. `w`: written. `a`: there was nothing to
  * delete. `c`: the condition does not hold, and the revision is that of the key.
  */
-const PROGRAMS: Readonly<Record<MapProgram, string>> = {
+const BODIES: Readonly<Record<MapScript, string>> = {
   /** Sets a key: `key, value, ifRevision`. */
   set: `${WRITING}${forEachCall(`
 local name, value, stored = given[1], given[2], present[given[1]]
@@ -88,7 +88,7 @@ return 'w' .. revision`)}
 return done(answers)`,
 
   /**
-   * Deletes a key: `key, ifRevision`. The program begins by removing nothing, so that Redis lets it write at its memory
+   * Deletes a key: `key, ifRevision`. The script begins by removing nothing, so that Redis lets it write at its memory
    * limit.
    */
   delete: `${WRITING}
@@ -133,9 +133,9 @@ local last = found[#found] and string.match(found[#found][1], '%d+') or ARGV[1]
 return { last, found }`,
 }
 
-export const MAP_PROGRAMS: Readonly<Record<MapProgram, Program>> = {
-  set: programOf(LIBRARY + PROGRAMS.set),
-  delete: programOf(LIBRARY + PROGRAMS.delete),
-  scan: programOf(LIBRARY + PROGRAMS.scan),
-  changes: programOf(LIBRARY + PROGRAMS.changes),
+export const MAP_SCRIPTS: Readonly<Record<MapScript, Script>> = {
+  set: scriptOf(LIBRARY + BODIES.set),
+  delete: scriptOf(LIBRARY + BODIES.delete),
+  scan: scriptOf(LIBRARY + BODIES.scan),
+  changes: scriptOf(LIBRARY + BODIES.changes),
 }

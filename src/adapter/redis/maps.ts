@@ -1,6 +1,7 @@
 /** Provides the facet of maps in Redis. */
 
 import { compareKeys } from '../../base/key/key-order.ts'
+import { orAborted } from '../../call/pause.ts'
 import type {
   CallOptions,
   KeyRange,
@@ -15,55 +16,37 @@ import type {
 } from '../../contract/contract.ts'
 import { wrongRevision } from '../../contract/errors.ts'
 import type { Absent } from '../../contract/facet/map.ts'
-import { orAborted } from '../shared/calls.ts'
-import type { WatchStarts } from '../shared/watch-starts.ts'
-import type { Turns } from './batches.ts'
-import type { Argument, RedisLink, Reply } from './link.ts'
-import { MAP_PROGRAMS, REVISION_DIGITS } from './map-script.ts'
-import type { Names } from './names.ts'
-import { listOf, textOf } from './reply.ts'
+import { type Argument, listOf, type Reply, textOf } from './link.ts'
+import { MAP_SCRIPTS, REVISION_DIGITS } from './map-script.ts'
+import type { RedisParts } from './parts.ts'
 
 const PAGE = 200
 
-interface Parts {
-  readonly turns: Turns
-  readonly starts: WatchStarts
-  readonly receipt: () => Receipt
-}
-
 export class RedisMaps implements Maps {
-  readonly #link: RedisLink
-  readonly #names: Names
-  readonly #turns: Turns
-  readonly #starts: WatchStarts
-  readonly #receipt: () => Receipt
+  readonly #parts: RedisParts
 
-  constructor(link: RedisLink, names: Names, { turns, starts, receipt }: Parts) {
-    this.#turns = turns
-    this.#starts = starts
-    this.#link = link
-    this.#names = names
-    this.#receipt = receipt
+  constructor(parts: RedisParts) {
+    this.#parts = parts
   }
 
   async get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
-    const values = `${this.#names.map(map)}:values`
-    const { reply } = await this.#link.run(options, (signal) =>
-      this.#link.execute((client) => client.hgetBuffer(values, key), signal, true),
+    const values = `${this.#parts.names.map(map)}:values`
+    const { reply } = await this.#parts.link.run(options, (signal) =>
+      this.#parts.link.execute((client) => client.hgetBuffer(values, key), signal, true),
     )
     const isLocal = options.read !== undefined && options.read !== 'linearizable'
-    const receipt: Receipt = isLocal ? { ...this.#receipt(), guarantee: 'local' } : this.#receipt()
+    const receipt: Receipt = isLocal ? { ...this.#parts.receipt(), guarantee: 'local' } : this.#parts.receipt()
     return Buffer.isBuffer(reply) ? { ...storedOf(reply), receipt } : { value: undefined, receipt }
   }
 
   async set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
     const { revision } = await this.#write('set', map, [key, value], options)
-    return { revision, receipt: this.#receipt() }
+    return { revision, receipt: this.#parts.receipt() }
   }
 
   async delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
     const { revision, isAbsent } = await this.#write('delete', map, [key], options)
-    return { revision, receipt: this.#receipt(), existed: !isAbsent }
+    return { revision, receipt: this.#parts.receipt(), existed: !isAbsent }
   }
 
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, void> {
@@ -85,24 +68,24 @@ export class RedisMaps implements Maps {
   }
 
   async #read(map: string, given: readonly Argument[], options: CallOptions): Promise<Reply> {
-    const answer = await this.#link.run(options, (signal) =>
-      this.#link.program(MAP_PROGRAMS.scan, this.#names.map(map), given, { signal, isRepeatable: true }),
+    const answer = await this.#parts.link.run(options, (signal) =>
+      this.#parts.link.script(MAP_SCRIPTS.scan, this.#parts.names.map(map), given, { signal, isRepeatable: true }),
     )
     return answer.reply
   }
 
   async #write(
-    program: 'set' | 'delete',
+    script: 'set' | 'delete',
     map: string,
     given: readonly Argument[],
     options: WriteOptions,
   ): Promise<{ readonly revision: bigint; readonly isAbsent: boolean }> {
     const { ifRevision } = options
     const args = [...given, ifRevision === undefined ? '' : `${ifRevision}`]
-    const shared = { program: MAP_PROGRAMS[program], key: this.#names.map(map), isRepeatable: false }
-    const starting = this.#starts.wait(map)
-    if (starting !== undefined) await this.#link.run(options, (signal) => orAborted(starting, signal))
-    const { reply } = await this.#turns.run(shared, args, options)
+    const shared = { script: MAP_SCRIPTS[script], key: this.#parts.names.map(map), isRepeatable: false }
+    const starting = this.#parts.starts.wait(map)
+    if (starting !== undefined) await this.#parts.link.run(options, (signal) => orAborted(starting, signal))
+    const { reply } = await this.#parts.batches.run(shared, args, options)
     const answer = textOf(reply)
     const revision = BigInt(answer.slice(1))
     if (answer[0] === 'c') throw wrongRevision(ifRevision ?? 0n, revision)

@@ -2,7 +2,7 @@
  * Makes the keys that the driver uses in Redis. All keys of a queue or map have its name in braces, so that they share
  * a slot.
  */
-export class Names {
+export class RedisKeys {
   readonly #prefix: string
 
   constructor(prefix: string) {

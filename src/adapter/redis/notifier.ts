@@ -3,8 +3,9 @@
  * consumers also look for messages by themselves.
  */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
+import { BACKGROUND_TIME } from '../shared/time.ts'
 import type { Client, RedisLink } from './link.ts'
 
 type Listener = (news: string) => void
@@ -12,7 +13,7 @@ type Listener = (news: string) => void
 const PING_MS: Millis = 2000
 const AGAIN_MS: Millis = 500
 
-export class Bells {
+export class RedisNotifier {
   readonly #link: RedisLink
   readonly #listeners = new Map<string, Set<Listener>>()
   #client: Client | undefined
@@ -57,7 +58,7 @@ export class Bells {
         () => false,
       )
       if (isAlive !== true && !this.#isClosed) await this.#connect()
-      await sleep(isAlive === true ? PING_MS : AGAIN_MS, undefined, { ref: false })
+      await pause(BACKGROUND_TIME, isAlive === true ? PING_MS : AGAIN_MS)
     }
   }
 

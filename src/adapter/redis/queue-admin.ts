@@ -13,24 +13,23 @@ import type {
   RedriveFilter,
 } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
-import { sentAtOf } from './held-message.ts'
-import type { RedisLink, Reply } from './link.ts'
-import type { Names } from './names.ts'
-import type { Programs } from './programs.ts'
-import { bytesOf, listOf, numberOf, textOf } from './reply.ts'
+import { sentAtOf } from './consumer.ts'
+import { bytesOf, listOf, numberOf, type RedisLink, type Reply, textOf } from './link.ts'
+import type { RedisKeys } from './names.ts'
+import type { QueueScripts } from './queue-calls.ts'
 
-/** The most message ids that one call of a Lua program gets. */
+/** The most message ids that one call of a Lua script gets. */
 const MOST_IDS = 500
 
 export class RedisQueueAdmin implements QueueAdmin, Messages {
   readonly #link: RedisLink
-  readonly #names: Names
-  readonly #programs: Programs
+  readonly #names: RedisKeys
+  readonly #scripts: QueueScripts
 
-  constructor(link: RedisLink, names: Names, programs: Programs) {
+  constructor(link: RedisLink, names: RedisKeys, scripts: QueueScripts) {
     this.#link = link
     this.#names = names
-    this.#programs = programs
+    this.#scripts = scripts
   }
 
   async queues(options: CallOptions): Promise<readonly NamedQueue[]> {
@@ -44,7 +43,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   async stats(queue: string, options: CallOptions): Promise<QueueStats> {
-    const reply = listOf(await this.#programs.run('stats', { name: queue }, [], options))
+    const reply = listOf(await this.#scripts.run('stats', { name: queue }, [], options))
     const [waiting = 0, delayed = 0, leased = 0, dead = 0, isPaused = 0, oldestWaitingMs = 0] = reply.map(numberOf)
     const consumers = listOf(reply[6]).map((each) => {
       const [consumer, lastPollMs, unsettled, oldestUnsettledMs] = listOf(each)
@@ -59,7 +58,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
-    await this.#programs.run('pause', { name: queue }, [isPaused ? 1 : 0], options)
+    await this.#scripts.run('pause', { name: queue }, [isPaused ? 1 : 0], options)
   }
 
   purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
@@ -68,7 +67,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
       let purged = 0
       for (const set of sets) {
         for (let [last, count] = ['', 1]; count > 0; purged += count) {
-          const reply = listOf(await this.#programs.run('purge', { name: queue }, [set, last], untilEnd(signal)))
+          const reply = listOf(await this.#scripts.run('purge', { name: queue }, [set, last], untilEnd(signal)))
           last = textOf(reply[0])
           count = numberOf(reply[1])
         }
@@ -79,9 +78,9 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
 
   delete(queue: string, options: CallOptions): Promise<number> {
     return this.#link.run(options, async (signal) => {
-      const count = numberOf(await this.#programs.run('delete', { name: queue }, [], untilEnd(signal)))
+      const count = numberOf(await this.#scripts.run('delete', { name: queue }, [], untilEnd(signal)))
       if (count < 0) checkUnused(`queue '${queue}'`, { consumers: -count })
-      await this.#link.execute((client) => client.srem(this.#names.queues, queue), signal, true)
+      await this.#link.command((client) => client.srem(this.#names.queues, queue), signal)
       return count
     })
   }
@@ -93,7 +92,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   ): AsyncGenerator<InspectedMessage, void> {
     for (let [left, from] = [limit, after]; left > 0; ) {
       const most = Math.min(left, 100)
-      const [next, found] = listOf(await this.#programs.run('peek', { name: queue }, [state, most, from], options))
+      const [next, found] = listOf(await this.#scripts.run('peek', { name: queue }, [state, most, from], options))
       const messages = listOf(found).map(inspected)
       yield* messages
       left -= messages.length
@@ -103,16 +102,16 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
-    const reply = await this.#programs.run('inspect', { name: queue }, [id], options)
+    const reply = await this.#scripts.run('inspect', { name: queue }, [id], options)
     return reply === null ? undefined : inspected(reply)
   }
 
   async move(queue: string, id: string, { dueAt }: { readonly dueAt: number }, options: CallOptions): Promise<boolean> {
-    return numberOf(await this.#programs.run('move', { name: queue }, [id, Math.ceil(dueAt)], options)) === 1
+    return numberOf(await this.#scripts.run('move', { name: queue }, [id, Math.ceil(dueAt)], options)) === 1
   }
 
   async remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
-    return numberOf(await this.#programs.run('remove', { name: queue }, [id], options)) === 1
+    return numberOf(await this.#scripts.run('remove', { name: queue }, [id], options)) === 1
   }
 
   redrive(queue: string, filter: RedriveFilter, options: CallOptions): Promise<number> {
@@ -122,13 +121,13 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
       if ('ids' in filter) {
         for (let at = 0; at < filter.ids.length; at += MOST_IDS) {
           const given = [0, '', '0', ...filter.ids.slice(at, at + MOST_IDS)]
-          count += numberOf(listOf(await this.#programs.run('redrive', { name: queue }, given, call))[1])
+          count += numberOf(listOf(await this.#scripts.run('redrive', { name: queue }, given, call))[1])
         }
         return count
       }
       for (let after = '0'; after !== '' && count < filter.limit; ) {
         const most = Math.min(filter.limit - count, Number.MAX_SAFE_INTEGER)
-        const reply = await this.#programs.run('redrive', { name: queue }, [most, filter.reason ?? '', after], call)
+        const reply = await this.#scripts.run('redrive', { name: queue }, [most, filter.reason ?? '', after], call)
         after = textOf(listOf(reply)[0])
         count += numberOf(listOf(reply)[1])
       }
@@ -144,7 +143,7 @@ function untilEnd(signal: AbortSignal): CallOptions {
 /**
  * Reads a message for people.
  *
- * @param reply of `show` in the programs
+ * @param reply of `show` in the scripts
  */
 function inspected(reply: Reply): InspectedMessage {
   const [id, state, key, headers, payload, priority, due, attempts, ...rest] = listOf(reply)

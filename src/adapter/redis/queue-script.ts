@@ -1,5 +1,5 @@
 /**
- * The programs that run in Redis for each call of a queue. Redis runs one at a time, so each is a transaction.
+ * The scripts that run in Redis for each call of a queue. Redis runs one at a time, so each is a transaction.
  *
  * All keys of a queue begin with `KEYS[1]`, which contains its name in braces: so they are on one node of a cluster.
  *
@@ -16,11 +16,11 @@
  * - `notes`: attempts, errors, progress and death of a message, as far as there are any
  */
 
-import { CALLS, COMMANDS, forEachCall, type Program, programOf, WHOLE } from './script.ts'
+import { CALLS, COMMANDS, forEachCall, type Script, scriptOf, WHOLE } from './script.ts'
 
 /**
- * Redis at its memory limit refuses commands that add data, unless the program has sent another write before. So workers
- * can finish messages: their programs begin by removing nothing. A program that sends begins with a command that is refused.
+ * Redis at its memory limit refuses commands that add data, unless the script has sent another write before. So workers
+ * can finish messages: their scripts begin by removing nothing. A script that sends begins with a command that is refused.
  */
 const LIBRARY = `${COMMANDS}${WHOLE}
 local base = KEYS[1]
@@ -263,7 +263,7 @@ local function done(answer)
 end
 `
 
-export type QueueProgram =
+export type QueueScript =
   | 'send'
   | 'take'
   | 'settle'
@@ -279,10 +279,10 @@ export type QueueProgram =
   | 'delete'
 
 /**
- * The programs of a queue. Each program takes the rules of the queue first, as JSON, or nothing to keep those that it
+ * The scripts of a queue. Each script takes the rules of the queue first, as JSON, or nothing to keep those that it
  * has.
  */
-const PROGRAMS: Readonly<Record<QueueProgram, string>> = {
+const BODIES: Readonly<Record<QueueScript, string>> = {
   /**
    * Sends a message: `lane, key, headers, payload`. A message with options adds `delay, ttl, level, deduplication, mode,
    * window`. A message without key and options has one argument, its packed body.
@@ -609,8 +609,8 @@ return count`,
 }
 
 /** @param rules the rules of a queue for which none were set, as JSON */
-export function queuePrograms(rules: string): Readonly<Record<QueueProgram, Program>> {
+export function queueScripts(rules: string): Readonly<Record<QueueScript, Script>> {
   const library = LIBRARY.replace('DEFAULT_RULES', `'${rules}'`)
-  const programs = Object.entries(PROGRAMS).map(([name, body]) => [name, programOf(library + body)])
-  return Object.fromEntries(programs)
+  const scripts = Object.entries(BODIES).map(([name, body]) => [name, scriptOf(library + body)])
+  return Object.fromEntries(scripts)
 }

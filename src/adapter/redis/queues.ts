@@ -1,11 +1,11 @@
 /** Provides the facet of queues in Redis. */
 
 import { createHash } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { encodeHeaders } from '../../base/binary/headers.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
 import type {
   CallOptions,
   ConsumeOptions,
@@ -13,48 +13,32 @@ import type {
   NamedQueue,
   OutgoingMessage,
   Queues,
-  Receipt,
   Sent,
 } from '../../contract/contract.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { Consumers } from '../shared/queue/consumers.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { warnOfChanges } from '../shared/warning.ts'
-import { Consumption } from './consumer.ts'
-import type { Argument, RedisLink, Reply } from './link.ts'
-import type { Names } from './names.ts'
-import type { Bells } from './notifier.ts'
-import { packBody } from './packed-body.ts'
-import { type Programs, rulesText } from './programs.ts'
-import { numberOf, textOf } from './reply.ts'
+import { RedisConsumer } from './consumer.ts'
+import { type Argument, numberOf, type Reply, textOf } from './link.ts'
+import { packBody } from './packing.ts'
+import type { RedisParts } from './parts.ts'
+import { type QueueScripts, rulesText } from './queue-calls.ts'
 
 /** How often a sender looks whether a full queue has room. */
 const ROOM_MS: Millis = 100
 
-export interface QueuesPorts {
-  readonly link: RedisLink
-  readonly names: Names
-  readonly programs: Programs
-  readonly bells: Bells
-  readonly receipt: () => Receipt
-}
-
 export class RedisQueues implements Queues {
-  readonly #link: RedisLink
-  readonly #names: Names
-  readonly #programs: Programs
-  readonly #receipt: () => Receipt
+  readonly #parts: RedisParts
+  readonly #scripts: QueueScripts
   readonly #consumers = new Consumers()
-  readonly #bells: Bells
   /** The queues that this program has added to the list of all queues. */
   readonly #listed = new RecentNames<true>()
   readonly #known = new KnownRules()
 
-  constructor({ link, names, programs, bells, receipt }: QueuesPorts) {
-    this.#link = link
-    this.#names = names
-    this.#programs = programs
-    this.#bells = bells
-    this.#receipt = receipt
+  constructor(parts: RedisParts, scripts: QueueScripts) {
+    this.#parts = parts
+    this.#scripts = scripts
   }
 
   async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
@@ -62,19 +46,19 @@ export class RedisQueues implements Queues {
     const { timeout = DEFAULT_TIMEOUT_MS } = options
     const end = performance.now() + timeout
     const isKnown = !this.#isNew(queue) && this.#listed.get(queue.name) !== undefined
-    const reply = isKnown ? await this.#programs.send(queue, given, options) : []
+    const reply = isKnown ? await this.#scripts.send(queue, given, options) : []
     if (textOf(reply[0]) !== '' && numberOf(reply[2]) !== 1) return this.#sentOf(reply)
     const left = { ...options, timeout: Math.max(0, end - performance.now()) }
-    return this.#link.run(left, async (signal) => {
+    return this.#parts.link.run(left, async (signal) => {
       if (!isKnown) await this.#learn(queue, signal)
       return this.#sendSlowly(queue, given, reply, signal)
     })
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
-    return this.#consumers.consume(options, async (feed) => {
+    return this.#consumers.consume(queue.name, options, async (feed) => {
       if (this.#isNew(queue)) await this.#learn(queue, feed.signal)
-      await new Consumption(this.#programs, queue, options.consumer).run(feed, this.#bells)
+      await new RedisConsumer(this.#scripts, queue, options.consumer).run(feed, this.#parts.notifier)
     })
   }
 
@@ -94,7 +78,7 @@ export class RedisQueues implements Queues {
     signal: AbortSignal,
   ): Promise<Sent> {
     const call = { signal, timeout: Number.POSITIVE_INFINITY }
-    for (let reply = first; ; reply = await this.#programs.send(queue, given, call)) {
+    for (let reply = first; ; reply = await this.#scripts.send(queue, given, call)) {
       if (textOf(reply[0]) !== '') {
         if (numberOf(reply[2]) === 1 || this.#listed.get(queue.name) === undefined) await this.#list(queue.name, signal)
         return this.#sentOf(reply)
@@ -103,13 +87,12 @@ export class RedisQueues implements Queues {
       if (queue.rules?.overflow !== 'block') {
         throw new TroupeError('FULL', `queue '${queue.name}' is full: send more slowly, or add workers`)
       }
-      await sleep(ROOM_MS, undefined, { signal }).catch(() => undefined)
-      signal.throwIfAborted()
+      await pause(REAL_TIME, ROOM_MS, signal)
     }
   }
 
   #sentOf([id, isDuplicate]: readonly Reply[]): Sent {
-    return { id: textOf(id), isDuplicate: numberOf(isDuplicate) === 1, receipt: this.#receipt() }
+    return { id: textOf(id), isDuplicate: numberOf(isDuplicate) === 1, receipt: this.#parts.receipt() }
   }
 
   #isNew({ name, rules }: NamedQueue): boolean {
@@ -118,19 +101,19 @@ export class RedisQueues implements Queues {
 
   /** Warns if this program is about to replace the rules that another definition has set. */
   async #learn({ name, rules }: NamedQueue, signal: AbortSignal): Promise<void> {
-    const key = `${this.#names.queue(name)}:meta`
-    const { reply } = await this.#link.execute((client) => client.hget(key, 'rules'), signal, true)
+    const key = `${this.#parts.names.queue(name)}:meta`
+    const reply = await this.#parts.link.command((client) => client.hget(key, 'rules'), signal)
     const before = reply === null ? undefined : JSON.parse(textOf(reply))
     if (rules !== undefined) warnOfChanges(`queue '${name}'`, before, JSON.parse(rulesText(rules)))
   }
 
   async #list(queue: string, signal: AbortSignal): Promise<void> {
-    await this.#link.execute((client) => client.sadd(this.#names.queues, queue), signal, true)
+    await this.#parts.link.command((client) => client.sadd(this.#parts.names.queues, queue), signal)
     this.#listed.set(queue, true)
   }
 }
 
-/** Returns the arguments of the program `send` for a message. */
+/** Returns the arguments of the script `send` for a message. */
 function argumentsOf({ key, headers, payload, delay, ttl, priority, deduplication }: OutgoingMessage): Argument[] {
   const isPlain = delay === 0 && ttl === Number.POSITIVE_INFINITY && priority === 0 && deduplication === undefined
   if (isPlain && key === '') return [packBody(encodeHeaders(headers), payload)]

@@ -4,18 +4,19 @@ import { badArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Connection, FacetDriver, Facets, Receipt } from '../../contract/contract.ts'
 import { listAddresses, urlOf } from '../shared/addresses.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
-import { Turns } from './batches.ts'
+import { RedisBatches } from './batches.ts'
 import { RedisLink, type RedisLogin } from './link.ts'
-import { MAP_PROGRAMS } from './map-script.ts'
+import { MAP_SCRIPTS } from './map-script.ts'
 import { RedisMaps } from './maps.ts'
-import { Names } from './names.ts'
-import { Bells } from './notifier.ts'
-import { Programs, QUEUE_PROGRAMS } from './programs.ts'
+import { RedisKeys } from './names.ts'
+import { RedisNotifier } from './notifier.ts'
+import type { RedisParts } from './parts.ts'
 import { RedisQueueAdmin } from './queue-admin.ts'
+import { QUEUE_SCRIPTS, QueueScripts } from './queue-calls.ts'
 import { RedisQueues } from './queues.ts'
 import { Settings } from './settings.ts'
 import { RedisTopicAdmin } from './topic-admin.ts'
-import { TOPIC_PROGRAMS } from './topic-script.ts'
+import { TOPIC_SCRIPTS } from './topic-script.ts'
 import { RedisTopics } from './topics.ts'
 import { RedisWatches } from './watches.ts'
 
@@ -70,24 +71,24 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
     throw badArgument('prefix', "printable ASCII without spaces and braces, such as 'shop:'", prefix)
   }
   const urls = urlsOf(addresses)
-  const programs = [...Object.values(QUEUE_PROGRAMS), ...Object.values(MAP_PROGRAMS), ...Object.values(TOPIC_PROGRAMS)]
-  const link = new RedisLink({ ...login, addresses: urls, isCluster: cluster ?? urls.length > 1, programs })
-  const names = new Names(prefix)
+  const scripts = [...Object.values(QUEUE_SCRIPTS), ...Object.values(MAP_SCRIPTS), ...Object.values(TOPIC_SCRIPTS)]
+  const link = new RedisLink({ ...login, addresses: urls, isCluster: cluster ?? urls.length > 1, scripts })
+  const names = new RedisKeys(prefix)
   const settings = new Settings(link)
-  const turns = new Turns(link)
-  const starts = new WatchStarts()
-  const runner = new Programs(link, names, turns)
-  const bells = new Bells(link)
+  const batches = new RedisBatches(link)
+  const runner = new QueueScripts(link, names, batches)
+  const notifier = new RedisNotifier(link)
   const receipt = (): Receipt => settings.receipt
-  const queues = new RedisQueues({ link, names, programs: runner, bells, receipt })
-  const topics = new RedisTopics({ link, names, turns, bells, receipt })
+  const parts: RedisParts = { link, names, batches, notifier, receipt, starts: new WatchStarts() }
+  const queues = new RedisQueues(parts, runner)
+  const topics = new RedisTopics(parts)
   const admin = new RedisQueueAdmin(link, names, runner)
   return {
     name: 'redis',
     lacks: LACKS,
     borrowsValues: true,
-    maps: new RedisMaps(link, names, { turns, starts, receipt }),
-    watches: new RedisWatches(link, names, bells, starts),
+    maps: new RedisMaps(parts),
+    watches: new RedisWatches(parts),
     queues,
     queueAdmin: admin,
     messages: admin,
@@ -97,7 +98,7 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
     ping: (call) => settings.ping(call),
     async close() {
       await Promise.all([queues.close(), topics.close()])
-      bells.close()
+      notifier.close()
       link.close()
     },
   } satisfies FacetDriver

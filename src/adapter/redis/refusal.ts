@@ -1,4 +1,4 @@
-/** Turns the errors of Redis and of its client into those of the driver contract. */
+/** RedisBatches the errors of Redis and of its client into those of the driver contract. */
 
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 
@@ -62,12 +62,8 @@ export function refusalOf(error: unknown, wasSent: boolean): Refusal {
   const kind = KINDS.find(({ pattern }) => pattern.test(message))
   if (kind !== undefined) {
     const { code, hint, isPassing = false, needsConnection = false } = kind
-    return {
-      error: new TroupeError(code, `Redis says '${message}': ${hint}`),
-      isPassing,
-      isUnclear: false,
-      needsConnection,
-    }
+    const refused = new TroupeError(code, `Redis says '${message}': ${hint}`)
+    return { error: refused, isPassing, isUnclear: false, needsConnection }
   }
   if (name === 'ReplyError') {
     const refused = new TroupeError(

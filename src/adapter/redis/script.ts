@@ -1,14 +1,14 @@
-/** Defines a program in Lua that Redis runs as one transaction. */
+/** Defines a script in Lua that Redis runs as one transaction. */
 
 import { createHash } from 'node:crypto'
 
-export interface Program {
+export interface Script {
   readonly text: string
-  /** The name by which Redis remembers the program. */
+  /** The name by which Redis remembers the script. */
   readonly sha: string
 }
 
-export function programOf(text: string): Program {
+export function scriptOf(text: string): Script {
   return { text, sha: createHash('sha1').update(text).digest('hex') }
 }
 
@@ -40,7 +40,7 @@ end`
 
 /**
  * Lua with `later`, which joins commands of one kind on one key, because Redis spends most time on the call itself.
- * `call` first runs what waits for its key. A program must end with `flush()`.
+ * `call` first runs what waits for its key. A script must end with `flush()`.
  */
 export const COMMANDS = `
 local waiting = {}

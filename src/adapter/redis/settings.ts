@@ -3,8 +3,8 @@
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Receipt } from '../../contract/contract.ts'
-import type { RedisLink } from './link.ts'
-import { listOf, textOf } from './reply.ts'
+import { warn } from '../shared/warning.ts'
+import { listOf, type RedisLink, textOf } from './link.ts'
 
 const CONNECT_MS: Millis = 5000
 const LEAST_VERSION = 6
@@ -50,7 +50,7 @@ export class Settings {
   /** Asks Redis for its settings and state. Returns an empty text if the user may not ask. */
   async #infoOf(signal: AbortSignal): Promise<string> {
     try {
-      return textOf((await this.#link.execute((client) => client.info(), signal, true)).reply)
+      return textOf(await this.#link.command((client) => client.info(), signal))
     } catch (error) {
       if (isTroupeError(error, 'FORBIDDEN')) return ''
       throw error
@@ -60,7 +60,7 @@ export class Settings {
   /** Returns whether each write is synced, or only written to the operating system. */
   async #syncs(signal: AbortSignal): Promise<'disk' | 'os'> {
     try {
-      const { reply } = await this.#link.execute((client) => client.config('GET', 'appendfsync'), signal, true)
+      const reply = await this.#link.command((client) => client.config('GET', 'appendfsync'), signal)
       return listOf(reply).map(textOf)[1] === 'always' ? 'disk' : 'os'
     } catch (error) {
       if (isTroupeError(error, 'FORBIDDEN', 'INTERNAL')) return 'os'
@@ -80,5 +80,5 @@ function checkPolicy(info: string): void {
 
 function warnOfPolicy(): void {
   const message = 'Redis does not tell its `maxmemory-policy`: make sure that it is `noeviction`, or data can vanish'
-  process.emitWarning(message, { type: 'TroupeWarning', code: 'REDIS_UNCHECKED' })
+  warn('REDIS_UNCHECKED', message)
 }

@@ -14,9 +14,8 @@ import type {
 import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../shared/group/admin.ts'
 import { GroupRecord } from '../shared/group/record.ts'
 import type { GroupState, Start } from '../shared/group/state.ts'
-import type { RedisLink } from './link.ts'
-import type { Names } from './names.ts'
-import { listOf, numberOf, textOf } from './reply.ts'
+import { listOf, numberOf, type RedisLink, textOf } from './link.ts'
+import type { RedisKeys } from './names.ts'
 import type { RedisTopics } from './topics.ts'
 
 const NO_LIMIT = Number.POSITIVE_INFINITY
@@ -24,10 +23,10 @@ const LIMITS = { keepMs: NO_LIMIT, keepBytes: NO_LIMIT, keepCount: NO_LIMIT }
 
 export class RedisTopicAdmin implements TopicAdmin {
   readonly #link: RedisLink
-  readonly #names: Names
+  readonly #names: RedisKeys
   readonly #topics: RedisTopics
 
-  constructor(link: RedisLink, names: Names, topics: RedisTopics) {
+  constructor(link: RedisLink, names: RedisKeys, topics: RedisTopics) {
     this.#link = link
     this.#names = names
     this.#topics = topics
@@ -35,11 +34,11 @@ export class RedisTopicAdmin implements TopicAdmin {
 
   topics(options: CallOptions): Promise<readonly NamedTopic[]> {
     return this.#link.run(options, async (signal) => {
-      const { reply } = await this.#link.execute((client) => client.smembers(this.#names.topics), signal, true)
+      const reply = await this.#link.command((client) => client.smembers(this.#names.topics), signal)
       const names = listOf(reply).map(textOf).sort()
       const rulesOf = async (name: string): Promise<readonly NamedTopic[]> => {
         const meta = `${this.#names.topic(name)}:meta`
-        const text = textOf((await this.#link.execute((client) => client.hget(meta, 'rules'), signal, true)).reply)
+        const text = textOf(await this.#link.command((client) => client.hget(meta, 'rules'), signal))
         return text === '' ? [] : [{ name, rules: { ...LIMITS, ...(JSON.parse(text) as TopicRules) } }]
       }
       return (await Promise.all(names.map(rulesOf))).flat()
@@ -100,7 +99,7 @@ export class RedisTopicAdmin implements TopicAdmin {
     return this.#link.run(options, async (signal) => {
       checkNoMembers(topic, await this.#groupsOf(topic, signal), Date.now())
       await this.#topics.run('delete', topic, [], signal)
-      await this.#link.execute((client) => client.srem(this.#names.topics, topic), signal, true)
+      await this.#link.command((client) => client.srem(this.#names.topics, topic), signal)
       this.#topics.forget(topic)
     })
   }
@@ -111,7 +110,7 @@ export class RedisTopicAdmin implements TopicAdmin {
 
   async #groupsOf(topic: string, signal: AbortSignal): Promise<readonly GroupState[]> {
     const groups = `${this.#names.topic(topic)}:groups`
-    const { reply } = await this.#link.execute((client) => client.hvals(groups), signal, true)
+    const reply = await this.#link.command((client) => client.hvals(groups), signal)
     const states = listOf(reply).map((text): GroupState => JSON.parse(textOf(text)))
     return states.sort((a, b) => (a.name < b.name ? -1 : 1))
   }

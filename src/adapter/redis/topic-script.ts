@@ -1,12 +1,12 @@
 /**
- * The programs that run in Redis for each call of a topic. All keys of a topic begin with `KEYS[1]`.
+ * The scripts that run in Redis for each call of a topic. All keys of a topic begin with `KEYS[1]`.
  *
  * - `p0`, `p1` …: the records of a partition, a stream in which the record with offset 0 has the id `1-0`
  * - `meta`: the rules, the number of partitions, and for each of them the end and the bytes
  * - `groups`: the state of each consumer group, as a text
  */
 
-import { CALLS, forEachCall, type Program, programOf } from './script.ts'
+import { CALLS, forEachCall, type Script, scriptOf } from './script.ts'
 
 /** How many bytes of records one call reads. */
 const PAGE_BYTES = 1_048_576
@@ -42,9 +42,9 @@ local function trim(partition)
 end
 `
 
-type TopicProgram = 'publish' | 'read' | 'seek' | 'describe' | 'replace' | 'delete'
+type TopicScript = 'publish' | 'read' | 'seek' | 'describe' | 'replace' | 'delete'
 
-const PROGRAMS: Readonly<Record<TopicProgram, string>> = {
+const BODIES: Readonly<Record<TopicScript, string>> = {
   /**
    * Publishes records: the rules and the number of partitions as `rules`, then for each record `partition, key, headers,
    * payload`. Returns its offset, or -1 and the number of partitions if that is another one.
@@ -140,11 +140,11 @@ call('PUBLISH', bell, 'x')
 return 1`,
 }
 
-export const TOPIC_PROGRAMS: Readonly<Record<TopicProgram, Program>> = {
-  publish: programOf(LIBRARY + PROGRAMS.publish),
-  read: programOf(LIBRARY + PROGRAMS.read),
-  seek: programOf(LIBRARY + PROGRAMS.seek),
-  describe: programOf(LIBRARY + PROGRAMS.describe),
-  replace: programOf(LIBRARY + PROGRAMS.replace),
-  delete: programOf(LIBRARY + PROGRAMS.delete),
+export const TOPIC_SCRIPTS: Readonly<Record<TopicScript, Script>> = {
+  publish: scriptOf(LIBRARY + BODIES.publish),
+  read: scriptOf(LIBRARY + BODIES.read),
+  seek: scriptOf(LIBRARY + BODIES.seek),
+  describe: scriptOf(LIBRARY + BODIES.describe),
+  replace: scriptOf(LIBRARY + BODIES.replace),
+  delete: scriptOf(LIBRARY + BODIES.delete),
 }

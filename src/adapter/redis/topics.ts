@@ -1,9 +1,8 @@
 /** Provides topics in Redis: each partition is a stream. */
 
 import { decodeHeaders, encodeHeaders } from '../../base/binary/headers.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
+import type { Feed } from '../../call/feed.ts'
 import type {
   CallOptions,
   NamedTopic,
@@ -11,37 +10,22 @@ import type {
   Position,
   Published,
   ReadRecord,
-  Receipt,
   RecordBatch,
   SubscribeOptions,
   Topics,
 } from '../../contract/contract.ts'
 import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { checkOffset, partitionOf, reportGap } from '../../contract/convention/topic.ts'
-import { closed, otherPartitions } from '../../contract/errors.ts'
-import { Patience } from '../shared/denial.ts'
+import { otherPartitions } from '../../contract/errors.ts'
+import { topicDeleted } from '../shared/errors.ts'
+import { OpenFeeds } from '../shared/feeds.ts'
 import type { StoredText, TextStore } from '../shared/group/record.ts'
-import type { Start } from '../shared/group/state.ts'
-import { GroupSubscription } from '../shared/group/subscription.ts'
-import { warnOfChanges } from '../shared/warning.ts'
-import type { Turns } from './batches.ts'
-import { waitFor } from './consumer.ts'
-import type { Argument, RedisLink, Reply } from './link.ts'
-import type { Names } from './names.ts'
-import type { Bells } from './notifier.ts'
-import { listOf, numberOf, textOf } from './reply.ts'
-import { TOPIC_PROGRAMS } from './topic-script.ts'
-
-/** How often a subscription looks for records while none comes, because a notification of Redis can get lost. */
-const LOOK_MS: Millis = 1000
-
-interface Parts {
-  readonly link: RedisLink
-  readonly names: Names
-  readonly turns: Turns
-  readonly bells: Bells
-  readonly receipt: () => Receipt
-}
+import { type GroupParts, GroupSubscription } from '../shared/group/subscription.ts'
+import { Wakeup } from '../shared/wakeup.ts'
+import { denialRetry, warnOfChanges } from '../shared/warning.ts'
+import { type Argument, listOf, numberOf, type Reply, textOf } from './link.ts'
+import type { RedisParts } from './parts.ts'
+import { TOPIC_SCRIPTS } from './topic-script.ts'
 
 /** Some records of a partition, and what follows them. */
 interface Page {
@@ -52,15 +36,15 @@ interface Page {
 }
 
 export class RedisTopics implements Topics {
-  readonly #parts: Parts
-  readonly #groups = new Set<GroupSubscription>()
+  readonly #parts: RedisParts
+  readonly #groups = new OpenFeeds()
   readonly #known = new KnownRules()
   /** The rules as texts, as Redis keeps them. */
   readonly #texts = new WeakMap<NamedTopic['rules'], string>()
   /** Counts records without a key, to spread them over the partitions. */
   #records = 0
 
-  constructor(parts: Parts) {
+  constructor(parts: RedisParts) {
     this.#parts = parts
   }
 
@@ -69,13 +53,13 @@ export class RedisTopics implements Topics {
     { key, payload, headers }: OutgoingRecord,
     options: CallOptions,
   ): Promise<Published> {
-    const { link, names, turns, receipt } = this.#parts
+    const { link, names, batches, receipt } = this.#parts
     const { name, rules } = topic
     const partition = key === '' ? this.#records++ % rules.partitions : partitionOf(key, rules.partitions)
-    const shared = { program: TOPIC_PROGRAMS.publish, key: names.topic(name), first: this.#textOf(rules) }
+    const shared = { script: TOPIC_SCRIPTS.publish, key: names.topic(name), first: this.#textOf(rules) }
     const given = [partition, key, encodeHeaders(headers), payload]
     if (this.#known.isNew(name, rules)) await link.run(options, (signal) => this.#enter(topic, signal))
-    const { reply } = await turns.run({ ...shared, isRepeatable: false }, given, options)
+    const { reply } = await batches.run({ ...shared, isRepeatable: false }, given, options)
     const [offset, partitions] = listOf(reply).map(numberOf)
     if (partitions !== undefined) throw otherPartitions(name, partitions)
     return { partition, offset: BigInt(offset ?? 0), receipt: receipt() }
@@ -89,7 +73,7 @@ export class RedisTopics implements Topics {
         if (group !== undefined) return this.#join(topic, group, options)
         const read = (end: AbortSignal): AsyncGenerator<RecordBatch, void> =>
           this.#read({ ...options, topic, partitions: all }, () => this.starts(topic, from, end), end)
-        return new EndableIterator(this.#parts.link, signal, read)
+        return new EndableIterator(this.#parts.link.calls, signal, read)
       },
     }
   }
@@ -115,16 +99,16 @@ export class RedisTopics implements Topics {
     return { records, end: numberOf(end), lag: { records: Math.max(0, numberOf(end) - next), ms: numberOf(waited) } }
   }
 
-  /** Runs a program that does no harm if Redis executes it twice. */
+  /** Runs a script that does no harm if Redis executes it twice. */
   async run(
-    name: Exclude<keyof typeof TOPIC_PROGRAMS, 'publish'>,
+    name: Exclude<keyof typeof TOPIC_SCRIPTS, 'publish'>,
     topic: string,
     given: readonly Argument[],
     signal: AbortSignal,
   ): Promise<Reply> {
     const { link, names } = this.#parts
     const options = { signal, isRepeatable: true }
-    return (await link.program(TOPIC_PROGRAMS[name], names.topic(topic), given, options)).reply
+    return (await link.script(TOPIC_SCRIPTS[name], names.topic(topic), given, options)).reply
   }
 
   /** Returns the place where Redis keeps the state of a consumer group. */
@@ -134,7 +118,7 @@ export class RedisTopics implements Topics {
     return {
       read: async (signal) => {
         const groups = `${names.topic(topic)}:groups`
-        return storedOf(textOf((await link.execute((client) => client.hget(groups, group), signal, true)).reply))
+        return storedOf(textOf(await link.command((client) => client.hget(groups, group), signal)))
       },
       replace: async ({ text }, next, signal) =>
         numberOf(await this.run('replace', topic, [group, text, next], signal)) === 1 ? storedOf(next) : undefined,
@@ -147,32 +131,25 @@ export class RedisTopics implements Topics {
   }
 
   /** Ends the members of consumer groups with `CLOSED`. Resolves when their groups know it. */
-  async close(): Promise<void> {
-    await Promise.all(Array.from(this.#groups, (subscription) => subscription.fail(closed())))
+  close(): Promise<void> {
+    return this.#groups.close()
   }
 
-  #join(topic: NamedTopic, group: string, options: SubscribeOptions): GroupSubscription {
-    const { from = 'earliest' } = options
-    const read = (partition: number, next: Start, signal: AbortSignal): AsyncIterable<RecordBatch> =>
-      this.#read(
-        { ...options, topic, partitions: [partition] },
-        async () => new Map([[partition, Number(next)]]),
-        signal,
-      )
-    const subscription = new GroupSubscription(
-      {
-        topic: topic.name,
-        store: this.groupOf(topic.name, group),
-        calls: this.#parts.link.calls,
-        read,
-        starts: (signal) => this.starts(topic, from, signal),
-        wallTime: () => Date.now(),
-      },
-      group,
-      options,
-      { begun: () => this.#groups.add(subscription), ended: () => this.#groups.delete(subscription) },
-    )
-    return subscription
+  #join(topic: NamedTopic, group: string, options: SubscribeOptions): Feed<RecordBatch> {
+    const parts: GroupParts = {
+      topic: topic.name,
+      store: this.groupOf(topic.name, group),
+      calls: this.#parts.link.calls,
+      feeds: this.#groups,
+      starts: (signal) => this.starts(topic, options.from ?? 'earliest', signal),
+      read: (partition, { signal }, next) =>
+        this.#read(
+          { ...options, topic, partitions: [partition] },
+          async () => new Map([[partition, Number(next)]]),
+          signal,
+        ),
+    }
+    return new GroupSubscription(parts, group, options).feed
   }
 
   async *#read(
@@ -180,39 +157,34 @@ export class RedisTopics implements Topics {
     starts: () => Promise<readonly number[] | ReadonlyMap<number, number>>,
     signal: AbortSignal,
   ): AsyncGenerator<RecordBatch, void> {
-    const {
-      topic: { name },
-      partitions,
-      batch,
-    } = reading
+    const { topic, partitions, batch } = reading
+    const { name } = topic
     const next = new Map((await starts()).entries())
-    const patience = new Patience(`the subscription to '${name}'`)
+    const denials = denialRetry(`the subscription to '${name}'`)
     const read = async (partition: number): Promise<Page & { readonly partition: number }> => {
       const from = next.get(partition) ?? 0
-      const page = await patience.read(() => this.page(name, [partition, from, batch], signal), signal)
+      const page = await denials.poll(() => this.page(name, [partition, from, batch], signal), signal)
       // Begin again if Redis has lost records: the next ones get offsets that this reader has passed.
       if (page.end < from) next.set(partition, 0)
       reportGap(reading, { topic: name, partition }, BigInt(from), page.records[0]?.offset ?? 0n)
       return { partition, ...page }
     }
-    let [wake, isDeleted] = [(): void => undefined, false]
-    const leave = await this.#parts.bells.listen(`${this.#parts.names.topic(name)}:bell`, (news) => {
+    const wakeup = new Wakeup()
+    let isDeleted = false
+    const leave = await this.#parts.notifier.listen(`${this.#parts.names.topic(name)}:bell`, (news) => {
       isDeleted ||= news === 'x'
-      wake()
+      wakeup.wake()
     })
     try {
       for (;;) {
-        const rung = new Promise<void>((resolve) => {
-          wake = resolve
-        })
         const pages = await Promise.all(partitions.map(read))
         const found = pages.filter(({ records }) => records.length > 0)
         for (const { partition, records, lag } of found) {
           next.set(partition, Number(records.at(-1)?.offset) + 1)
           yield { topic: name, partition, records, lag, lost: signal, commit: async () => undefined }
         }
-        if (isDeleted) throw gone(name)
-        if (found.length === 0) await waitFor(rung, LOOK_MS, signal)
+        if (isDeleted) throw topicDeleted(name)
+        if (found.length === 0) await wakeup.wait(signal)
         signal.throwIfAborted()
       }
     } finally {
@@ -223,8 +195,8 @@ export class RedisTopics implements Topics {
   /** Adds a topic to the list of all topics, and warns if this program is about to replace its rules. */
   async #enter({ name, rules }: NamedTopic, signal: AbortSignal): Promise<void> {
     const { link, names } = this.#parts
-    await link.execute((client) => client.sadd(names.topics, name), signal, true)
-    const { reply } = await link.execute((client) => client.hget(`${names.topic(name)}:meta`, 'rules'), signal, true)
+    await link.command((client) => client.sadd(names.topics, name), signal)
+    const reply = await link.command((client) => client.hget(`${names.topic(name)}:meta`, 'rules'), signal)
     const before = reply === null ? undefined : JSON.parse(textOf(reply))
     if (before?.partitions === rules.partitions)
       warnOfChanges(`topic '${name}'`, before, JSON.parse(this.#textOf(rules)))
@@ -259,8 +231,4 @@ function recordOf(topic: string, partition: number, entry: Reply): ReadRecord {
     payload: new Uint8Array(payload as Buffer),
     time: numberOf(time),
   }
-}
-
-function gone(topic: string): TroupeError {
-  return new TroupeError('CLOSED', `topic '${topic}' was deleted: subscribe again to read a new topic of this name`)
 }

@@ -1,41 +1,29 @@
 /** Provides watches of maps in Redis, which keeps the latest changes of each map. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { TroupeError } from '../../base/error.ts'
 import { isInRange } from '../../base/key/key-order.ts'
-import type { Millis } from '../../base/time.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
-import { orAborted } from '../shared/calls.ts'
-import { Patience } from '../shared/denial.ts'
-import type { WatchStarts } from '../shared/watch-starts.ts'
-import type { RedisLink, Reply } from './link.ts'
-import { MAP_PROGRAMS } from './map-script.ts'
-import type { Names } from './names.ts'
-import type { Bells } from './notifier.ts'
-import { listOf, textOf } from './reply.ts'
-
-/** How often a watch looks for changes while none comes, because a notification of Redis can get lost. */
-const LOOK_MS: Millis = 1000
+import { Wakeup } from '../shared/wakeup.ts'
+import { denialRetry } from '../shared/warning.ts'
+import { listOf, type Reply, textOf } from './link.ts'
+import { MAP_SCRIPTS } from './map-script.ts'
+import type { RedisParts } from './parts.ts'
 
 export class RedisWatches implements Watches {
-  readonly #link: RedisLink
-  readonly #names: Names
-  readonly #bells: Bells
-  readonly #starts: WatchStarts
+  readonly #parts: RedisParts
 
-  constructor(link: RedisLink, names: Names, bells: Bells, starts: WatchStarts) {
-    this.#link = link
-    this.#names = names
-    this.#bells = bells
-    this.#starts = starts
+  constructor(parts: RedisParts) {
+    this.#parts = parts
   }
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
     return {
       [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#link, options.signal, (signal) => this.#changes(map, range, options, signal)),
+        new EndableIterator(this.#parts.link.calls, options.signal, (signal) =>
+          this.#changes(map, range, options, signal),
+        ),
     }
   }
 
@@ -45,24 +33,21 @@ export class RedisWatches implements Watches {
     { from, onStanding }: WatchOptions,
     signal: AbortSignal,
   ): AsyncGenerator<Change, void> {
-    let at = from === undefined ? await this.#starts.add(map, this.#newest(map, signal)) : startOf(from)
-    const patience = new Patience(`the watch of '${map}'`)
-    if (from === undefined) patience.begin()
-    let wake = (): void => undefined
-    const leave = await this.#bells.listen(`${this.#names.map(map)}:bell`, () => wake())
+    let at = from === undefined ? await this.#parts.starts.add(map, this.#newest(map, signal)) : startOf(from)
+    const denials = denialRetry(`the watch of '${map}'`)
+    if (from === undefined) denials.admitted()
+    const wakeup = new Wakeup()
+    const leave = await this.#parts.notifier.listen(`${this.#parts.names.map(map)}:bell`, () => wakeup.wake())
     try {
       await onStanding?.()
       for (;;) {
-        const rung = new Promise<void>((resolve) => {
-          wake = resolve
-        })
-        const { last, entries } = await patience.read(() => this.#after(map, at, signal), signal)
+        const { last, entries } = await denials.poll(() => this.#after(map, at, signal), signal)
         at = last
         for (const entry of entries) {
           const change = changeOf(entry)
           if (isInRange(change.key, range.from, range.until)) yield change
         }
-        if (entries.length === 0) await orAborted(Promise.race([rung, sleep(LOOK_MS, undefined, { signal })]), signal)
+        if (entries.length === 0) await wakeup.wait(signal)
         signal.throwIfAborted()
       }
     } finally {
@@ -71,13 +56,13 @@ export class RedisWatches implements Watches {
   }
 
   async #newest(map: string, signal: AbortSignal): Promise<string> {
-    const meta = `${this.#names.map(map)}:meta`
-    const { reply } = await this.#link.execute((client) => client.hget(meta, 'last'), signal, true)
+    const meta = `${this.#parts.names.map(map)}:meta`
+    const reply = await this.#parts.link.command((client) => client.hget(meta, 'last'), signal)
     return textOf(reply) || '0'
   }
 
   async #after(map: string, at: string, signal: AbortSignal): Promise<{ last: string; entries: readonly Reply[] }> {
-    const { reply } = await this.#link.program(MAP_PROGRAMS.changes, this.#names.map(map), [at], {
+    const { reply } = await this.#parts.link.script(MAP_SCRIPTS.changes, this.#parts.names.map(map), [at], {
       signal,
       isRepeatable: true,
     })

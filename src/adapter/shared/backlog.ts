@@ -4,11 +4,6 @@ import { TroupeError } from '../../base/error.ts'
 
 const MOST_BYTES: number = 64 * 1024 * 1024
 
-/** A message, or only its length in bytes. */
-interface Sized {
-  readonly length: number
-}
-
 export class Backlog {
   readonly #engine: string
   #bytes = 0
@@ -18,8 +13,8 @@ export class Backlog {
     this.#engine = engine
   }
 
-  /** Adds a message, which `remove` must take away again. Throws `OVERLOADED` if too much is waiting already. */
-  add({ length }: Sized): void {
+  /** Adds the bytes of a message, which `remove` must take away again. Throws `OVERLOADED` if too much is waiting already. */
+  add(length: number): void {
     if (this.#bytes > 0 && this.#bytes + length > MOST_BYTES) {
       const message = `messages of ${this.#bytes} bytes wait for ${this.#engine}: send more slowly, and await each \`send\``
       throw new TroupeError('OVERLOADED', message)
@@ -27,17 +22,17 @@ export class Backlog {
     this.#bytes += length
   }
 
-  remove({ length }: Sized): void {
+  remove(length: number): void {
     this.#bytes -= length
   }
 
   /** Counts a message in the backlog while `call` runs. */
-  async during<Result>(message: Sized, call: () => Promise<Result>): Promise<Result> {
-    this.add(message)
+  async during<Result>({ length }: Uint8Array, call: () => Promise<Result>): Promise<Result> {
+    this.add(length)
     try {
       return await call()
     } finally {
-      this.remove(message)
+      this.remove(length)
     }
   }
 }

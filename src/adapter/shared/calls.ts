@@ -2,13 +2,14 @@
 
 import { setMaxListeners } from 'node:events'
 import { performance } from 'node:perf_hooks'
-import { clearTimeout, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, LONGEST_TIMER_MS } from '../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
 import { Aborts, JoinedSignal } from '../../call/aborts.ts'
+import { atDeadline } from '../../call/deadlines.ts'
+import { type PendingCall, PendingCalls } from '../../call/pending-calls.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
-import { type PendingCall, PendingCalls } from './pending-calls.ts'
+import { BACKGROUND_TIME, REAL_TIME } from './time.ts'
 
 interface Watched extends PendingCall {
   readonly late: string
@@ -16,10 +17,9 @@ interface Watched extends PendingCall {
 }
 
 export class Calls {
-  readonly #watched = new PendingCalls<Watched>({
-    late: (call) => this.#giveUp(call, new TroupeError('TIMEOUT', call.late)),
-    aborted: (call) => this.#giveUp(call, call.signal?.reason),
-  })
+  readonly #watched = new PendingCalls<Watched>(BACKGROUND_TIME, (call, isLate) =>
+    call.end(isLate ? new TroupeError('TIMEOUT', call.late) : call.signal?.reason),
+  )
   readonly #aborts = new Aborts<() => void>((aborted) => aborted())
   readonly #closing = new AbortController()
 
@@ -49,29 +49,13 @@ export class Calls {
   ): Promise<Result> {
     const end = this.follow(signal)
     const expire = (): void => end.abort(new TroupeError('TIMEOUT', late))
-    const timer = Number.isFinite(timeout) ? setTimeout(expire, Math.min(timeout, LONGEST_TIMER_MS)) : undefined
+    const timer = Number.isFinite(timeout) ? atDeadline(REAL_TIME, performance.now() + timeout, expire) : undefined
     try {
       return await call(end.signal)
     } finally {
-      clearTimeout(timer)
+      timer?.cancel()
       end.release()
     }
-  }
-
-  /**
-   * Calls `end` where `run` would abort its signal, and is much cheaper. Returns a function to call when the call is
-   * over. Throws if the call must not begin.
-   */
-  watch(
-    { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
-    end: (reason: unknown) => void,
-    late: string,
-  ): () => void {
-    signal?.throwIfAborted()
-    this.throwIfClosed()
-    const call = { dueAt: performance.now() + timeout, signal, late, end }
-    this.#watched.add(call)
-    return () => void this.#watched.delete(call)
   }
 
   /**
@@ -80,23 +64,26 @@ export class Calls {
    * @param gaveUp called if the wait ends before the work
    */
   async wait<Result>(
-    options: CallOptions,
+    { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
     work: () => Promise<Result>,
     late: string,
     gaveUp?: (reason: unknown) => void,
   ): Promise<Result> {
-    let leave = (): void => undefined
+    signal?.throwIfAborted()
+    this.throwIfClosed()
+    let call: Watched | undefined
     try {
       return await new Promise<Result>((resolve, reject) => {
-        const giveUp = (reason: unknown): void => {
+        const end = (reason: unknown): void => {
           reject(reason)
           gaveUp?.(reason)
         }
-        leave = this.watch(options, giveUp, late)
+        call = { signal, late, end, deadline: 0, deadlineList: undefined, earlier: undefined, later: undefined }
+        this.#watched.add(call, timeout)
         work().then(resolve, reject)
       })
     } finally {
-      leave()
+      if (call !== undefined) this.#watched.remove(call)
     }
   }
 
@@ -112,28 +99,6 @@ export class Calls {
 
   close(): void {
     this.#closing.abort(closed())
-    for (const call of this.#watched) this.#giveUp(call, this.closing.reason)
-    this.#watched.stop()
-  }
-
-  #giveUp(call: Watched, reason: unknown): void {
-    if (this.#watched.delete(call)) call.end(reason)
-  }
-}
-
-/** Waits for a promise, but not longer than until the signal aborts. */
-export async function orAborted<Result>(promised: Promise<Result>, signal: AbortSignal): Promise<Result> {
-  // Handle a later rejection here: if the signal aborts first, nobody else does.
-  promised.catch(() => {})
-  signal.throwIfAborted()
-  let abort = (): void => {}
-  const aborted = new Promise<never>((_, reject) => {
-    abort = () => reject(signal.reason)
-    signal.addEventListener('abort', abort, { once: true })
-  })
-  try {
-    return await Promise.race([aborted, promised])
-  } finally {
-    signal.removeEventListener('abort', abort)
+    for (const call of this.#watched.clear()) call.end(this.closing.reason)
   }
 }

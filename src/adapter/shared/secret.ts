@@ -2,7 +2,8 @@
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { type Calls, orAborted } from './calls.ts'
+import { orAborted } from '../../call/pause.ts'
+import type { Calls } from './calls.ts'
 
 /** A password or token, or a function that is called for each connection, so that it can return a new one. */
 export type Secret = string | (() => string | Promise<string>)

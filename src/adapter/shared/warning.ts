@@ -1,7 +1,24 @@
-/** Prints a warning when a definition has replaced the rules of another one. */
+/** Prints the warnings of adapters. */
 
-import { emitWarning } from 'node:process'
+import { DENIAL_MS, DenialRetry } from '../../call/denial.ts'
 import { replacedRules } from '../../contract/errors.ts'
+import { REAL_TIME } from './time.ts'
+
+export function warn(code: string, message: string): void {
+  process.emitWarning(message, { type: 'TroupeWarning', code })
+}
+
+/**
+ * Lets a watch or subscription outlast short denials, and warns at the beginning of each.
+ *
+ * @param what the loop, such as "the watch of 'users'"
+ */
+export function denialRetry(what: string, translate?: (error: unknown) => unknown): DenialRetry {
+  const report = ({ message }: Error, isNew: boolean): void => {
+    if (isNew) warn('TROUPE_DENIED', `${what} is denied, and tries again for ${DENIAL_MS / 1000} s: ${message}`)
+  }
+  return new DenialRetry(REAL_TIME, { limitMs: DENIAL_MS, pauseMs: 500, report, translate })
+}
 
 /**
  * Warns if the rules of a queue or topic have changed.
@@ -24,5 +41,5 @@ export function warnOfChanges(what: string, before: object | undefined, rules: o
 /** @param changed the names of the rules that were different */
 export function warnOfReplaced(what: string, rules: object, changed: readonly string[]): void {
   if (changed.length === 0) return
-  emitWarning(replacedRules(what, rules, changed), { type: 'TroupeWarning', code: 'RULES_REPLACED' })
+  warn('RULES_REPLACED', replacedRules(what, rules, changed))
 }

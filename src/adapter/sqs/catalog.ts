@@ -5,9 +5,10 @@ import { badArgument } from '../../base/argument.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { Once } from '../../call/once.ts'
+import { orAborted } from '../../call/pause.ts'
 import type { NamedQueue } from '../../contract/contract.ts'
 import { DEFAULT_QUEUE_RULES, type QueueRules } from '../../contract/model/rules.ts'
-import { orAborted } from '../shared/calls.ts'
 import { warnOfChanges } from '../shared/warning.ts'
 import type { SqsClient } from './client.ts'
 import { deadName, sqsName } from './queue-name.ts'
@@ -24,14 +25,6 @@ export interface SqsQueue {
   readonly rules: QueueRules
 }
 
-interface Known {
-  /** The rules that this program has last used for the queue. */
-  readonly rules: QueueRules | undefined
-  found: Promise<SqsQueue> | undefined
-  /** The result of `found`, once it has one. */
-  queue?: SqsQueue | undefined
-}
-
 type Attributes = Partial<Record<QueueAttributeName, string>>
 
 /** The longest time that SQS keeps a message, and that a worker can have it, in seconds. */
@@ -41,10 +34,12 @@ export const LONGEST_LEASE_MS: Millis = 12 * 3_600_000
 /** How long the search for a queue may take, for all calls that wait for it. */
 const FIND_MS: Millis = 60_000
 
-export class QueueBook {
+export class SqsCatalog {
   readonly #client: SqsClient
   readonly #mayCreate: boolean
-  readonly #known = new RecentNames<Known>()
+  /** The rules that this program has last used for each queue. */
+  readonly #rules = new RecentNames<QueueRules>()
+  readonly #queues = new Once<SqsQueue>()
 
   /** @param mayCreate whether the driver creates queues and changes their attributes */
   constructor(client: SqsClient, mayCreate: boolean) {
@@ -52,40 +47,33 @@ export class QueueBook {
     this.#mayCreate = mayCreate
   }
 
-  /** Remembers the rules of a queue. */
-  learn({ name, rules }: NamedQueue): Known {
-    const known = this.#known.get(name)
-    if (known !== undefined && (rules === undefined || isSame(known.rules, rules))) return known
-    if (rules !== undefined) checkRules(rules)
-    const changed = { rules, found: undefined }
-    this.#known.set(name, changed)
-    return changed
+  /** Remembers the rules of a queue, and returns them. New rules lead to a new search. */
+  learn({ name, rules }: NamedQueue): QueueRules | undefined {
+    const known = this.#rules.get(name)
+    if (rules === undefined || isSame(known, rules)) return known
+    checkRules(rules)
+    this.#rules.set(name, rules)
+    this.forget(name)
+    return rules
+  }
+
+  /** Returns a queue that was found before. */
+  known(queue: NamedQueue): SqsQueue | undefined {
+    this.learn(queue)
+    return this.#queues.get(queue.name)
   }
 
   /** Finds a queue, and remembers it until `forget` is called. */
   find(queue: NamedQueue, signal: AbortSignal): Promise<SqsQueue> {
-    const known = this.learn(queue)
-    if (known.found === undefined) {
-      known.found = this.#client.run({ timeout: FIND_MS }, (end) => this.#search(queue.name, known.rules, end))
-      const { found } = known
-      found.then(
-        (result) => {
-          if (known.found === found) known.queue = result
-        },
-        () => {
-          known.found = undefined
-        },
-      )
-    }
-    return orAborted(known.found, signal)
+    const rules = this.learn(queue)
+    const search = (end: AbortSignal): Promise<SqsQueue> => this.#search(queue.name, rules, end)
+    const found = this.#queues.ensure(queue.name, () => this.#client.run({ timeout: FIND_MS }, search))
+    return orAborted(found, signal)
   }
 
   /** Forgets the address of a queue that was deleted, so that the next call searches it. */
   forget(name: string): void {
-    const known = this.#known.get(name)
-    if (known === undefined) return
-    known.found = undefined
-    known.queue = undefined
+    this.#queues.discard(name)
   }
 
   /** Returns the address of a queue that exists in SQS; undefined if there is none. */

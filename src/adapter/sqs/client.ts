@@ -1,13 +1,14 @@
 /** Sends requests to SQS. After a temporary failure it repeats requests that do no harm when executed twice. */
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { SQS } from '@aws-sdk/client-sqs'
-import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { missingClient } from '../../contract/errors.ts'
 import { Calls } from '../shared/calls.ts'
-import { type Refusal, refusalOf } from './refusal.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import { refusalOf, SqsRefusal } from './refusal.ts'
 
 /** An access key of AWS. */
 export interface SqsCredentials {
@@ -49,25 +50,18 @@ const ANSWER_MS: Millis = 5000
 const CONNECT_MS: Millis = 3000
 /** The most connections to SQS: each waiting request for messages needs one. */
 const MOST_CONNECTIONS = 1000
-const FIRST_PAUSE_MS: Millis = 50
-const LONGEST_PAUSE_MS: Millis = 2000
+export const RETRY: RetryPolicy = {
+  firstMs: 50,
+  longestMs: 2000,
+  isTransient: (error) => error instanceof SqsRefusal && error.isPassing,
+}
 /** The least time between two requests for new credentials. */
 const RENEW_MS: Millis = 1000
-const LATE = 'SQS did not answer within the `timeout` of the call: check SQS, or allow more time'
-
-/** The error of a single attempt to send a request. */
-export class FailedAttempt extends Error {
-  readonly refusal: Refusal
-
-  constructor(refusal: Refusal) {
-    super(refusal.error.message)
-    this.refusal = refusal
-  }
-}
+export const LATE = 'SQS did not answer within the `timeout` of the call: check SQS, or allow more time'
 
 export class SqsClient {
   readonly #access: SqsAccess
-  readonly #calls = new Calls()
+  readonly calls: Calls = new Calls()
   #loading: Promise<Clients> | undefined
   #renewedAt: Millis = Number.NEGATIVE_INFINITY
 
@@ -77,12 +71,7 @@ export class SqsClient {
 
   /** Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes. */
   run<Result>(options: CallOptions, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    return this.#calls.run(options, call, LATE)
-  }
-
-  /** Like `run`, for a call that needs no signal; see `Calls.watch`. */
-  watch(options: CallOptions, end: (reason: unknown) => void): () => void {
-    return this.#calls.watch(options, end, LATE)
+    return this.calls.run(options, call, LATE)
   }
 
   /**
@@ -99,49 +88,39 @@ export class SqsClient {
   }
 
   /** Sends a request until it is answered. The request must do no harm if SQS executes it twice. */
-  async send<Answer>(request: Request<Answer>, signal: AbortSignal): Promise<Answer> {
-    let last: TroupeError | undefined
-    for (const between = pauses(); ; ) {
-      if (signal.aborted) throw reasonOf(signal, last)
-      try {
-        return await this.attempt(request, signal)
-      } catch (error) {
-        if (!(error instanceof FailedAttempt)) throw signal.aborted ? reasonOf(signal, last) : error
-        if (!error.refusal.isPassing) throw error.refusal.error
-        last = error.refusal.error
-      }
-      await sleep(between.next().value, undefined, { signal }).catch(() => undefined)
-    }
+  send<Answer>(request: Request<Answer>, signal: AbortSignal): Promise<Answer> {
+    return retry(REAL_TIME, RETRY, signal, () => this.attempt(request, signal))
   }
 
   /**
    * Sends a request once.
    *
    * @param waitMs how long SQS may wait before it answers
-   * @throws FailedAttempt if SQS has refused the request or does not answer
+   * @throws SqsRefusal if SQS has refused the request or does not answer
    */
   async attempt<Answer>(
     request: Request<Answer>,
     signal: AbortSignal | undefined,
     waitMs: Millis = 0,
   ): Promise<Answer> {
-    const [sqs, quick] = await this.#load()
+    this.#loading ??= connect(this.#access)
+    const [sqs, quick] = await this.#loading
     const timeout = waitMs + ANSWER_MS
     const limit = signal === undefined ? { timeout } : { timeout, signal }
     const end = new AbortController()
     const send = (): Promise<Answer> => request(sqs, { abortSignal: end.signal }, quick)
     try {
-      return await this.#calls.wait(limit, send, 'no answer came', (reason) => end.abort(reason))
+      return await this.calls.wait(limit, send, 'no answer came', (reason) => end.abort(reason))
     } catch (error) {
       if (signal?.aborted === true || isTroupeError(error, 'CLOSED')) throw error
       const refusal = refusalOf(factsOf(error))
-      if (refusal.error.code === 'UNAUTHENTICATED') this.#renewLogin(sqs)
-      throw new FailedAttempt(refusal)
+      if (refusal.code === 'UNAUTHENTICATED') this.#renewLogin(sqs)
+      throw refusal
     }
   }
 
   close(): void {
-    this.#calls.close()
+    this.calls.close()
     this.#loading?.then(
       (clients) => {
         for (const client of clients) client.destroy()
@@ -158,25 +137,12 @@ export class SqsClient {
     // Ignore a failure, because the next refusal asks again.
     config.credentials({ forceRefresh: true }).catch(() => undefined)
   }
-
-  #load(): Promise<Clients> {
-    this.#loading ??= connect(this.#access)
-    return this.#loading
-  }
-}
-
-/** Yields the pauses between attempts, without end. */
-export function* pauses(): Generator<Millis, never> {
-  for (let pause = FIRST_PAUSE_MS; ; pause = Math.min(pause * 2, LONGEST_PAUSE_MS)) yield pause
-}
-
-/** Returns the last failure instead of a timeout, because it says more. */
-export function reasonOf(signal: Pick<AbortSignal, 'reason'>, last: TroupeError | undefined): unknown {
-  return isTroupeError(signal.reason, 'TIMEOUT') && last !== undefined ? last : signal.reason
 }
 
 async function connect({ region, endpoint, credentials }: SqsAccess): Promise<Clients> {
-  const { SQS: Client } = await load()
+  const { SQS: Client } = await import('@aws-sdk/client-sqs').catch((cause: unknown) => {
+    throw missingClient('SQS', '@aws-sdk/client-sqs@3', cause)
+  })
   const agent = { keepAlive: true, maxSockets: MOST_CONNECTIONS }
   const settings = {
     ...(region && { region }),
@@ -194,14 +160,6 @@ async function connect({ region, endpoint, credentials }: SqsAccess): Promise<Cl
     usual,
     new Client({ ...settings, credentials: usual.config.credentials, cacheMiddleware: true, requestHandler }),
   ]
-}
-
-async function load(): Promise<Pick<typeof import('@aws-sdk/client-sqs'), 'SQS'>> {
-  try {
-    return await import('@aws-sdk/client-sqs')
-  } catch (cause) {
-    throw missingClient('SQS', '@aws-sdk/client-sqs@3', cause)
-  }
 }
 
 function factsOf(error: unknown): Parameters<typeof refusalOf>[0] {

@@ -4,8 +4,8 @@ import type { QueueAttributeName } from '@aws-sdk/client-sqs'
 import { TroupeError } from '../../base/error.ts'
 import type { CallOptions, NamedQueue, QueueAdmin, QueueStats } from '../../contract/contract.ts'
 import { checkUnused } from '../../contract/errors.ts'
-import type { Members } from '../shared/queue/members.ts'
-import type { QueueBook } from './catalog.ts'
+import type { Consumers } from '../shared/queue/consumers.ts'
+import type { SqsCatalog } from './catalog.ts'
 import type { SqsClient } from './client.ts'
 import { deadName, sqsName, troupeName } from './queue-name.ts'
 
@@ -25,14 +25,14 @@ interface Place {
 
 export class SqsQueueAdmin implements QueueAdmin {
   readonly #client: SqsClient
-  readonly #book: QueueBook
+  readonly #catalog: SqsCatalog
   /** The consumers of this program. The engine does not name those of others. */
-  readonly #members: Members
+  readonly #consumers: Consumers
 
-  constructor(client: SqsClient, book: QueueBook, members: Members) {
+  constructor(client: SqsClient, catalog: SqsCatalog, consumers: Consumers) {
     this.#client = client
-    this.#book = book
-    this.#members = members
+    this.#catalog = catalog
+    this.#consumers = consumers
   }
 
   queues(options: CallOptions): Promise<readonly NamedQueue[]> {
@@ -55,7 +55,13 @@ export class SqsQueueAdmin implements QueueAdmin {
     return this.#client.run(options, async (signal) => {
       const place = await this.#placeOf(queue, signal)
       const [live, dead] = await Promise.all([this.#count(place.live, signal), this.#count(place.dead, signal)])
-      return { ...live, dead: sum(dead), isPaused: false, oldestWaitingMs: 0, consumers: this.#members.of(queue) }
+      return {
+        ...live,
+        dead: sum(dead),
+        isPaused: false,
+        oldestWaitingMs: 0,
+        consumers: this.#consumers.statusOf(queue),
+      }
     })
   }
 
@@ -79,7 +85,7 @@ export class SqsQueueAdmin implements QueueAdmin {
 
   delete(queue: string, options: CallOptions): Promise<number> {
     return this.#client.run(options, async (signal) => {
-      checkUnused(`queue '${queue}'`, { consumers: this.#members.of(queue).length })
+      checkUnused(`queue '${queue}'`, { consumers: this.#consumers.statusOf(queue).length })
       const { live, dead } = await this.#placeOf(queue, signal)
       let deleted = 0
       for (const url of [live, dead]) {
@@ -87,7 +93,7 @@ export class SqsQueueAdmin implements QueueAdmin {
           this.#client.send((sqs, end) => sqs.deleteQueue({ QueueUrl }, end), signal),
         )
       }
-      this.#book.forget(queue)
+      this.#catalog.forget(queue)
       return deleted
     })
   }
@@ -105,7 +111,7 @@ export class SqsQueueAdmin implements QueueAdmin {
   }
 
   async #count(url: string | undefined, signal: AbortSignal): Promise<Counts> {
-    const found = url === undefined ? {} : await this.#book.attributesOf(url, Object.values(COUNTS), signal)
+    const found = url === undefined ? {} : await this.#catalog.attributesOf(url, Object.values(COUNTS), signal)
     const [waiting, delayed, leased] = Object.values(COUNTS).map((name) => Number(found[name] ?? 0))
     return { waiting: waiting ?? 0, delayed: delayed ?? 0, leased: leased ?? 0 }
   }
@@ -113,8 +119,8 @@ export class SqsQueueAdmin implements QueueAdmin {
   async #placeOf(queue: string, signal: AbortSignal): Promise<Place> {
     for (const isFifo of [true, false]) {
       const name = sqsName(queue, isFifo)
-      const live = await this.#book.urlOf(name, signal)
-      if (live !== undefined) return { live, dead: await this.#book.urlOf(deadName(name), signal) }
+      const live = await this.#catalog.urlOf(name, signal)
+      if (live !== undefined) return { live, dead: await this.#catalog.urlOf(deadName(name), signal) }
     }
     return { live: undefined, dead: undefined }
   }

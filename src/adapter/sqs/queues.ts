@@ -1,21 +1,12 @@
 /** Provides the facet of queues in SQS. */
 
-import type {
-  ChangeMessageVisibilityBatchRequestEntry,
-  ChangeMessageVisibilityBatchResultEntry,
-  DeleteMessageBatchRequestEntry,
-  DeleteMessageBatchResultEntry,
-  Message,
-  SendMessageBatchRequestEntry,
-  SendMessageBatchResultEntry,
-} from '@aws-sdk/client-sqs'
+import type { SendMessageBatchResultEntry } from '@aws-sdk/client-sqs'
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type {
   CallOptions,
   ConsumeOptions,
-  DeathReason,
   Delivery,
   NamedQueue,
   OutgoingMessage,
@@ -25,12 +16,10 @@ import type {
 } from '../../contract/contract.ts'
 import { Backlog } from '../shared/backlog.ts'
 import { Consumers } from '../shared/queue/consumers.ts'
-import { Members } from '../shared/queue/members.ts'
 import type { JsonValues } from '../shared/value/json-value.ts'
-import { Requests } from './batches.ts'
-import type { QueueBook, SqsQueue } from './catalog.ts'
+import { type MessageBatches, messageBatches } from './batches.ts'
+import type { SqsCatalog, SqsQueue } from './catalog.ts'
 import type { SqsClient } from './client.ts'
-import type { MessageCalls } from './held-message.ts'
 import { encodeMessage } from './message-format.ts'
 import { Receiver } from './receiver.ts'
 import { isGone } from './refusal.ts'
@@ -39,12 +28,11 @@ const LONGEST_DELAY_MS: Millis = 15 * 60_000
 /** The guarantees of a sent message: SQS stores it in several data centres before it answers. */
 const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 
-type Body<Entry> = Omit<Entry, 'Id'>
 type Stored = SendMessageBatchResultEntry
 
 export interface SqsQueuesPorts {
   readonly client: SqsClient
-  readonly book: QueueBook
+  readonly catalog: SqsCatalog
   readonly json: JsonValues
   /** Whether messages are sent as plain JSON. */
   readonly sendsJson: boolean
@@ -53,79 +41,58 @@ export interface SqsQueuesPorts {
 
 export class SqsQueues implements Queues {
   readonly #ports: SqsQueuesPorts
-  readonly #consumers = new Consumers()
-  readonly members: Members = new Members()
+  readonly consumers: Consumers = new Consumers()
   /** The messages that SQS has not confirmed yet. */
   readonly #backlog = new Backlog('SQS')
   /** The receivers of queues that have consumers or open requests. */
   readonly #receivers = new Map<string, Receiver>()
   /** The number of messages that wait for the address of their queue. */
   #searching = 0
-  readonly #sending: Requests<Body<SendMessageBatchRequestEntry>, Stored>
-  readonly #removing: Requests<Body<DeleteMessageBatchRequestEntry>, DeleteMessageBatchResultEntry>
-  readonly #hiding: Requests<Body<ChangeMessageVisibilityBatchRequestEntry>, ChangeMessageVisibilityBatchResultEntry>
+  readonly #batches: MessageBatches
 
   constructor(ports: SqsQueuesPorts) {
-    const { client } = ports
     this.#ports = ports
-    this.#sending = new Requests({
-      client,
-      isRepeatable: isFifo,
-      // The driver must abort abandoned requests to a FIFO queue, or they could arrive after later ones.
-      send: (request) => (sqs, options, quick) =>
-        isFifo(request.QueueUrl) ? sqs.sendMessageBatch(request, options) : quick.sendMessageBatch(request),
-    })
-    this.#removing = new Requests({
-      client,
-      isRepeatable: () => true,
-      send: (request) => (sqs, options) => sqs.deleteMessageBatch(request, options),
-    })
-    this.#hiding = new Requests({
-      client,
-      isRepeatable: () => true,
-      send: (request) => (sqs, options) => sqs.changeMessageVisibilityBatch(request, options),
-    })
+    this.#batches = messageBatches(ports.client)
   }
 
   async send(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Sent> {
-    const { book } = this.#ports
+    const { catalog } = this.#ports
     const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     // Earlier messages that still wait for the queue's address must not be overtaken.
-    const found = this.#searching === 0 ? book.learn(queue).queue : undefined
-    this.#backlog.add(message.payload)
+    const found = this.#searching === 0 ? catalog.known(queue) : undefined
+    this.#backlog.add(message.payload.length)
     try {
       return sentOf(await (found ? this.#send(found, message, options) : this.#findAndSend(queue, message, options)))
     } catch (error) {
       if (!isGone(error)) throw error
-      book.forget(queue.name)
+      catalog.forget(queue.name)
       const left = { ...options, timeout: Math.max(0, end - performance.now()) }
       return sentOf(await this.#findAndSend(queue, message, left))
     } finally {
-      this.#backlog.remove(message.payload)
+      this.#backlog.remove(message.payload.length)
     }
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
-    return this.#consumers.consume(options, async (feed) => {
-      this.#ports.book.learn(queue)
-      this.members.add(queue.name, options, feed)
+    return this.consumers.consume(queue.name, options, async (feed) => {
+      this.#ports.catalog.learn(queue)
       await this.#receiverOf(queue.name).feed(feed)
     })
   }
 
   /** Ends all consumers. Resolves when all messages of this program are back at SQS, or when that has failed. */
   async close(): Promise<void> {
-    await this.#consumers.close()
+    await this.consumers.close()
     await Promise.all(Array.from(this.#receivers.values(), (receiver) => receiver.end()))
   }
 
   #findAndSend(queue: NamedQueue, message: OutgoingMessage, options: CallOptions): Promise<Stored> {
-    const { client, book } = this.#ports
+    const { client, catalog } = this.#ports
     return client.run(options, async (signal) => {
       let found: SqsQueue
       this.#searching++
       try {
-        found = await book.find(queue, signal)
+        found = await catalog.find(queue, signal)
       } finally {
         this.#searching--
       }
@@ -137,24 +104,21 @@ export class SqsQueues implements Queues {
     const { json, sendsJson } = this.#ports
     const seconds = delayOf(queue, message.delay)
     const { body, bytes } = encodeMessage(message, queue.isFifo, sendsJson ? json : undefined)
-    const entry = {
-      body: seconds === 0 ? body : { ...body, DelaySeconds: seconds },
-      bytes,
-      group: body.MessageGroupId,
-    }
-    return this.#sending.add(queue.url, entry, options)
+    const delayed = seconds === 0 ? body : { ...body, DelaySeconds: seconds }
+    return this.#batches.sending.add(queue.url, { body: delayed, bytes, group: body.MessageGroupId }, options)
   }
 
   #receiverOf(name: string): Receiver {
-    const { client, book, waitMs } = this.#ports
+    const { client, catalog, waitMs, json } = this.#ports
     const known = this.#receivers.get(name)
     if (known !== undefined) return known
     const receiver: Receiver = new Receiver({
       client,
       waitMs,
-      find: (ending) => client.run({ signal: ending }, (signal) => book.find({ name }, signal)),
-      forget: () => book.forget(name),
-      callsOf: (found) => this.#callsOf(found, () => receiver.schedule()),
+      find: (ending) => client.run({ signal: ending }, (signal) => catalog.find({ name }, signal)),
+      forget: () => catalog.forget(name),
+      json,
+      batches: this.#batches,
       unused: () => {
         if (this.#receivers.get(name) === receiver) this.#receivers.delete(name)
       },
@@ -162,41 +126,6 @@ export class SqsQueues implements Queues {
     this.#receivers.set(name, receiver)
     return receiver
   }
-
-  #callsOf(queue: SqsQueue, changed: () => void): MessageCalls {
-    const single = { bytes: 0, group: undefined }
-    return {
-      json: this.#ports.json,
-      changed,
-      remove: async (ReceiptHandle, options) => {
-        await this.#removing.add(queue.url, { ...single, body: { ReceiptHandle } }, options)
-      },
-      hide: async (ReceiptHandle, VisibilityTimeout, options) => {
-        await this.#hiding.add(queue.url, { ...single, body: { ReceiptHandle, VisibilityTimeout } }, options)
-      },
-      bury: (message, reason, options) => this.#bury(queue, message, reason, options),
-    }
-  }
-
-  async #bury(queue: SqsQueue, message: Message, reason: DeathReason, options: CallOptions): Promise<void> {
-    const { MessageId = '', Body = '', MessageAttributes = {}, Attributes = {} } = message
-    const death = { 'troupe-death': { DataType: 'String', StringValue: reason } }
-    const isFull = Object.keys(MessageAttributes).length >= MOST_ATTRIBUTES
-    const body = {
-      MessageBody: Body,
-      MessageAttributes: isFull ? MessageAttributes : { ...MessageAttributes, ...death },
-      ...(queue.isFifo && { MessageGroupId: Attributes.MessageGroupId, MessageDeduplicationId: MessageId }),
-    }
-    // Count the length of the JSON, which is never less than what SQS counts.
-    const entry = { body, bytes: Buffer.byteLength(JSON.stringify(body)), group: undefined }
-    await this.#sending.add(queue.deadUrl, entry, options)
-  }
-}
-
-const MOST_ATTRIBUTES = 10
-
-function isFifo(url: string): boolean {
-  return url.endsWith('.fifo')
 }
 
 function sentOf({ MessageId = '' }: Stored): Sent {

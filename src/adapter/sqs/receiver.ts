@@ -1,15 +1,18 @@
 /** Receives the messages of one queue, for all its consumers in this program. */
 
 import { performance } from 'node:perf_hooks'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { isTroupeError } from '../../base/error.ts'
+import { Backoff } from '../../base/backoff.ts'
 import type { Millis } from '../../base/time.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
+import { isRetryable } from '../../call/retry.ts'
 import type { MessageFeed } from '../shared/queue/consumers.ts'
+import { REAL_TIME } from '../shared/time.ts'
+import type { JsonValues } from '../shared/value/json-value.ts'
+import type { MessageBatches } from './batches.ts'
 import { LONGEST_LEASE_MS, type SqsQueue } from './catalog.ts'
-import type { SqsClient } from './client.ts'
-import { FailedAttempt, pauses } from './client.ts'
-import { type MessageCalls, SqsMessage } from './held-message.ts'
-import { isGone } from './refusal.ts'
+import { RETRY, type SqsClient } from './client.ts'
+import { type SqsMessage, SqsSettler, sqsMessage } from './held-message.ts'
+import { isGone, SqsRefusal } from './refusal.ts'
 
 const MOST_MESSAGES = 10
 /** The most requests for messages of one queue that are on their way. */
@@ -25,7 +28,8 @@ export interface ReceiverPorts {
   readonly client: SqsClient
   /** How long SQS waits for a message before it answers. */
   readonly waitMs: Millis
-  readonly callsOf: (queue: SqsQueue) => MessageCalls
+  readonly json: JsonValues
+  readonly batches: MessageBatches
   readonly find: (signal: AbortSignal) => Promise<SqsQueue>
   /** Called when the queue was deleted, so that `find` searches it. */
   readonly forget: () => void
@@ -44,11 +48,13 @@ export class Receiver {
   /** How many requests may be on their way: more while messages come, one while the queue is empty. */
   #width = 1
   #isScheduled = false
-  #pauses = pauses()
+  readonly #backoff = new Backoff(RETRY, REAL_TIME.random)
+  readonly #settler: SqsSettler
   readonly #ending = new AbortController()
 
   constructor(ports: ReceiverPorts) {
     this.#ports = ports
+    this.#settler = new SqsSettler(ports.batches, () => this.schedule())
   }
 
   /** Gives a consumer its messages. Resolves when the consumer has ended, and rejects when the queue cannot be read. */
@@ -110,7 +116,7 @@ export class Receiver {
       this.#most = queue.isFifo ? 1 : MOST_MESSAGES
       const messages = await this.#receive(queue, Math.min(count, this.#most))
       this.#width = messages === 0 ? 1 : Math.min(this.#width * 2, MOST_REQUESTS)
-      this.#pauses = pauses()
+      this.#backoff.reset()
     } catch (error) {
       await this.#recover(error)
     }
@@ -118,7 +124,7 @@ export class Receiver {
 
   /** Requests messages, and resolves with the number of messages that came. */
   async #receive(queue: SqsQueue, count: number): Promise<number> {
-    const { client, waitMs, callsOf } = this.#ports
+    const { client, waitMs, json } = this.#ports
     // Count the lease from the request: SQS hides a message from the moment in which it answers, at most `waitMs`
     // later.
     const askedAt = performance.now()
@@ -138,10 +144,9 @@ export class Receiver {
       undefined,
       waitMs,
     )
-    const calls = callsOf(queue)
     const returned: Promise<void>[] = []
     for (const message of Messages) {
-      const back = this.#deliver(new SqsMessage(message, queue, calls, askedAt), askedAt + waitMs)
+      const back = this.#deliver(sqsMessage(message, queue, json, askedAt), askedAt + waitMs)
       if (back !== undefined) returned.push(back)
     }
     await Promise.all(returned)
@@ -153,24 +158,22 @@ export class Receiver {
     for (const { feed } of this.#consumers) {
       if (feed.room === 0) continue
       message.leaseEnd = takenAt + message.leaseMs
-      message.revoke = feed.deliver(message, takenAt)
+      message.revoke = feed.deliver(message, this.#settler, takenAt)
       return undefined
     }
     // If this fails, the message comes back when its lease ends.
-    return message.release({ timeout: RETURN_MS }).catch(() => undefined)
+    return this.#settler.settle(message, { type: 'release' }, { timeout: RETURN_MS }).catch(() => undefined)
   }
 
   async #recover(error: unknown): Promise<void> {
-    const cause = error instanceof FailedAttempt ? error.refusal.error : error
-    const isPassing = error instanceof FailedAttempt ? error.refusal.isPassing : isTroupeError(error) && error.retryable
+    const isPassing = error instanceof SqsRefusal ? error.isPassing : isRetryable(error)
     this.#width = 1
-    if (!isPassing && !isGone(cause)) {
-      for (const { fail } of this.#consumers) fail(cause)
+    if (!isPassing && !isGone(error)) {
+      for (const { fail } of this.#consumers) fail(error)
       this.#consumers.clear()
       return
     }
-    if (isGone(cause)) this.#ports.forget()
-    const { value } = this.#pauses.next()
-    await sleep(value, undefined, { signal: this.#ending.signal }).catch(() => undefined)
+    if (isGone(error)) this.#ports.forget()
+    await pauseUnlessAborted(REAL_TIME, this.#backoff.next(), this.#ending.signal)
   }
 }

@@ -3,12 +3,11 @@
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 
 /** The error of a failed request or entry, and whether it can be repeated. */
-export interface Refusal {
-  readonly error: TroupeError
+export class SqsRefusal extends TroupeError {
   /** Whether the same request may succeed later. */
-  readonly isPassing: boolean
+  isPassing = false
   /** Whether the request may have taken effect. */
-  readonly isUnclear: boolean
+  isUnclear = false
 }
 
 /** The properties of an error that tell its kind. */
@@ -84,33 +83,25 @@ const KINDS: readonly Kind[] = [
 /** Codes of errors after which no byte of the request has left. */
 const UNSENT = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'ENETUNREACH', 'EHOSTUNREACH']
 
-export function refusalOf({ name, message, status, network }: SqsError): Refusal {
+export function refusalOf({ name, message, status, network }: SqsError): SqsRefusal {
   const text = `${name}: ${message}`
+  const details = { sqs: name }
   const kind = KINDS.find(({ pattern }) => pattern.test(text))
   if (kind !== undefined) {
     const { code, hint, isPassing = false } = kind
-    const details = { sqs: name }
-    return { error: new TroupeError(code, `SQS says '${text}': ${hint}`, { details }), isPassing, isUnclear: false }
+    return Object.assign(new SqsRefusal(code, `SQS says '${text}': ${hint}`, { details }), { isPassing })
   }
   if (status === undefined) {
-    const error = new TroupeError(
-      'UNREACHABLE',
-      `SQS does not answer (${text}): check the \`endpoint\`, the \`region\` and the network`,
-    )
-    return { error, isPassing: true, isUnclear: !UNSENT.includes(network ?? '') }
+    const said = `SQS does not answer (${text}): check the \`endpoint\`, the \`region\` and the network`
+    return unreachable(said, !UNSENT.includes(network ?? ''))
   }
-  if (status >= 500) {
-    const error = new TroupeError('UNREACHABLE', `SQS has failed (${text}): try again later`)
-    return { error, isPassing: true, isUnclear: true }
-  }
-  const error = new TroupeError(
-    'INTERNAL',
-    `SQS refused a request of the driver (${text}): check that \`endpoint\` is that of SQS, and then report this bug`,
-    {
-      details: { sqs: name },
-    },
-  )
-  return { error, isPassing: false, isUnclear: false }
+  if (status >= 500) return unreachable(`SQS has failed (${text}): try again later`, true)
+  const said = `SQS refused a request of the driver (${text}): check that \`endpoint\` is that of SQS, and then report this bug`
+  return new SqsRefusal('INTERNAL', said, { details })
+}
+
+function unreachable(message: string, isUnclear: boolean): SqsRefusal {
+  return Object.assign(new SqsRefusal('UNREACHABLE', message), { isPassing: true, isUnclear })
 }
 
 /** Whether a queue that this program has used was deleted. */

@@ -5,7 +5,7 @@ import type { Millis } from '../../base/time.ts'
 import type { BrokerLack, Connection, FacetDriver, Facets } from '../../contract/contract.ts'
 import { BROKER_LACKS } from '../shared/queue/lacks.ts'
 import { JsonValues } from '../shared/value/json-value.ts'
-import { QueueBook } from './catalog.ts'
+import { SqsCatalog } from './catalog.ts'
 import { type SqsAccess, SqsClient } from './client.ts'
 import { SqsQueueAdmin } from './queue-admin.ts'
 import { SqsQueues } from './queues.ts'
@@ -57,14 +57,14 @@ export function sqs(options: SqsOptions = {}): SqsDriver {
     throw badArgument('endpoint', "a URL such as 'http://127.0.0.1:4566'", endpoint)
   }
   const client = new SqsClient(options)
-  const book = new QueueBook(client, create)
-  const queues = new SqsQueues({ client, book, json: new JsonValues(), sendsJson: codec === 'json', waitMs: wait })
+  const catalog = new SqsCatalog(client, create)
+  const queues = new SqsQueues({ client, catalog, json: new JsonValues(), sendsJson: codec === 'json', waitMs: wait })
   return {
     name: 'sqs',
     lacks: LACKS,
     borrowsValues: true,
     queues,
-    queueAdmin: new SqsQueueAdmin(client, book, queues.members),
+    queueAdmin: new SqsQueueAdmin(client, catalog, queues.consumers),
     connect: (call) => client.check(call),
     ping: (call) => client.check(call),
     async close() {

@@ -5,7 +5,7 @@
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { DENIAL_MS, Denials, isDenial } from '../../call/denial.ts'
+import { DENIAL_MS, DenialRetry, isDenial } from '../../call/denial.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, Delivery, Effect, TransactionEffect } from '../../contract/contract.ts'
 import type { Span } from '../../telemetry/trace/span.ts'
@@ -35,7 +35,7 @@ export async function settleReliably(
   isPassing: (error: unknown) => boolean = () => false,
 ): Promise<void> {
   const doubts: TroupeError[] = []
-  let denials: Denials | undefined
+  let denials: DenialRetry | undefined
   try {
     for (;;) {
       try {
@@ -43,10 +43,8 @@ export async function settleReliably(
         return
       } catch (error) {
         if (isDenial(error)) {
-          denials ??= new Denials()
-          if (denials.note(parts.clock.now()) >= DENIAL_MS) throw error
-          const reason = `${error.code}: a worker may not settle a message, and tries again: ${error.message}`
-          parts.troubles.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
+          denials ??= denialRetryOf(parts)
+          if (!denials.shouldRetry(error)) throw error
         } else if (!isTroupeError(error, ...UNANSWERED) && !isPassing(error)) throw error
         if (isTroupeError(error, 'OUTCOME_UNKNOWN')) doubts.push(error)
       }
@@ -60,6 +58,14 @@ export async function settleReliably(
     }
     throw refusal
   }
+}
+
+function denialRetryOf(parts: MessageParts): DenialRetry {
+  const report = ({ code, message }: TroupeError): void => {
+    const reason = `${code}: a worker may not settle a message, and tries again: ${message}`
+    parts.troubles.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
+  }
+  return new DenialRetry(parts, { limitMs: DENIAL_MS, pauseMs: AGAIN_MS, report }).admitted()
 }
 
 /** Acknowledges a message once. Rejects if the driver throws. */

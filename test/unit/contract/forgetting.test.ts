@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
-import { Places } from '../../../src/adapter/nats/catalog.ts'
+import { NatsCatalog } from '../../../src/adapter/nats/catalog.ts'
 import type { NatsClient } from '../../../src/adapter/nats/client.ts'
-import { Deadline } from '../../../src/adapter/nats/deadline.ts'
-import { Creations } from '../../../src/adapter/rabbitmq/places.ts'
+import { Deadline } from '../../../src/adapter/nats/client.ts'
+import type { Session } from '../../../src/adapter/rabbitmq/link.ts'
+import { QueueTopology } from '../../../src/adapter/rabbitmq/topology.ts'
 import { LEAST_NAMES } from '../../../src/base/collection/recent-names.ts'
 import { KnownRules } from '../../../src/contract/convention/known-rules.ts'
 
@@ -17,8 +18,13 @@ function rules(): Use {
 }
 
 function queuesOfRabbitmq(): Use {
-  const creations = new Creations()
-  return (name, looks) => creations.once(name, async () => void looks.push(name))
+  const topology = new QueueTopology()
+  return (queue, looks) => {
+    const queueBind = async (bound: { queue: string }): Promise<unknown> => bound.queue === queue && looks.push(queue)
+    const ignore = (): void => {}
+    const channel = { exchangeDeclare: ignore, queueDeclare: ignore, queueBind, close: ignore }
+    return topology.create({ channel: async () => channel } as unknown as Session, { queue, delay: 0 })
+  }
 }
 
 function streamsOfNats(): Use {
@@ -28,13 +34,13 @@ function streamsOfNats(): Use {
     until: (_: Deadline, call: (end: AbortSignal) => unknown) => call(signal),
   }
   let found: string[] = []
-  const places = new Places(client as unknown as NatsClient, async ({ name }) => {
+  const catalog = new NatsCatalog(client as unknown as NatsClient, async ({ name }) => {
     found.push(name)
-    return name
+    return { name }
   })
   return (name, looks) => {
     found = looks
-    return places.find({ name, rules: RULES }, new Deadline({}))
+    return catalog.find({ name, rules: RULES }, new Deadline({}))
   }
 }
 

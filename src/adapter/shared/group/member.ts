@@ -6,10 +6,12 @@
 import { randomUUID } from 'node:crypto'
 import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { DenialRetry } from '../../../call/denial.ts'
+import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { batchLost, closed, groupDeleted } from '../../../contract/errors.ts'
-import { Patience } from '../denial.ts'
+import { REAL_TIME } from '../time.ts'
+import { denialRetry } from '../warning.ts'
 import { GroupRecord, type TextStore } from './record.ts'
 import {
   balanced,
@@ -58,7 +60,7 @@ export class GroupMember {
   readonly #id = randomUUID()
   readonly #options: GroupOptions
   readonly #record: GroupRecord
-  readonly #patience: Patience
+  readonly #denials: DenialRetry
   /** Aborts when this member begins to leave. */
   readonly #ending = new AbortController()
   /** Aborts when this member gives up changing the state. */
@@ -77,7 +79,7 @@ export class GroupMember {
   constructor(options: GroupOptions) {
     this.#options = options
     this.#record = new GroupRecord(options.store)
-    this.#patience = new Patience(`group '${options.group}' of '${options.topic}'`)
+    this.#denials = denialRetry(`group '${options.group}' of '${options.topic}'`)
   }
 
   /** Takes part until `leave` is called. Rejects with `CLOSED` if the group was deleted. */
@@ -90,12 +92,12 @@ export class GroupMember {
       const state = await this.#change((present) => this.#turn(present))
       if (state === undefined || signal.aborted) return
       this.#group = state.id
-      this.#patience.begin()
+      this.#denials.admitted()
       clearTimeout(this.#session)
       this.#session = setTimeout(() => this.#lose([...this.#own]), from + SESSION_MS - performance.now()).unref()
       this.#apply(state)
       const isBalanced = this.#own.size === shareOf(state, this.#id)
-      await sleep(isBalanced ? BEAT_MS : WAIT_MS, undefined, { signal }).catch(() => undefined)
+      await pauseUnlessAborted(REAL_TIME, isBalanced ? BEAT_MS : WAIT_MS, signal)
     }
   }
 
@@ -127,7 +129,7 @@ export class GroupMember {
 
   #change(change: Change): Promise<GroupState | undefined> {
     const { signal } = this.#giveUp
-    const changed = this.#changes.then(() => this.#patience.through(() => this.#record.change(signal, change), signal))
+    const changed = this.#changes.then(() => this.#denials.run(() => this.#record.change(signal, change), signal))
     this.#changes = changed.catch(() => undefined)
     return changed
   }

@@ -2,10 +2,11 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { JoinedSignal } from '../../../call/aborts.ts'
-import { Feed } from '../../../call/feed.ts'
+import type { Feed } from '../../../call/feed.ts'
+import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
-import { type Calls, orAborted } from '../calls.ts'
+import type { Calls } from '../calls.ts'
+import type { OpenFeeds } from '../feeds.ts'
 import { GroupMember, type GroupOptions } from './member.ts'
 import type { Start } from './state.ts'
 
@@ -14,16 +15,15 @@ const LEAVE_MS: Millis = 2000
 const LATE = 'the consumer group did not store the offset within the `timeout` of the call: check the engine'
 
 /** The parts of a driver that a subscription uses. */
-export interface GroupParts extends Pick<GroupOptions, 'topic' | 'store' | 'starts' | 'wallTime'> {
+export interface GroupParts extends Pick<GroupOptions, 'topic' | 'store' | 'starts'> {
   readonly calls: Calls
-  /** Reads one partition until the signal aborts. */
-  readonly read: (partition: number, from: Start, signal: AbortSignal) => AsyncIterable<RecordBatch>
-}
-
-/** The driver, which ends its open subscriptions when it closes. */
-interface Owner {
-  readonly begun: () => void
-  readonly ended: () => void
+  readonly feeds: OpenFeeds
+  /** Reads one partition until the signal aborts. `options.from` is the position of `next`. */
+  readonly read: (
+    partition: number,
+    options: SubscribeOptions & { readonly signal: AbortSignal },
+    next: Start,
+  ) => AsyncIterator<RecordBatch>
 }
 
 /** A batch that waits until the application asks for it. */
@@ -34,76 +34,40 @@ interface Ready {
   readonly taken: () => void
 }
 
-export class GroupSubscription implements AsyncIterator<RecordBatch, undefined> {
+export class GroupSubscription {
+  readonly feed: Feed<RecordBatch>
   readonly #parts: GroupParts
   readonly #options: SubscribeOptions
-  readonly #owner: Owner
   readonly #member: GroupMember
   readonly #reading = new Map<number, AbortController>()
   #ready: Ready[] = []
-  #end: JoinedSignal | undefined
-  #left: Promise<unknown> = Promise.resolve()
-  readonly #feed = new Feed<RecordBatch>({
-    begin: () => this.#begin(),
-    end: () => this.#finish(),
-  })
 
-  constructor(parts: GroupParts, group: string, options: SubscribeOptions, owner: Owner) {
+  constructor(parts: GroupParts, group: string, options: SubscribeOptions) {
     this.#parts = parts
-    this.#owner = owner
     this.#options = options
+    this.feed = parts.feeds.create(parts.topic, options.signal, {
+      begin: () => void this.#member.run().catch((error: unknown) => this.feed.fail(error)),
+      take: () => this.#take(),
+      end: async () => {
+        await this.#member.leave(AbortSignal.timeout(LEAVE_MS)).catch(() => undefined)
+        parts.store.close?.()
+      },
+    })
     this.#member = new GroupMember({
       ...parts,
       group,
+      wallTime: () => Date.now(),
       keepMs: options.expires,
       gained: (partition, from) => this.#gain(partition, from),
       lost: (partition) => this.#lose(partition),
     })
   }
 
-  get topic(): string {
-    return this.#parts.topic
-  }
-
-  next(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const next = this.#feed.next()
-    this.#serve()
-    return next
-  }
-
-  /** Resolves when the group knows that this member has left, or could not be told in time. */
-  async return(): Promise<IteratorResult<RecordBatch, undefined>> {
-    const end = await this.#feed.return()
-    await this.#left
-    return end
-  }
-
-  /** Ends the subscription with an error, and resolves like `return`. */
-  async fail(error: unknown): Promise<void> {
-    this.#feed.fail(error)
-    await this.#left
-  }
-
-  #begin(): void {
-    const end = this.#parts.calls.follow(this.#options.signal)
-    this.#end = end
-    this.#owner.begun()
-    end.signal.addEventListener('abort', () => void this.fail(end.signal.reason), { once: true })
-    this.#member.run().catch((error: unknown) => this.fail(error))
-  }
-
-  #finish(): void {
-    if (this.#end === undefined) return
-    this.#end.release()
-    this.#left = this.#member.leave(AbortSignal.timeout(LEAVE_MS)).catch(() => undefined)
-    void this.#left.then(this.#owner.ended)
-  }
-
   #gain(partition: number, from: Start): void {
     const lost = new AbortController()
     this.#reading.set(partition, lost)
     this.#read(partition, from, lost.signal).catch((error: unknown) => {
-      if (!lost.signal.aborted) void this.fail(error)
+      if (!lost.signal.aborted) this.feed.fail(error)
     })
   }
 
@@ -116,26 +80,23 @@ export class GroupSubscription implements AsyncIterator<RecordBatch, undefined> 
     for (const { lost, taken } of ready) if (lost.aborted) taken()
   }
 
-  async #read(partition: number, from: Start, lost: AbortSignal): Promise<void> {
-    for await (const batch of this.#parts.read(partition, from, lost)) {
+  async #read(partition: number, next: Start, lost: AbortSignal): Promise<void> {
+    const from = typeof next === 'number' ? { offsets: new Map([[partition, BigInt(next)]]) } : next
+    const batches = this.#parts.read(partition, { ...this.#options, from, signal: lost }, next)
+    for await (const batch of { [Symbol.asyncIterator]: () => batches }) {
       if (lost.aborted) return
       await new Promise<void>((taken) => {
         this.#ready.push({ batch, lost, taken })
-        this.#serve()
+        this.feed.wake()
       })
     }
   }
 
-  #serve(): void {
-    while (this.#feed.isWaiting) {
-      const ready = this.#ready.shift()
-      if (ready === undefined) return
-      this.#feed.push(this.#batch(ready))
-      ready.taken()
-    }
-  }
-
-  #batch({ batch, lost }: Ready): RecordBatch {
+  #take(): RecordBatch | undefined {
+    const ready = this.#ready.shift()
+    if (ready === undefined) return undefined
+    const { batch, lost, taken } = ready
+    taken()
     const { topic, partition, records } = batch
     const next = Number(records.at(-1)?.offset ?? -1n) + 1
     return {

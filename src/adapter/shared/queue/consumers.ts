@@ -3,11 +3,13 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { Feed } from '../../../call/feed.ts'
-import type { ConsumeOptions, Delivery } from '../../../contract/contract.ts'
-import { closed } from '../../../contract/errors.ts'
-import { PendingCalls } from '../pending-calls.ts'
-import { BrokerDelivery, type DeliveryOwner, type HeldMessage } from './delivery.ts'
+import { onAbort } from '../../../call/aborts.ts'
+import { Deadlines } from '../../../call/deadlines.ts'
+import type { Feed } from '../../../call/feed.ts'
+import type { ConsumeOptions, ConsumerStatus, Delivery } from '../../../contract/contract.ts'
+import { OpenFeeds } from '../feeds.ts'
+import { BACKGROUND_TIME } from '../time.ts'
+import { BrokerDelivery, type DeliveryOwner, type HeldMessage, type Settler } from './delivery.ts'
 
 /** How long a consumer that ends tries to return its messages to the message broker. */
 const RETURN_MS: Millis = 2000
@@ -26,7 +28,11 @@ export interface MessageFeed {
    * @param takenAt the time of `performance.now()` before the broker was asked for it. The lease is counted from there.
    * @returns revokes the message, with the reason that its handler sees. Does nothing once the message is settled.
    */
-  deliver(message: HeldMessage, takenAt?: Millis): (reason: Error) => void
+  deliver<Message extends HeldMessage>(
+    message: Message,
+    settler: Settler<Message>,
+    takenAt?: Millis,
+  ): (reason: Error) => void
 }
 
 /**
@@ -36,54 +42,63 @@ export interface MessageFeed {
 export type Feeding = (feed: MessageFeed) => Promise<void>
 
 export class Consumers {
-  readonly #open = new Set<BrokerConsumer>()
-  #isClosed = false
+  readonly #feeds = new OpenFeeds()
+  readonly #active = new Set<BrokerConsumer>()
+  readonly #awaitsFeeding: boolean
 
-  consume(options: ConsumeOptions, run: Feeding): AsyncIterable<Delivery> {
-    return {
-      [Symbol.asyncIterator]: () => {
-        const consumer: BrokerConsumer = new BrokerConsumer(options, run, {
-          begun: () => {
-            if (this.#isClosed) throw closed()
-            this.#open.add(consumer)
-          },
-          ended: () => this.#open.delete(consumer),
-        })
-        return consumer
-      },
-    }
+  /** @param options with `awaitsFeeding`, a consumer has ended only when its `Feeding` has */
+  constructor(options?: { readonly awaitsFeeding: boolean }) {
+    this.#awaitsFeeding = options?.awaitsFeeding === true
+  }
+
+  consume(queue: string, options: ConsumeOptions, run: Feeding): AsyncIterable<Delivery> {
+    return { [Symbol.asyncIterator]: () => this.#open(queue, options, run) }
+  }
+
+  /** Describes the consumers of this program, for engines that do not tell who consumes a queue. */
+  statusOf(name: string): readonly ConsumerStatus[] {
+    return Array.from(this.#active).flatMap(({ queue, options: { consumer, credit }, room }) =>
+      queue === name ? [{ consumer, unsettled: credit - room, lastPollMs: 0, oldestUnsettledMs: 0 }] : [],
+    )
   }
 
   /** Ends all consumers with `CLOSED`, and resolves when their messages are back at the broker. */
-  async close(): Promise<void> {
-    this.#isClosed = true
-    await Promise.all(Array.from(this.#open, (consumer) => consumer.fail(closed())))
+  close(): Promise<void> {
+    return this.#feeds.close()
+  }
+
+  #open(queue: string, options: ConsumeOptions, run: Feeding): Feed<Delivery> {
+    let feeding: Promise<void> | undefined
+    const feed = this.#feeds.create<Delivery>(queue, options.signal, {
+      begin: () => {
+        this.#active.add(consumer)
+        feeding = run(consumer).catch((error: unknown) => feed.fail(error))
+      },
+      end: async () => {
+        this.#active.delete(consumer)
+        await consumer.end()
+        if (this.#awaitsFeeding) await feeding
+      },
+    })
+    const consumer: BrokerConsumer = new BrokerConsumer(queue, options, feed)
+    return feed
   }
 }
 
-interface Owner {
-  begun(): void
-  ended(): void
-}
-
-class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed, DeliveryOwner {
-  readonly #options: ConsumeOptions
-  readonly #run: Feeding
-  readonly #owner: Owner
-  readonly #held = new PendingCalls<BrokerDelivery>({ late: (delivery) => delivery.expire(), isExact: true })
+class BrokerConsumer implements MessageFeed, DeliveryOwner {
+  readonly queue: string
+  readonly options: ConsumeOptions
+  readonly #feed: Feed<Delivery>
+  readonly #held = new Deadlines<BrokerDelivery>(BACKGROUND_TIME, (delivery) => delivery.expire(), { isExact: true })
   readonly #ending = new AbortController()
-  readonly #feed = new Feed<Delivery>({
-    begin: () => this.#begin(),
-    end: () => this.#finish(),
-  })
-  readonly #aborted = (): void => void this.fail(this.#options.signal?.reason)
-  #waiting: ((room: number) => void)[] = []
-  #returned: Promise<unknown> = Promise.resolve()
+  readonly #waiting: ((room: number) => void)[] = []
+  /** The messages that are on their way back to the broker. */
+  readonly #returning: Promise<void>[] = []
 
-  constructor(options: ConsumeOptions, run: Feeding, owner: Owner) {
-    this.#options = options
-    this.#run = run
-    this.#owner = owner
+  constructor(queue: string, options: ConsumeOptions, feed: Feed<Delivery>) {
+    this.queue = queue
+    this.options = options
+    this.#feed = feed
   }
 
   get signal(): AbortSignal {
@@ -91,7 +106,7 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
   }
 
   get room(): number {
-    return this.#options.draining?.aborted === true ? 0 : Math.max(0, this.#options.credit - this.#held.size)
+    return this.options.draining?.aborted === true ? 0 : Math.max(0, this.options.credit - this.#held.size)
   }
 
   whenRoom(): Promise<number> {
@@ -100,87 +115,45 @@ class BrokerConsumer implements AsyncIterator<Delivery, undefined>, MessageFeed,
     const { room } = this
     if (room > 0) return Promise.resolve(room)
     return new Promise((resolve, reject) => {
-      const ended = (): void => reject(signal.reason)
-      signal.addEventListener('abort', ended, { once: true })
+      const leave = onAbort(signal, () => reject(signal.reason))
       this.#waiting.push((free) => {
-        signal.removeEventListener('abort', ended)
+        leave()
         resolve(free)
       })
     })
   }
 
-  deliver(message: HeldMessage, takenAt: Millis = performance.now()): (reason: Error) => void {
-    const delivery = new BrokerDelivery(message, takenAt, this)
+  deliver(message: HeldMessage, settler: Settler, takenAt: Millis = performance.now()): (reason: Error) => void {
+    const delivery = new BrokerDelivery(message, settler, this)
     if (this.#ending.signal.aborted) {
-      this.#returned = Promise.all([this.#returned, giveBack(delivery)])
+      this.#returning.push(giveBack(delivery))
       return () => undefined
     }
-    this.#held.add(delivery)
+    this.lease(delivery, message.leaseMs, takenAt)
     this.#feed.push(delivery)
     return (reason) => delivery.lose(reason)
   }
 
-  extended(delivery: BrokerDelivery): void {
-    this.#held.add(delivery)
+  lease(delivery: BrokerDelivery, length: Millis, from: Millis): void {
+    // Round down, because the list would round up, and a lease must not end late.
+    this.#held.add(delivery, Math.floor(length), from)
   }
 
   ended(delivery: BrokerDelivery): void {
-    this.#held.delete(delivery)
-    this.#wake()
-  }
-
-  next(): Promise<IteratorResult<Delivery, undefined>> {
-    return this.#feed.next()
-  }
-
-  poll(): Delivery | undefined {
-    return this.#feed.poll()
+    this.#held.remove(delivery)
+    if (this.#waiting.length === 0) return
+    const { room } = this
+    if (room > 0) for (const wake of this.#waiting.splice(0)) wake(room)
   }
 
   /** Resolves when the messages of this consumer are back at the broker, or when that has failed. */
-  async return(): Promise<IteratorResult<Delivery, undefined>> {
-    const end = await this.#feed.return()
-    await this.#returned
-    return end
-  }
-
-  /** Ends the consumer with an error, which `next` gets. Resolves like `return`. */
-  async fail(error: unknown): Promise<void> {
-    this.#feed.fail(error)
-    await this.#returned
-  }
-
-  #begin(): void {
-    const { signal } = this.#options
-    signal?.throwIfAborted()
-    this.#owner.begun()
-    signal?.addEventListener('abort', this.#aborted, { once: true })
-    void this.#supply()
-  }
-
-  async #supply(): Promise<void> {
-    try {
-      await this.#run(this)
-    } catch (error) {
-      if (!this.#ending.signal.aborted) await this.fail(error)
-    }
-  }
-
-  #finish(): void {
-    this.#options.signal?.removeEventListener('abort', this.#aborted)
-    this.#returned = Promise.all(Array.from(this.#held, giveBack))
+  async end(): Promise<void> {
+    for (const delivery of this.#held.items()) this.#returning.push(giveBack(delivery))
     this.#held.stop()
     this.#ending.abort(
       new TroupeError('LEASE_LOST', 'the consumer has ended, and its messages go to other workers: stop handling them'),
     )
-    void this.#returned.then(() => this.#owner.ended())
-  }
-
-  #wake(): void {
-    if (this.#waiting.length === 0) return
-    const { room } = this
-    if (room === 0) return
-    for (const wake of this.#waiting.splice(0)) wake(room)
+    while (this.#returning.length > 0) await Promise.all(this.#returning.splice(0))
   }
 }
 

@@ -3,121 +3,95 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { CallOptions, DeathReason, Delivery, Effect } from '../../../contract/contract.ts'
 import { staleDelivery } from '../../../contract/errors.ts'
-import type { PendingCall } from '../pending-calls.ts'
 
-/**
- * A message that a broker has given to a consumer, and the calls that settle it at the broker. `HeldMessage` need not
- * check whether the message is settled already: the delivery does.
- */
-export interface HeldMessage {
-  readonly id: string
-  readonly key: string
-  readonly payload: Uint8Array
-  readonly headers: Readonly<Record<string, string>>
-  /** The number of the attempt to handle the message, 1 for the first. */
-  readonly attempt: number
-  readonly sentAt: WallMillis
-  /**
-   * The length of the lease. Infinity if the broker sets no limit: then only the end of the connection revokes the
-   * message.
-   */
-  readonly leaseMs: Millis
-  /** How long an attempt to handle the message may take; undefined for no limit. */
-  readonly attemptMs?: Millis | undefined
-  acknowledge(options: CallOptions): Promise<void>
-  retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void>
-  reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void>
-  release(options: CallOptions): Promise<void>
-  extend(lease: Millis, options: CallOptions): Promise<void>
-  /** Called when the lease has ended. Omit it if the broker then delivers the message again by itself. */
-  expired?(): void
-  /**
-   * Gives the message back without counting an attempt. Omit this method and the next ones if the broker cannot do it:
-   * see `Delivery`.
-   */
-  postpone?(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void>
-  progress?(value: Uint8Array, options: CallOptions): Promise<void>
-  commit?(effects: readonly Effect[], options: CallOptions): Promise<void>
+/** A message that a broker has given to a consumer. Each adapter adds the data that it needs to settle the message. */
+export type HeldMessage = Pick<
+  Delivery,
+  'id' | 'key' | 'payload' | 'headers' | 'attempt' | 'sentAt' | 'leaseMs' | 'attemptMs'
+>
+
+/** The outcomes that only some brokers support. */
+interface OptionalOutcomes {
+  postpone: { readonly type: 'postpone'; readonly delay: Millis; readonly error: Uint8Array }
+  progress: { readonly type: 'progress'; readonly value: Uint8Array }
+  commit: { readonly type: 'commit'; readonly effects: readonly Effect[] }
 }
 
-/** The states of a delivery. While a settlement is on its way, others are refused. */
-type State = 'held' | 'settling' | 'over'
+type Optional = keyof OptionalOutcomes
+
+/** A call of a {@link Delivery} as data. After `extend` and `progress`, the consumer still has the message. */
+export type MessageOutcome<Supported extends Optional = Optional> =
+  | { readonly type: 'acknowledge' }
+  | { readonly type: 'retry'; readonly delay: Millis; readonly error: Uint8Array }
+  | { readonly type: 'reject'; readonly reason: DeathReason; readonly error: Uint8Array }
+  | { readonly type: 'release' }
+  | { readonly type: 'extend'; readonly lease: Millis }
+  | OptionalOutcomes[Supported]
+
+/** Tells a broker the outcomes of a consumer's messages. The delivery refuses those of a message that is settled already. */
+export interface Settler<Message extends HeldMessage = HeldMessage, Supported extends Optional = Optional> {
+  readonly supports: readonly Supported[]
+  settle(message: Message, outcome: MessageOutcome<Supported>, options: CallOptions): Promise<void>
+  /** Called when the lease has ended. Omit it if the broker then delivers the message again by itself. */
+  expired?(message: Message): void
+}
 
 /** The consumer of a delivery. It calls `expire` when the lease ends. */
 export interface DeliveryOwner {
-  /** Called when `dueAt` has changed. */
-  extended(delivery: BrokerDelivery): void
+  /** Called when a lease begins anew. `from` is a time of `performance.now()`. */
+  lease(delivery: BrokerDelivery, length: Millis, from: Millis): void
   /** Called once, when the message is settled or lost. */
   ended(delivery: BrokerDelivery): void
 }
 
-export class BrokerDelivery implements Delivery, PendingCall {
+const ACKNOWLEDGE: MessageOutcome = { type: 'acknowledge' }
+
+export class BrokerDelivery implements Delivery, Expiring {
   declare readonly postpone?: NonNullable<Delivery['postpone']>
   declare readonly progress?: NonNullable<Delivery['progress']>
   declare readonly commit?: NonNullable<Delivery['commit']>
+  readonly id: string
+  readonly key: string
+  readonly payload: Uint8Array
   readonly large: undefined
-  /** When the lease ends, by `performance.now()`. */
-  dueAt: Millis
+  readonly headers: Readonly<Record<string, string>>
+  readonly attempt: number
+  readonly sentAt: WallMillis
+  readonly leaseMs: Millis
+  readonly attemptMs: Millis | undefined
+  deadline: Millis = 0
+  deadlineList: DeadlineList | undefined
+  earlier: Expiring | undefined
+  later: Expiring | undefined
   readonly #message: HeldMessage
+  readonly #settler: Settler
   readonly #owner: DeliveryOwner
-  #state: State = 'held'
+  /** While a settlement is on its way, others are refused. */
+  #state: 'held' | 'settling' | 'over' = 'held'
   #lost: Error | undefined
   #controller: AbortController | undefined
   #tell: ((reason: Error) => void) | undefined
 
-  /**
-   * Creates the delivery of a message that a broker has given to this process.
-   *
-   * @param takenAt the time of `performance.now()` before the broker was asked for the message, when its lease may have
-   * begun
-   */
-  constructor(message: HeldMessage, takenAt: Millis, owner: DeliveryOwner) {
+  constructor(message: HeldMessage, settler: Settler, owner: DeliveryOwner) {
+    this.id = message.id
+    this.key = message.key
+    this.payload = message.payload
+    this.headers = message.headers
+    this.attempt = message.attempt
+    this.sentAt = message.sentAt
+    this.leaseMs = message.leaseMs
+    this.attemptMs = message.attemptMs
     this.#message = message
+    this.#settler = settler
     this.#owner = owner
-    this.dueAt = takenAt + message.leaseMs
-    const postpone: Delivery['postpone'] = (delay, error, options) =>
-      this.#settle(options, async () => message.postpone?.(delay, error, options))
-    const progress: Delivery['progress'] = (value, options) =>
-      this.#use(options, async () => message.progress?.(value, options))
-    const commit: Delivery['commit'] = (effects, options) =>
-      this.#settle(options, async () => message.commit?.(effects, options))
-    if (message.postpone !== undefined) this.postpone = postpone
-    if (message.progress !== undefined) this.progress = progress
-    if (message.commit !== undefined) this.commit = commit
-  }
-
-  get id(): string {
-    return this.#message.id
-  }
-
-  get key(): string {
-    return this.#message.key
-  }
-
-  get payload(): Uint8Array {
-    return this.#message.payload
-  }
-
-  get headers(): Readonly<Record<string, string>> {
-    return this.#message.headers
-  }
-
-  get attempt(): number {
-    return this.#message.attempt
-  }
-
-  get sentAt(): WallMillis {
-    return this.#message.sentAt
-  }
-
-  get leaseMs(): Millis {
-    return this.#message.leaseMs
-  }
-
-  get attemptMs(): Millis | undefined {
-    return this.#message.attemptMs
+    for (const type of settler.supports) {
+      if (type === 'postpone') this.postpone = (delay, error, options) => this.#settle({ type, delay, error }, options)
+      else if (type === 'progress') this.progress = (value, options) => this.#use({ type, value }, options)
+      else this.commit = (effects, options) => this.#settle({ type, effects }, options)
+    }
   }
 
   get lost(): AbortSignal {
@@ -134,29 +108,25 @@ export class BrokerDelivery implements Delivery, PendingCall {
   }
 
   acknowledge(options: CallOptions): Promise<void> {
-    return this.#settle(options, () => this.#message.acknowledge(options))
+    return this.#settle(ACKNOWLEDGE, options)
   }
 
   retry(delay: Millis, error: Uint8Array, options: CallOptions): Promise<void> {
-    return this.#settle(options, () => this.#message.retry(delay, error, options))
+    return this.#settle({ type: 'retry', delay, error }, options)
   }
 
   reject(reason: DeathReason, error: Uint8Array, options: CallOptions): Promise<void> {
-    return this.#settle(options, () => this.#message.reject(reason, error, options))
+    return this.#settle({ type: 'reject', reason, error }, options)
   }
 
   release(options: CallOptions): Promise<void> {
-    return this.#settle(options, () => this.#message.release(options))
+    return this.#settle({ type: 'release' }, options)
   }
 
-  extend(lease: Millis, options: CallOptions): Promise<void> {
-    return this.#use(options, async () => {
-      const from = performance.now()
-      await this.#message.extend(lease, options)
-      if (this.#state === 'over') return
-      this.dueAt = from + lease
-      this.#owner.extended(this)
-    })
+  async extend(lease: Millis, options: CallOptions): Promise<void> {
+    const from = performance.now()
+    await this.#use({ type: 'extend', lease }, options)
+    if (this.#state !== 'over') this.#owner.lease(this, lease, from)
   }
 
   /** Revokes the message. Does nothing if it is settled or lost already. */
@@ -168,13 +138,19 @@ export class BrokerDelivery implements Delivery, PendingCall {
     this.#controller?.abort(reason)
   }
 
+  expire(): void {
+    const message = `the lease of message ${this.id} is over, so another worker may have it now: stop handling it`
+    this.lose(new TroupeError('LEASE_LOST', message))
+    this.#settler.expired?.(this.#message)
+  }
+
   /** Settles the message. If this fails, the consumer still has the message, so that the caller can try again. */
-  async #settle(options: CallOptions, settle: () => Promise<void>): Promise<void> {
+  async #settle(outcome: MessageOutcome, options: CallOptions): Promise<void> {
     options.signal?.throwIfAborted()
     if (this.#state !== 'held') throw staleDelivery(this.id)
     this.#state = 'settling'
     try {
-      await settle()
+      await this.#settler.settle(this.#message, outcome, options)
     } catch (error) {
       if (this.#state === 'settling') this.#state = 'held'
       throw error
@@ -182,24 +158,14 @@ export class BrokerDelivery implements Delivery, PendingCall {
     if (this.#state === 'settling') this.#end()
   }
 
-  async #use(options: CallOptions, use: () => Promise<void>): Promise<void> {
+  async #use(outcome: MessageOutcome, options: CallOptions): Promise<void> {
     options.signal?.throwIfAborted()
     if (this.#state === 'over') throw staleDelivery(this.id)
-    await use()
+    await this.#settler.settle(this.#message, outcome, options)
   }
 
   #end(): void {
     this.#state = 'over'
     this.#owner.ended(this)
-  }
-
-  expire(): void {
-    this.lose(
-      new TroupeError(
-        'LEASE_LOST',
-        `the lease of message ${this.id} is over, so another worker may have it now: stop handling it`,
-      ),
-    )
-    this.#message.expired?.()
   }
 }

@@ -46,7 +46,7 @@ import { sendAll, type Words } from '../send-all.ts'
 import { failed } from '../settlement.ts'
 import type { BatchHandler, BatchWorkOptions, Handler, Worker, WorkOptions } from '../worker/handler.ts'
 import { MessageReader } from '../worker/message-reader.ts'
-import { PatientConsumer } from '../worker/patient-consumer.ts'
+import { RetryingConsumer } from '../worker/retrying-consumer.ts'
 import { BATCH_WORK_OPTIONS, QueueWorker, WORK_OPTIONS } from '../worker/worker.ts'
 import {
   checkDeadLetterOptions,
@@ -202,7 +202,7 @@ export class QueueHandle<Value, Input> implements TroupeQueue<Value, Input> {
     const start = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume(this.#queue, consume)
     const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
       mapStream(
-        () => new PatientConsumer(this.#parts, this.name, start, DENIAL_MS),
+        () => new RetryingConsumer(this.#parts, this.name, start, DENIAL_MS),
         (delivered) =>
           unsettled.isFull ? giveBack(delivered) : this.#received(delivered, { reader, unsettled }, attemptTimeout),
         orderlyEnd(this.#parts.ending),

@@ -29,7 +29,7 @@ import type { BatchHandler, BatchWorkOptions, DrainResult, Handler, Worker, Work
 import { BatchRun, HandlerRun } from './handler-run.ts'
 import { HandlerTrace } from './handler-trace.ts'
 import { MessageReader } from './message-reader.ts'
-import { PatientConsumer } from './patient-consumer.ts'
+import { RetryingConsumer } from './retrying-consumer.ts'
 
 export const WORK_OPTIONS: ReadonlySet<string> = new Set([
   'concurrency',
@@ -194,7 +194,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const options = { consumer, credit, begins: true, draining: this.#draining.signal }
     const consume = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume({ name, rules }, options)
     // A worker outlasts any denial, because no caller would learn of its end.
-    return new PatientConsumer(this.#parts, name, consume, Number.POSITIVE_INFINITY)
+    return new RetryingConsumer(this.#parts, name, consume, Number.POSITIVE_INFINITY)
   }
 
   /** Reads the queue until the worker ends, also through outages and overload. */

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { KafkaCluster } from '../../../../src/adapter/kafka/cluster.ts'
-import { GroupMember } from '../../../../src/adapter/kafka/group-member.ts'
+import { KafkaGroupMember } from '../../../../src/adapter/kafka/group-member.ts'
 import type { Call, Place } from '../../../../src/adapter/kafka/protocol/call.ts'
 import type { KafkaConnection } from '../../../../src/adapter/kafka/protocol/connection.ts'
 import { KafkaRefusal } from '../../../../src/adapter/kafka/protocol/refusal.ts'
@@ -24,7 +24,7 @@ test('a member of a consumer group in Kafka continues after an error code that t
   vi.spyOn(cluster, 'connect').mockResolvedValue({ send } as unknown as KafkaConnection)
   const options = { group: 'g', places: [PLACE], sessionMs: 60_000 }
   const assigned = vi.fn<(places: readonly Place[]) => void>()
-  const member = new GroupMember(cluster, 'test', options, { assigned, lost: () => {} })
+  const member = new KafkaGroupMember(cluster, 'test', options, { assigned, lost: () => {} })
   const running = member.run()
   await Promise.race([vi.waitFor(() => expect(assigned).toHaveBeenCalledWith([PLACE]), { timeout: 60_000 }), running])
   expect(warn.mock.calls).toEqual([[expect.stringContaining('JoinGroup'), expect.anything()]])

@@ -1,7 +1,12 @@
 import { beforeEach, expect, test } from 'vitest'
 import type { KafkaCluster } from '../../../../src/adapter/kafka/cluster.ts'
 import type { Cursor } from '../../../../src/adapter/kafka/fetcher.ts'
-import { type DeliveryParts, KafkaDelivery } from '../../../../src/adapter/kafka/held-message.ts'
+import {
+  type DeliveryParts,
+  type KafkaMessage,
+  KafkaSettler,
+  kafkaMessage,
+} from '../../../../src/adapter/kafka/held-message.ts'
 import { type Entry, QueueLane } from '../../../../src/adapter/kafka/queue-lane.ts'
 import { readLetter } from '../../../../src/adapter/kafka/queue-letter.ts'
 import type { QueueReader } from '../../../../src/adapter/kafka/queue-reader.ts'
@@ -24,9 +29,10 @@ let answer: (error?: Error) => void
 /** The messages that were offered to the worker again. */
 let offered: Entry[]
 let copies: number
-let delivery: KafkaDelivery
+let settler: KafkaSettler
+let message: KafkaMessage
 
-function deliveryOf(order: 'key' | 'none'): KafkaDelivery {
+function settlerOf(order: 'key' | 'none'): KafkaSettler {
   const reader = {
     finish(done: Entry) {
       lane.finish(done)
@@ -51,7 +57,7 @@ function deliveryOf(order: 'key' | 'none'): KafkaDelivery {
     bury: sendAgain,
     sendAgain,
   }
-  return new KafkaDelivery(entry, parts)
+  return new KafkaSettler(parts)
 }
 
 beforeEach(() => {
@@ -60,21 +66,22 @@ beforeEach(() => {
   lane.add(1n, letterOf(1n))
   offered = []
   copies = 0
-  delivery = deliveryOf('key')
+  settler = settlerOf('key')
+  message = kafkaMessage(entry, DEFAULT_QUEUE_RULES)
 })
 
 test('if the lease of a message ends while Kafka stores its acknowledgement, the message is not delivered again', async () => {
-  const settling = delivery.acknowledge({})
-  delivery.expired()
+  const settling = settler.settle(message, { type: 'acknowledge' }, {})
+  settler.expired(message)
   answer()
   await settling
   expect([offered, lane.progress.note]).toEqual([[], ''])
 })
 
 test('a failed message in Kafka is sent once for its next attempt, even if its lease ends meanwhile', async () => {
-  delivery = deliveryOf('none')
-  const settling = delivery.retry(0, NO_ERROR, {})
-  delivery.expired()
+  settler = settlerOf('none')
+  const settling = settler.settle(message, { type: 'retry', delay: 0, error: NO_ERROR }, {})
+  settler.expired(message)
   await expect.poll(() => answer).toBeDefined()
   answer()
   await settling
@@ -82,10 +89,10 @@ test('a failed message in Kafka is sent once for its next attempt, even if its l
 })
 
 test('if the answer of Kafka to an acknowledgement is lost, and the worker then reports a failure, the message is not delivered again', async () => {
-  const settling = delivery.acknowledge({})
+  const settling = settler.settle(message, { type: 'acknowledge' }, {})
   answer(new Error('no answer'))
   await expect(settling).rejects.toThrow('no answer')
-  const again = delivery.retry(0, NO_ERROR, {})
+  const again = settler.settle(message, { type: 'retry', delay: 0, error: NO_ERROR }, {})
   answer()
   await again
   expect([offered, lane.progress.note]).toEqual([[], ''])

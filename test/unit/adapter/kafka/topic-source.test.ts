@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import type { TopicCatalog } from '../../../../src/adapter/kafka/catalog.ts'
 import type { KafkaCluster } from '../../../../src/adapter/kafka/cluster.ts'
 import type { Place } from '../../../../src/adapter/kafka/protocol/call.ts'
-import type { Subscription } from '../../../../src/adapter/kafka/subscription.ts'
+import type { KafkaSubscription } from '../../../../src/adapter/kafka/subscription.ts'
 import { TopicSource } from '../../../../src/adapter/kafka/topic-source.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
@@ -25,7 +25,7 @@ test('a subscription to a pattern in Kafka finds new topics even if one of them 
     },
   }
   const read = vi.fn<(place: Place) => void>()
-  const subscription = { places: [], read } as unknown as Subscription
+  const subscription = { places: [], read } as unknown as KafkaSubscription
   const end = new AbortController()
   const catalog = {} as TopicCatalog
   const source = new TopicSource(

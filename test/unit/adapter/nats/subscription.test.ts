@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
 import type { JetStream } from '../../../../src/adapter/nats/api.ts'
-import { Payloads } from '../../../../src/adapter/nats/payloads.ts'
-import { Subscription } from '../../../../src/adapter/nats/subscription.ts'
-import type { TopicPlaces } from '../../../../src/adapter/nats/topic-catalog.ts'
+import { Payloads } from '../../../../src/adapter/nats/message-format.ts'
+import { NatsSubscription } from '../../../../src/adapter/nats/subscription.ts'
+import type { TopicCatalog } from '../../../../src/adapter/nats/topic-catalog.ts'
+import { OpenFeeds } from '../../../../src/adapter/shared/feeds.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
 
 test('a subscription reads a record again that got lost between two servers of NATS', async () => {
@@ -24,17 +25,16 @@ test('a subscription reads a record again that got lost between two servers of N
   }
   const link = { connection, isOpen: true, newInbox: () => 'inbox', onEnd: () => () => {} }
   const api = { client: { connect: async () => link }, call: async () => ({ state: { last_seq: 3 } }) }
-  const places = { find: async () => ({ name: 't', partitions: 1 }), forget: () => {} }
-  const subscription = new Subscription(
+  const catalog = { find: async () => ({ name: 't', partitions: 1 }), forget: () => {} }
+  const { feed: subscription } = new NatsSubscription(
     api as unknown as JetStream,
-    places as unknown as TopicPlaces,
+    catalog as unknown as TopicCatalog,
     defineTopic('t'),
     {
       from: 'earliest',
       batch: 2,
       payloads: new Payloads('troupe'),
-      begun: () => {},
-      ended: () => {},
+      feeds: new OpenFeeds(),
     },
   )
   const offsets: bigint[] = []

@@ -12,7 +12,7 @@ test('if two deliveries of one message are acknowledged at the same time, only t
   // Like the function `acknowledge`, this returns the ids of messages whose first token is the present one.
   const attempt = async (_: Statement, [, , tokens]: Values): Promise<object[]> =>
     (tokens as Buffer).readBigInt64BE(FIRST) === present ? [{ id }] : []
-  const parts = { database: { calls: new Calls(), attempt }, wakeups: { ring: () => {} }, own: {} }
+  const parts = { database: { calls: new Calls(), attempt }, notifier: { notify: () => {} }, own: {} }
   const settling = new Settling(parts as unknown as QueueParts)
   const settled = [former, present].map((token) => settling.acknowledge('q', { id, token }, {}))
   const ends = await Promise.allSettled(settled)

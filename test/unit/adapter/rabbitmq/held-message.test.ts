@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type Origin, RabbitmqMessage } from '../../../../src/adapter/rabbitmq/held-message.ts'
+import { type Origin, type RabbitmqMessage, RabbitmqSettler } from '../../../../src/adapter/rabbitmq/held-message.ts'
 import { DEFAULT_QUEUE_RULES } from '../../../../src/contract/model/rules.ts'
 
 function held() {
@@ -8,7 +8,7 @@ function held() {
   const origin = {
     queue: 'q',
     rules: DEFAULT_QUEUE_RULES,
-    post: {
+    sender: {
       addressOf: () => ({ exchange: '', routingKey: 'q' }),
       send: () => new Promise<void>((resolve) => copies.push(resolve)),
     },
@@ -17,21 +17,22 @@ function held() {
   } as unknown as Origin
   const received = { consumerTag: 'c', deliveryTag: 1, redelivered: false, exchange: '', routingKey: 'q', body: 'a' }
   const content = { id: '1', key: '', payload: new Uint8Array(0), headers: {}, attempt: 1, sentAt: 1 }
-  return { message: new RabbitmqMessage(received, content, origin), copies, ended }
+  const message: RabbitmqMessage = { ...content, leaseMs: 1, original: received, settled: undefined }
+  return { message, settler: new RabbitmqSettler(origin), copies, ended }
 }
 
 test('a message of RabbitMQ is not sent again if its lease ends while its acknowledgement is on its way', async () => {
-  const { message, copies, ended } = held()
-  const acknowledged = message.acknowledge()
-  message.expired()
+  const { message, settler, copies, ended } = held()
+  const acknowledged = settler.settle(message, { type: 'acknowledge' }, {})
+  settler.expired(message)
   await acknowledged
   expect([copies.length, ended]).toEqual([0, [1]])
 })
 
 test('a message of RabbitMQ that is sent again for its next attempt is sent once, even if its lease ends meanwhile', async () => {
-  const { message, copies, ended } = held()
-  const retried = message.retry(0, new Uint8Array(0), {})
-  message.expired()
+  const { message, settler, copies, ended } = held()
+  const retried = settler.settle(message, { type: 'retry', delay: 0, error: new Uint8Array(0) }, {})
+  settler.expired(message)
   for (const stored of copies) stored()
   await retried
   expect([copies.length, ended]).toEqual([1, [1]])

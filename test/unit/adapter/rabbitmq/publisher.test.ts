@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { Link } from '../../../../src/adapter/rabbitmq/link.ts'
-import { type Letter, Publisher } from '../../../../src/adapter/rabbitmq/publisher.ts'
+import type { RabbitmqLink } from '../../../../src/adapter/rabbitmq/link.ts'
+import { type Letter, RabbitmqPublisher } from '../../../../src/adapter/rabbitmq/publisher.ts'
 import { Backlog } from '../../../../src/adapter/shared/backlog.ts'
 
 /** A channel that confirms a message when the test says so. */
@@ -21,8 +21,8 @@ function letter(messageId: string): Letter {
 test('a message that RabbitMQ returns as undeliverable is sent again, even if another one was confirmed just before', async () => {
   const channel = new TestChannel()
   const session = { channel: async () => channel, gather: () => {}, onUnblocked: () => undefined }
-  const link = { closing: new AbortController().signal, session: async () => session } as unknown as Link
-  const publisher = new Publisher({ link, backlog: new Backlog('RabbitMQ') }, () => undefined)
+  const link = { closing: new AbortController().signal, session: async () => session } as unknown as RabbitmqLink
+  const publisher = new RabbitmqPublisher({ link, backlog: new Backlog('RabbitMQ') }, () => undefined)
   const again: string[] = []
   const send = (id: string): Promise<void> => publisher.send(letter(id), {}, async () => void again.push(id))
   const sent = [send('stored'), send('returned')]
@@ -53,13 +53,14 @@ test.each([
       close: close.session,
       confirmedAt,
     }
-    const link = { closing: new AbortController().signal, session: async () => session } as unknown as Link
-    const publisher = new Publisher({ link, backlog: new Backlog('RabbitMQ') }, () => undefined)
+    const link = { closing: new AbortController().signal, session: async () => session } as unknown as RabbitmqLink
+    const publisher = new RabbitmqPublisher({ link, backlog: new Backlog('RabbitMQ') }, () => undefined)
     const now = vi.spyOn(performance, 'now').mockReturnValue(1000)
     onTestFinished(() => now.mockRestore())
     const unconfirmed = publisher.send(letter('first'), { timeout: 1 }, async () => {})
     while (channel.confirm.length === 0) await new Promise(setImmediate)
-    now.mockReturnValue(11_000)
+    const start = Date.now()
+    now.mockImplementation(() => 11_000 + Date.now() - start)
     await expect(unconfirmed).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
     expect(Object.entries(close).flatMap(([name, { mock }]) => mock.calls.map(() => name))).toEqual([silent])
   },

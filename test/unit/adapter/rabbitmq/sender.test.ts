@@ -1,13 +1,12 @@
 import { expect, test } from 'vitest'
-import type { Places } from '../../../../src/adapter/rabbitmq/places.ts'
-import { Post, type PostParts } from '../../../../src/adapter/rabbitmq/sender.ts'
+import { Sender, type SenderParts, type Topology } from '../../../../src/adapter/rabbitmq/sender.ts'
 import { Backlog } from '../../../../src/adapter/shared/backlog.ts'
 import { Calls } from '../../../../src/adapter/shared/calls.ts'
 
 test('a first message to a queue of RabbitMQ is sent although the connection ends while the queue is created', async () => {
   let attempts = 0
   let isReady = false
-  const places: Places<string> = {
+  const topology: Topology<string> = {
     addressOf: (routingKey) => ({ exchange: '', routingKey }),
     isReady: () => isReady,
     forget: () => undefined,
@@ -24,20 +23,20 @@ test('a first message to a queue of RabbitMQ is sent although the connection end
       send: async ({ envelope }: { envelope: { messageId: string } }) => void sent.push(envelope.messageId),
     },
     calls: new Calls(),
-  } as unknown as PostParts
+  } as unknown as SenderParts
   const letter = { envelope: { exchange: '', routingKey: 'q', messageId: '1' }, body: Buffer.from('') }
-  await new Post(parts, places).send('q', letter, {})
+  await new Sender(parts, topology).send('q', letter, {})
   expect([attempts, sent]).toEqual([2, ['1']])
 })
 
 test('once 64 MiB of messages to RabbitMQ wait for the creation of their queue, further ones are refused with OVERLOADED', async () => {
   const never = new Promise<never>(() => {})
-  const places = { isReady: () => false } as unknown as Places<string>
+  const topology = { isReady: () => false } as unknown as Topology<string>
   const link = { lasting: () => never }
   const parts = { link, backlog: new Backlog('RabbitMQ'), calls: new Calls() }
-  const post = new Post(parts as unknown as PostParts, places)
+  const sender = new Sender(parts as unknown as SenderParts, topology)
   const letter = { envelope: { exchange: '', routingKey: 'q', messageId: '1' }, body: Buffer.alloc(1024 * 1024) }
-  for (let count = 0; count < 64; count++) post.send('q', letter, {}).catch(() => undefined)
-  await expect(post.send('q', letter, {})).rejects.toMatchObject({ code: 'OVERLOADED' })
+  for (let count = 0; count < 64; count++) sender.send('q', letter, {}).catch(() => undefined)
+  await expect(sender.send('q', letter, {})).rejects.toMatchObject({ code: 'OVERLOADED' })
   parts.calls.close()
 })

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events'
 import { afterAll, expect, test } from 'vitest'
 import { EtcdClient } from '../../../../src/adapter/etcd/client.ts'
-import { NamedBatches } from '../../../../src/adapter/postgres/batches.ts'
-import { Turns } from '../../../../src/adapter/redis/batches.ts'
+import { PostgresBatches } from '../../../../src/adapter/postgres/batches.ts'
+import { RedisBatches } from '../../../../src/adapter/redis/batches.ts'
 import type { RedisLink } from '../../../../src/adapter/redis/link.ts'
 import { Calls } from '../../../../src/adapter/shared/calls.ts'
 
@@ -14,15 +14,15 @@ setMaxListeners(0, signal)
 afterAll(() => end.abort())
 
 function writesToPostgres(): () => Promise<unknown> {
-  const rules = { lanes: 1, isWrite: true, bytesOf: ({ length }: Uint8Array) => length, send: () => never }
-  const batches = new NamedBatches<Uint8Array, true>(new Calls(), rules)
-  return () => batches.run('m', VALUE, { timeout: Number.POSITIVE_INFINITY })
+  const rules = { concurrency: 1, isWrite: true, bytesOf: ({ length }: Uint8Array) => length, send: () => never }
+  const batches = new PostgresBatches<Uint8Array, true>(new Calls(), rules)
+  return () => batches.add('m', VALUE, { timeout: Number.POSITIVE_INFINITY })
 }
 
 function writesToRedis(): () => Promise<unknown> {
-  const turns = new Turns({ program: () => never, calls: new Calls() } as unknown as RedisLink)
-  const shared = { program: { sha: '', text: '' }, key: 'm', isRepeatable: true }
-  return async () => turns.run(shared, [VALUE], { signal })
+  const batches = new RedisBatches({ script: () => never, calls: new Calls() } as unknown as RedisLink)
+  const shared = { script: { sha: '', text: '' }, key: 'm', isRepeatable: true }
+  return async () => batches.run(shared, [VALUE], { signal })
 }
 
 function writesToEtcd(): () => Promise<unknown> {

@@ -1,37 +1,36 @@
 import { describe, expect, test } from 'vitest'
 import { Consumers, type MessageFeed } from '../../../../../src/adapter/shared/queue/consumers.ts'
-import type { HeldMessage } from '../../../../../src/adapter/shared/queue/delivery.ts'
+import type { HeldMessage, Settler } from '../../../../../src/adapter/shared/queue/delivery.ts'
 import type { Delivery } from '../../../../../src/contract/contract.ts'
 
 const never = new Promise<void>(() => {})
 
 /** A message that notes how it was settled. */
-class Message implements HeldMessage {
-  readonly key = ''
-  readonly payload = new Uint8Array(0)
-  readonly headers = {}
-  readonly attempt = 1
-  readonly sentAt = 1
-  readonly calls: string[] = []
-  readonly id: string
-  readonly leaseMs: number
-  failures = 0
+interface Message extends HeldMessage {
+  readonly calls: string[]
+  failures: number
+}
 
-  constructor(id: string, leaseMs = Number.POSITIVE_INFINITY) {
-    this.id = id
-    this.leaseMs = leaseMs
+function messageOf(id: string, leaseMs = Number.POSITIVE_INFINITY): Message {
+  return {
+    id,
+    key: '',
+    payload: new Uint8Array(0),
+    headers: {},
+    attempt: 1,
+    sentAt: 1,
+    leaseMs,
+    calls: [],
+    failures: 0,
   }
+}
 
-  acknowledge = async (): Promise<void> => this.#note('acknowledge')
-  retry = async (): Promise<void> => this.#note('retry')
-  reject = async (): Promise<void> => this.#note('reject')
-  release = async (): Promise<void> => this.#note('release')
-  extend = async (): Promise<void> => this.#note('extend')
-
-  #note(call: string): void {
-    this.calls.push(call)
-    if (this.failures-- > 0) throw new Error('the broker is away')
-  }
+const SETTLER: Settler<Message> = {
+  supports: [],
+  async settle(message, { type }) {
+    message.calls.push(type)
+    if (message.failures-- > 0) throw new Error('the broker is away')
+  },
 }
 
 async function first(consumer: AsyncIterator<Delivery>): Promise<Delivery> {
@@ -44,7 +43,7 @@ describe('the consumers that all drivers of brokers share', () => {
   const options = { consumer: 'c', credit: 1 }
 
   function consume(run: (feed: MessageFeed) => Promise<void>): AsyncIterator<Delivery> {
-    return consumers.consume(options, run)[Symbol.asyncIterator]()
+    return consumers.consume('q', options, run)[Symbol.asyncIterator]()
   }
 
   test('when a consumer of a message broker acknowledges a message, it gets the next one', async () => {
@@ -52,7 +51,7 @@ describe('the consumers that all drivers of brokers share', () => {
     const consumer = consume(async (feed) => {
       for (const id of ['a', 'b']) {
         rooms.push(await feed.whenRoom())
-        feed.deliver(new Message(id))
+        feed.deliver(messageOf(id), SETTLER)
         rooms.push(feed.room)
       }
       await never
@@ -64,10 +63,10 @@ describe('the consumers that all drivers of brokers share', () => {
   })
 
   test('a failed acknowledgement can be repeated, and one after a successful acknowledgement is refused with FENCED', async () => {
-    const message = new Message('a')
+    const message = messageOf('a')
     message.failures = 1
     const consumer = consume(async (feed) => {
-      feed.deliver(message)
+      feed.deliver(message, SETTLER)
       await never
     })
     const delivery = await first(consumer)
@@ -79,9 +78,9 @@ describe('the consumers that all drivers of brokers share', () => {
   })
 
   test('when a queue consumer ends, its messages go back to the queue, and the signals of their handlers abort', async () => {
-    const message = new Message('a')
+    const message = messageOf('a')
     const consumer = consume(async (feed) => {
-      feed.deliver(message)
+      feed.deliver(message, SETTLER)
       await never
     })
     const { lost } = await first(consumer)
@@ -91,7 +90,7 @@ describe('the consumers that all drivers of brokers share', () => {
 
   test('when the lease of a message ends, its consumer is told, and can no longer acknowledge the message', async () => {
     const consumer = consume(async (feed) => {
-      feed.deliver(new Message('a', 1))
+      feed.deliver(messageOf('a', 1), SETTLER)
       await never
     })
     const delivery = await first(consumer)
@@ -103,10 +102,11 @@ describe('the consumers that all drivers of brokers share', () => {
 
   test('each lease of a consumer ends at its own time, also after it was extended or shortened', async () => {
     const run = async (feed: MessageFeed): Promise<void> => {
-      for (const [id, lease] of Object.entries({ longer: 20, shorter: 3_600_000 })) feed.deliver(new Message(id, lease))
+      for (const [id, lease] of Object.entries({ longer: 20, shorter: 3_600_000 }))
+        feed.deliver(messageOf(id, lease), SETTLER)
       await never
     }
-    const consumer = consumers.consume({ ...options, credit: 2 }, run)[Symbol.asyncIterator]()
+    const consumer = consumers.consume('q', { ...options, credit: 2 }, run)[Symbol.asyncIterator]()
     const [longer, shorter] = [await first(consumer), await first(consumer)]
     await longer.extend(3_600_000, {})
     await shorter.extend(40, {})
@@ -117,10 +117,10 @@ describe('the consumers that all drivers of brokers share', () => {
 
   test('closing the driver of a message broker gives all messages back first, and then ends each consumer with CLOSED', async () => {
     const closing = new Consumers()
-    const message = new Message('a')
+    const message = messageOf('a')
     const consumer = closing
-      .consume(options, async (feed) => {
-        feed.deliver(message)
+      .consume('q', options, async (feed) => {
+        feed.deliver(message, SETTLER)
         await never
       })
       [Symbol.asyncIterator]()

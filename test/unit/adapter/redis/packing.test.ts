@@ -1,6 +1,6 @@
 import { pack, unpack } from 'msgpackr'
 import { expect, test } from 'vitest'
-import { packBody, unpackBody } from '../../../../src/adapter/redis/packed-body.ts'
+import { packBody, unpackBody } from '../../../../src/adapter/redis/packing.ts'
 
 /** Packs a body as Redis does: a short map, with strings for bytes. */
 function packed(fields: Readonly<Record<string, string | number>>): Buffer {

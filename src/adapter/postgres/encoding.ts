@@ -1,0 +1,104 @@
+/**
+ * Encodes the parameters of statements, and reads the values of rows. Arrays have the binary format of
+ * PostgreSQL's function `array_recv`.
+ */
+
+import { randomBytes } from 'node:crypto'
+import { JsonValues } from '../shared/value/json-value.ts'
+
+const BYTEA = 17
+const INT8 = 20
+const HEAD_BYTES = 20
+
+/** Encodes an array of type `bytea`. Undefined becomes null. */
+export function bytesArray(items: readonly (Uint8Array | undefined)[]): Buffer {
+  let length = HEAD_BYTES
+  for (const item of items) length += 4 + (item?.length ?? 0)
+  const array = begin(items.length, length, BYTEA)
+  let at = HEAD_BYTES
+  for (const item of items) {
+    at = array.writeInt32BE(item?.length ?? -1, at)
+    if (item === undefined) continue
+    array.set(item, at)
+    at += item.length
+  }
+  return array
+}
+
+/** Encodes an array of type `bigint`. Undefined becomes null. */
+export function numbersArray(items: readonly (number | bigint | undefined)[]): Buffer {
+  const array = begin(items.length, HEAD_BYTES + items.length * 12, INT8)
+  let at = HEAD_BYTES
+  for (const item of items) {
+    at = array.writeInt32BE(item === undefined ? -1 : 8, at)
+    if (item !== undefined) at = array.writeBigInt64BE(BigInt(item), at)
+  }
+  return array.subarray(0, at)
+}
+
+function begin(items: number, length: number, type: number): Buffer {
+  const array = Buffer.allocUnsafe(length)
+  // Write the head of the array: one dimension, which may contain null, with this many items from 1 on.
+  for (const [at, value] of [1, 1, type, items, 1].entries()) array.writeInt32BE(value, at * 4)
+  return array
+}
+
+type Cell = string | number | bigint | boolean | Uint8Array
+
+/** Parsers by the numbers of PostgreSQL's types. Values of all other types stay strings. */
+const PARSERS: Readonly<Record<number, (text: string) => Cell>> = {
+  16: (text) => text === 't',
+  17: parseBytes,
+  20: BigInt,
+  21: Number,
+  23: Number,
+  701: Number,
+}
+
+/** The option `types` of a statement for the client `pg`, which makes it use these parsers. */
+export const TYPES = { getTypeParser: (type: number): ((text: string) => Cell) => PARSERS[type] ?? String }
+
+/**
+ * Reads a value of type `bytea`.
+ *
+ * @param text such as `\x6869`
+ */
+function parseBytes(text: string): Uint8Array {
+  const { buffer, byteOffset, length } = Buffer.from(text.slice(2), 'hex')
+  return new Uint8Array(buffer, byteOffset, length)
+}
+
+export interface StoredValues {
+  /**
+   * Turns a value into the bytes that the tables have.
+   *
+   * @throws TroupeError `UNSERIALIZABLE` for a value that the tables cannot have
+   */
+  toStored(value: Uint8Array): Uint8Array
+  fromStored(bytes: Uint8Array): Uint8Array
+}
+
+/** Leaves values as Troupe's own engine has them. */
+export const AS_ENCODED: StoredValues = { toStored: (value) => value, fromStored: (bytes) => bytes }
+
+/** Turns values into JSON, for programs that read or write the tables without Troupe. */
+export function asJson(): StoredValues {
+  const json = new JsonValues()
+  return { toStored: (value) => json.toJson(value), fromStored: (bytes) => json.fromJson(bytes) }
+}
+
+/** Returns a positive random number that fits a `bigint` of PostgreSQL. */
+export function newId(): bigint {
+  return randomBytes(8).readBigUInt64BE() >> 2n
+}
+
+const ENCODER = new TextEncoder()
+
+/** Encodes a name as bytes, because PostgreSQL allows the character `\0` only there. */
+export function bytesOf(text: string): Uint8Array {
+  return ENCODER.encode(text)
+}
+
+export function textOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
+}

@@ -1,0 +1,47 @@
+/** Wakes a loop that looks for changes. A notification can get lost, so the loop also looks after a pause. */
+
+import { type Pauses, pauseLength } from '../../base/backoff.ts'
+import type { Millis } from '../../base/time.ts'
+import { onAbort } from '../../call/aborts.ts'
+import { REAL_TIME } from './time.ts'
+
+const EACH_SECOND: Pauses = { firstMs: 1000, longestMs: 1000 }
+
+export class Wakeup {
+  readonly #pauses: () => Pauses
+  #isWoken = false
+  /** The number of waits since the last notification. */
+  #idleWaits = 0
+  #endWait: (() => void) | undefined
+
+  /** @param pauses returns the pauses between looks, which grow as long as nothing happens */
+  constructor(pauses: () => Pauses = () => EACH_SECOND) {
+    this.#pauses = pauses
+  }
+
+  /** Ends the wait of the loop. If the loop works at present, its next wait ends at once. */
+  wake(): void {
+    this.#isWoken = true
+    this.#idleWaits = 0
+    this.#endWait?.()
+  }
+
+  /** Resolves at the next `wake`, when the signal aborts, when it is time to look again, or after `most` milliseconds. */
+  async wait(signal: AbortSignal, most: Millis = Number.POSITIVE_INFINITY): Promise<void> {
+    const length = Math.min(most, pauseLength(this.#pauses(), this.#idleWaits++))
+    if (!this.#isWoken && !signal.aborted) {
+      await new Promise<void>((resolve) => {
+        const end = (): void => {
+          this.#endWait = undefined
+          timer.cancel()
+          leave()
+          resolve()
+        }
+        const timer = REAL_TIME.scheduler.at(REAL_TIME.clock.now() + length, end)
+        const leave = onAbort(signal, end)
+        this.#endWait = end
+      })
+    }
+    this.#isWoken = false
+  }
+}
