@@ -184,17 +184,16 @@ export type {
   WorkOptions,
 } from './api/message/worker/handler.ts'
 export type { TroupeActors } from './api/runtime/actors.ts'
-export type { TroupeCluster } from './api/runtime/cluster.ts'
+export type { NamedMap, TroupeCluster } from './api/runtime/cluster.ts'
 export type { DeprecatedCalls, DeprecatedList, DeprecatedNeeds } from './api/runtime/deprecated.ts'
 export type { Health, RetireOptions } from './api/runtime/health.ts'
-export type { NamedMap } from './api/runtime/list-maps.ts'
-export type { ActivateOptions, Leadership, OrderedMap, RemoveNodeOptions } from './api/runtime/members.ts'
+export type { ActivateOptions, Leadership, RemoveNodeOptions } from './api/runtime/members.ts'
 export type { ChangeMovesOptions, MovesOptions } from './api/runtime/moves.ts'
 export type { Events, EventsOptions, NodeReport, NodesOptions } from './api/runtime/nodes.ts'
 export type { Durability, EngineMode, LogFormat, ReadProof, Trigger } from './api/runtime/option-table.ts'
 export type { DriverOptions, DriversOptions, LogOptions, OpenOptions } from './api/runtime/options.ts'
 export type { TroupeSchedules } from './api/runtime/schedules.ts'
-export type { PlaceOptions, TenantPlacement } from './api/runtime/tenants.ts'
+export type { OrderedMap, PlaceOptions, TenantPlacement } from './api/runtime/shards.ts'
 export type { DrainOptions, MetricsOptions, MetricsText, TraceOptions, Troupe } from './api/runtime/troupe.ts'
 export type {
   Carried,

@@ -1,20 +1,20 @@
 /** `troupe.cluster`: the calls for operators. */
 
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { CallOptions, ClusterStatus, NamedQueue, NamedQueueStats, NamedTopic } from '../../contract/contract.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { MovePlan } from '../../contract/model/moves.ts'
+import type { MapSize } from '../../contract/model/status.ts'
 import type { LogLevel } from '../../telemetry/log/event.ts'
 import type { Survey } from '../actor/remote/survey.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../data/call.ts'
 import { type LockState, lockState } from '../data/lock/lock.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import { allQueueStats } from '../message/queue/queue-handle.ts'
-import { listMaps, type NamedMap } from './list-maps.ts'
 import {
   type ActivateOptions,
   activateVersion,
-  changeRanges,
   type Leadership,
-  type OrderedMap,
   type RemoveNodeOptions,
   removeNode,
   replaceNode,
@@ -22,8 +22,15 @@ import {
 } from './members.ts'
 import { type ChangeMovesOptions, changeMoves, type MovesOptions, planMoves } from './moves.ts'
 import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
-import { resizeMap } from './resize.ts'
-import { type PlaceOptions, placementsIn, placeTenant, type TenantPlacement } from './tenants.ts'
+import {
+  changeRanges,
+  type OrderedMap,
+  type PlaceOptions,
+  placementsIn,
+  placeTenant,
+  resizeMap,
+  type TenantPlacement,
+} from './shards.ts'
 
 /**
  * The calls for operators and their tools. They describe the cluster, list its data, and change its members and shards.
@@ -222,5 +229,37 @@ function checked<Result>(
   return async (options = NO_OPTIONS) => {
     checkCall(`troupe.cluster.${name}`, options, CALL_OPTIONS)
     return call(options)
+  }
+}
+
+/** A map with the number of its keys. */
+export interface NamedMap extends MapSize {
+  /** How the map was defined: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
+  readonly kind: 'strong' | 'eventual' | 'paxos'
+}
+
+async function listMaps(driver: CompleteDriver, options: CallOptions): Promise<readonly NamedMap[]> {
+  const { name, maps, eventualMaps, registers } = driver
+  if (maps.list === undefined)
+    throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
+  const [strong, eventual, paxos] = await Promise.all([
+    maps.list(options),
+    ifSupported(async () => eventualMaps.list(options)),
+    ifSupported(async () => registers.list(options)),
+  ])
+  return [...ofKind('strong', strong), ...ofKind('eventual', eventual), ...ofKind('paxos', paxos)]
+}
+
+function ofKind(kind: NamedMap['kind'], maps: readonly MapSize[]): readonly NamedMap[] {
+  return maps.map((map) => ({ ...map, kind }))
+}
+
+/** The driver, or the version of the cluster, may not support maps of this kind. */
+async function ifSupported(list: () => Promise<readonly MapSize[]>): Promise<readonly MapSize[]> {
+  try {
+    return await list()
+  } catch (error) {
+    if (isTroupeError(error, 'UNSUPPORTED', 'VERSION_SKEW')) return []
+    throw error
   }
 }

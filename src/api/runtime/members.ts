@@ -3,16 +3,13 @@
 import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { isNodeId } from '../../base/identity.ts'
-import { isHashRanged, isRanged } from '../../base/key/ranged-name.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
-import type { LeaderChange, MemberChange } from '../../contract/model/member.ts'
+import type { LeaderChange, MemberChange, MemberProgress } from '../../contract/model/member.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import { checkKey } from '../data/key.ts'
-import type { MapDefinition } from '../data/map/map.ts'
 import { retryOutages, type WaitingParts } from '../data/waiting.ts'
 
 export interface RemoveNodeOptions extends CallOptions {
@@ -30,7 +27,7 @@ const ACTIVATE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'without
 const REMOVE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'fewerCopies'])
 const LEADERSHIP: ReadonlySet<string> = new Set(['node', 'shard', 'to'])
 /** The pause between two questions about the progress of a change. */
-export const ASK_MS: Millis = 250
+const ASK_MS: Millis = 250
 
 /** The leaderships that `troupe.cluster.transferLeadership` moves. */
 export type Leadership =
@@ -44,6 +41,35 @@ const TRANSFER_MS: Millis = 30_000
 
 export interface MemberParts extends WaitingParts {
   readonly driver: CompleteDriver
+}
+
+/** A change of the cluster that takes a while. */
+interface Polled {
+  /** Makes the request. `last` is the answer before, unless an outage lies between. */
+  readonly ask: (call: CallOptions, last: MemberProgress | undefined) => Promise<MemberProgress>
+  /** When to stop waiting for the change, and the error for that. Default: never. */
+  readonly limit?: { readonly deadline: Millis; readonly error: (last: MemberProgress) => TroupeError }
+  readonly pauseMs?: Millis
+}
+
+/** Repeats a request, also through outages, until the cluster has carried it out. */
+export function untilDone(
+  parts: MemberParts,
+  options: CallOptions,
+  { ask, limit, pauseMs = ASK_MS }: Polled,
+): Promise<MemberProgress> {
+  return retryOutages(parts, options, async (call) => {
+    for (let last = await ask(call, undefined); ; last = await ask(call, last)) {
+      if (last.isDone) return last
+      if (limit !== undefined && parts.clock.now() >= limit.deadline) throw limit.error(last)
+      await pause(parts, pauseMs, options.signal)
+    }
+  })
+}
+
+/** The limit of a change that may go on after the call has timed out. */
+export function goesOnAfter(deadline: Millis, message: string): NonNullable<Polled['limit']> {
+  return { deadline, error: () => new TroupeError('TIMEOUT', message, { outcome: 'unknown' }) }
 }
 
 export async function removeNode(
@@ -70,9 +96,7 @@ export async function activateVersion(parts: MemberParts, options: ActivateOptio
   checkCall('troupe.cluster.activateVersion', options, ACTIVATE_OPTIONS)
   const { without, ...call } = options
   const wanted = { type: 'activate', without: without === undefined ? without : checkNode('without', without) } as const
-  await retryOutages(parts, call, async (attempt) => {
-    while (!(await parts.driver.nodes.change(wanted, attempt)).isDone) await pause(parts, ASK_MS, call.signal)
-  })
+  await untilDone(parts, call, { ask: (attempt) => parts.driver.nodes.change(wanted, attempt) })
 }
 
 export async function replaceNode(parts: MemberParts, node: string, options: CallOptions): Promise<void> {
@@ -85,65 +109,17 @@ export async function transferLeadership(
   leadership: Leadership,
   options: CallOptions,
 ): Promise<void> {
-  const method = 'troupe.cluster.transferLeadership'
-  checkCall(method, options, CALL_OPTIONS)
+  checkCall('troupe.cluster.transferLeadership', options, CALL_OPTIONS)
   const wanted = readLeadership(leadership)
-  const deadline = parts.clock.now() + TRANSFER_MS
-  await retryOutages(parts, options, async (call) => {
-    for (;;) {
-      const { isDone, replicas } = await parts.driver.nodes.change(wanted, call)
-      if (isDone) return
-      if (parts.clock.now() >= deadline) {
-        const what = `${replicas} ${replicas === 1 ? 'shard has' : 'shards have'} not changed the leader`
-        throw new TroupeError(
-          'TIMEOUT',
-          `${what} within ${TRANSFER_MS / 1000} s: check with \`troupe status\` which nodes are up`,
-        )
-      }
-      await pause(parts, ASK_MS, options.signal)
-    }
-  })
-}
-
-/** The definition of a map with `sharding: 'range'`, whatever its values are. */
-export type OrderedMap = Pick<MapDefinition<unknown>, 'kind' | 'name'>
-
-/** Splits a range shard at a key, or merges two there. Resolves once the keys have moved. */
-export async function changeRanges(
-  parts: MemberParts,
-  { type, map, key }: { readonly type: 'split' | 'merge'; readonly map: OrderedMap; readonly key: string },
-  options: CallOptions,
-): Promise<void> {
-  checkCall(`troupe.cluster.${type}`, options, CALL_OPTIONS)
-  const name = map?.name
-  const rule = "a map that is defined with `sharding: 'range'`"
-  if (typeof name !== 'string') throw badArgument('map', rule, map, { remedy: 'pass the result of `defineMap`' })
-  const remedy = isHashRanged(name) ? { remedy: 'change its shards with `troupe.cluster.resize`' } : undefined
-  if (!isRanged(name) || remedy !== undefined) throw badArgument('map', rule, name, remedy)
-  checkKey(key)
-  await moveKeys(parts, { type, map: name, key }, options, deadlineOf(parts, options))
-}
-
-/** Repeats the request for a split or a merge until its keys have moved. */
-export async function moveKeys(
-  parts: MemberParts,
-  wanted: Extract<MemberChange, { readonly type: 'split' | 'merge' }>,
-  options: CallOptions,
-  deadline: Millis,
-): Promise<void> {
-  let cancelled: number | undefined
-  await retryOutages(parts, options, async (call) => {
-    for (;;) {
-      const progress = await parts.driver.nodes.change({ ...wanted, cancelled }, call)
-      if (progress.isDone) return
-      cancelled ??= progress.cancelled
-      if (parts.clock.now() >= deadline) {
-        const message = `the ${wanted.type} has not ended within the \`timeout\`, but it may go on: check with \`troupe plan\``
-        throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
-      }
-      await pause(parts, ASK_MS, options.signal)
-    }
-  })
+  const error = ({ replicas }: MemberProgress): TroupeError => {
+    const what = `${replicas} ${replicas === 1 ? 'shard has' : 'shards have'} not changed the leader`
+    return new TroupeError(
+      'TIMEOUT',
+      `${what} within ${TRANSFER_MS / 1000} s: check with \`troupe status\` which nodes are up`,
+    )
+  }
+  const limit = { deadline: parts.clock.now() + TRANSFER_MS, error }
+  await untilDone(parts, options, { ask: (call) => parts.driver.nodes.change(wanted, call), limit })
 }
 
 function readLeadership(leadership: Partial<Record<'node' | 'shard' | 'to', unknown>>): LeaderChange {
@@ -171,25 +147,22 @@ async function change(
   options: CallOptions,
   deadline: Millis,
 ): Promise<void> {
-  await retryOutages(parts, { ...options, timeout: deadline - parts.clock.now() }, async (call) => {
-    let hasBegun = false
-    let next = wanted
-    for (;;) {
-      try {
-        const { isDone, directory } = await parts.driver.nodes.change(next, call)
-        if (isDone) return
-        next = { ...wanted, directory }
-      } catch (error) {
-        // The error means that the change is done, because the cluster then forgets the node.
-        if (hasBegun && isTroupeError(error, 'NOT_FOUND')) return
-        throw error
-      }
-      hasBegun = true
-      if (parts.clock.now() >= deadline) {
-        const message = `${wanted.node} has not left within the \`timeout\`, but the change goes on: check with \`troupe status\` which nodes are up, and with \`troupe plan\` whether moves are paused`
-        throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
-      }
-      await pause(parts, ASK_MS, options.signal)
+  const ask: Polled['ask'] = async (call, last) => {
+    try {
+      return await parts.driver.nodes.change(
+        last === undefined ? wanted : { ...wanted, directory: last.directory },
+        call,
+      )
+    } catch (error) {
+      // The error means that the change is done, because the cluster then forgets the node.
+      if (last !== undefined && isTroupeError(error, 'NOT_FOUND')) return { ...last, isDone: true }
+      throw error
     }
-  })
+  }
+  const late = `${wanted.node} has not left within the \`timeout\`, but the change goes on: check with \`troupe status\` which nodes are up, and with \`troupe plan\` whether moves are paused`
+  await untilDone(
+    parts,
+    { ...options, timeout: deadline - parts.clock.now() },
+    { ask, limit: goesOnAfter(deadline, late) },
+  )
 }

@@ -8,7 +8,6 @@ import { readMeters, type Sample } from '../../telemetry/metric/memory.ts'
 import { type Meters, OTHER } from '../../telemetry/metric/meters.ts'
 import { QueueTotals } from './queue-totals.ts'
 import { Remaining } from './remaining.ts'
-import { collectInTurns } from './turns.ts'
 
 export interface MetricSource {
   /** The memory of each thread that counts. */
@@ -120,4 +119,19 @@ function sample(name: MetricName, labels: readonly string[], value: number): Sam
   const metric = BY_NAME.get(name)
   if (metric === undefined) throw new Error(`${name} is not in the catalogue`)
   return { metric, labels, value }
+}
+
+const TURN_MS: Millis = 2
+
+/** Collects the items of a generator, for at most 2 ms in each turn of the event loop, so that other work goes on. */
+async function collectInTurns<Item>(items: Iterable<Item>, { clock, scheduler }: TimePorts): Promise<Item[]> {
+  const collected: Item[] = []
+  let end = clock.now() + TURN_MS
+  for (const item of items) {
+    collected.push(item)
+    if (clock.now() < end) continue
+    await new Promise<void>((resolve) => scheduler.defer(resolve))
+    end = clock.now() + TURN_MS
+  }
+  return collected
 }

@@ -2,10 +2,9 @@
 
 import { badArgument, checkChoice, checkIntegerOrInfinity, invalidArgument } from '../../base/argument.ts'
 import { required } from '../../base/assert.ts'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { isTroupeError } from '../../base/error.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
-import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import {
   LEAST_BYTES_PER_SECOND,
@@ -15,8 +14,7 @@ import {
   type PlannedMove,
 } from '../../contract/model/moves.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import { retryOutages } from '../data/waiting.ts'
-import { checkNode, type MemberParts } from './members.ts'
+import { checkNode, goesOnAfter, type MemberParts, untilDone } from './members.ts'
 
 /** Options of `troupe.cluster.moves`. */
 export interface MovesOptions extends CallOptions {
@@ -82,17 +80,16 @@ export async function changeMoves(parts: MemberParts, options: ChangeMovesOption
       'troupe.cluster.changeMoves needs `action`, `bytesPerSecond` or `concurrency`: pass one of them',
     )
   const { signal, timeout = CHANGE_MS, ...change } = options
-  const deadline = parts.clock.now() + timeout
-  await retryOutages(parts, { ...call, timeout }, async (attempt) => {
-    while (!(await parts.driver.nodes.change({ type: 'moves', ...change }, attempt)).isDone) {
-      if (parts.clock.now() >= deadline) {
-        const message =
-          'the change of the moves has not ended within the `timeout`, but it may go on: see `troupe plan`'
-        throw new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
-      }
-      await pause(parts, ASK_MS, signal)
-    }
-  })
+  const late = 'the change of the moves has not ended within the `timeout`, but it may go on: see `troupe plan`'
+  await untilDone(
+    parts,
+    { ...call, timeout },
+    {
+      ask: (attempt) => parts.driver.nodes.change({ type: 'moves', ...change }, attempt),
+      limit: goesOnAfter(parts.clock.now() + timeout, late),
+      pauseMs: ASK_MS,
+    },
+  )
 }
 
 /** Asks each member for the sizes of the groups that it leads. */

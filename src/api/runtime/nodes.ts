@@ -7,7 +7,7 @@ import type { CallOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { LOG_LEVELS, type LogEvent, type LogLevel } from '../../telemetry/log/event.ts'
 import type { NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
-import { checkCall } from '../data/call.ts'
+import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 
 /** How long to wait for the answer of a node. After that, the node counts as silent. */
 const PATIENCE_MS: Millis = 2_000
@@ -59,10 +59,8 @@ export interface Events {
 
 type Answered<Type extends NodeQuestion['type']> = readonly [node: string, answer: NodeAnswers[Type] | undefined]
 
-const CALL = ['signal', 'timeout'] as const
-const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'sampleMs'])
-const EVENTS_OPTIONS: ReadonlySet<string> = new Set([...CALL, 'level', 'module', 'after', 'limit'])
-const LEVEL_OPTIONS: ReadonlySet<string> = new Set(CALL)
+const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'sampleMs'])
+const EVENTS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'level', 'module', 'after', 'limit'])
 
 export class NodeSurvey {
   readonly #driver: CompleteDriver
@@ -114,7 +112,7 @@ export class NodeSurvey {
   }
 
   async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
-    checkCall('troupe.cluster.setLogLevel', options, LEVEL_OPTIONS)
+    checkCall('troupe.cluster.setLogLevel', options, CALL_OPTIONS)
     if (typeof module !== 'string') throw badArgument('module', "a string, such as 'disk' or '' for all", module)
     checkChoice('level', level, LOG_LEVELS)
     const answers = await this.#ask(() => ({ type: 'level', module, level }), options)

@@ -1,7 +1,7 @@
 /** `troupe split`, `merge` and `resize`: change the shards of a map that is sharded by ranges. */
 
 import { checkName, placeOf } from '../../../../api/data/name.ts'
-import type { OrderedMap } from '../../../../api/runtime/members.ts'
+import type { OrderedMap } from '../../../../api/runtime/shards.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { comparePoints, type KeyPoint, pointOf } from '../../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../../base/key/ranged-name.ts'

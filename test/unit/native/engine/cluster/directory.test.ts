@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { placementsIn } from '../../../../../src/api/runtime/tenants.ts'
+import { placementsIn } from '../../../../../src/api/runtime/shards.ts'
 import { KEY_LIMIT_BYTES } from '../../../../../src/base/limit.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { type CompleteDriver, completeDriver } from '../../../../../src/contract/middleware/complete.ts'
