@@ -1,17 +1,11 @@
-import {
-  checkChoice,
-  checkDuration,
-  checkFunction,
-  checkInteger,
-  invalidArgument,
-  refuseUnknownOptions,
-} from '../../../base/argument.ts'
+import { checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
 import { type ActorDefinition, defineActor } from '../server/definition.ts'
 import type { ActorSelf } from '../server/self.ts'
 import { type Child, type ChildRules, childRules } from './child.ts'
+import { restartRules } from './restarts.ts'
 import { type AutoShutdown, type ChildState, type Strategy, Supervisor, type SupervisorRules } from './supervisor.ts'
 
 /** Options of a supervisor. */
@@ -109,20 +103,10 @@ async function answer<Result>(self: ActorSelf<Supervisor>, run: () => Result): P
 
 function supervisorRules(options: SupervisorOptions): SupervisorRules {
   refuseUnknownOptions('defineSupervisor', options, OPTIONS)
-  const {
-    children = [],
-    strategy = 'one-for-one',
-    intensity = 3,
-    periodMs = 5_000,
-    autoShutdown = 'never',
-    backOff = () => 0,
-  } = options
+  const { children = [], strategy = 'one-for-one', autoShutdown = 'never' } = options
   checkChoice('strategy', strategy, STRATEGIES)
-  checkInteger('intensity', intensity, 0)
-  checkDuration('periodMs', periodMs, 1)
   checkChoice('autoShutdown', autoShutdown, AUTO_SHUTDOWNS)
-  checkFunction('backOff', backOff)
-  const rules = { strategy, intensity, periodMs, autoShutdown, backOff }
+  const rules = { strategy, autoShutdown, ...restartRules(options) }
   const checked = children.map((child) => checkedChild(child, rules))
   const repeated = checked.find(({ id }, at) => checked.findIndex((other) => other.id === id) !== at)
   if (repeated !== undefined)

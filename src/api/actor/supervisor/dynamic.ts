@@ -1,12 +1,6 @@
 /** Supervisors for any number of children that come and go, such as one for each customer. */
 
-import {
-  checkDuration,
-  checkFunction,
-  checkInteger,
-  checkIntegerOrInfinity,
-  refuseUnknownOptions,
-} from '../../../base/argument.ts'
+import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
@@ -16,11 +10,8 @@ import type { ExitSignal } from '../process/notice.ts'
 import { referenceTo, referredTarget } from '../process/reference.ts'
 import { type ActorDefinition, defineActor } from '../server/definition.ts'
 import type { ActorSelf } from '../server/self.ts'
-import { type BackOffRules, pauseAfterEnd } from './back-off.ts'
 import { type Child, type ChildRules, childRules } from './child.ts'
-import { Restarts } from './restarts.ts'
-import { shutDown } from './shutdown.ts'
-import { reportLimit, startChild, startError } from './start.ts'
+import { Restarts, restartRules, shutDown, startChild, startError } from './restarts.ts'
 
 /** Options of a dynamic supervisor. */
 export interface DynamicSupervisorOptions {
@@ -70,14 +61,11 @@ export function defineDynamicSupervisor(
   options: DynamicSupervisorOptions = {},
 ): DynamicSupervisorDefinition {
   refuseUnknownOptions('defineDynamicSupervisor', options, OPTIONS)
-  const { intensity = 3, periodMs = 5_000, maxChildren = Number.POSITIVE_INFINITY, backOff = () => 0 } = options
-  checkInteger('intensity', intensity, 0)
-  checkDuration('periodMs', periodMs, 1)
+  const { maxChildren = Number.POSITIVE_INFINITY } = options
+  const rules = restartRules(options)
   checkIntegerOrInfinity('maxChildren', maxChildren, 0)
-  checkFunction('backOff', backOff)
   const definition = defineActor(name, {
-    state: (_: undefined, self: Self) =>
-      new Children(self, new Restarts(intensity, periodMs), maxChildren, { periodMs, backOff }),
+    state: (_: undefined, self: Self) => new Children(self, new Restarts(self, rules), maxChildren),
     handlers: {
       start: (self, child: Child) => self.state.add(child),
       terminate: (self, actor: ActorRef) => self.state.terminate(actor),
@@ -96,16 +84,14 @@ class Children {
   readonly #self: Self
   readonly #restarts: Restarts
   readonly #limit: number
-  readonly #rules: BackOffRules
   readonly #children = new Map<ActorRef, ChildRules>()
   /** The number of children whose last start has failed and will be tried again. */
   #restarting = 0
 
-  constructor(self: Self, restarts: Restarts, limit: number, rules: BackOffRules) {
+  constructor(self: Self, restarts: Restarts, limit: number) {
     this.#self = self
     this.#restarts = restarts
     this.#limit = limit
-    this.#rules = rules
   }
 
   list(): readonly ActorRef[] {
@@ -147,7 +133,7 @@ class Children {
     if (from === undefined || child === undefined) return
     this.#children.delete(from)
     if (child.restart === 'temporary' || (child.restart === 'transient' && isOrderly(reason))) return
-    const pause = pauseAfterEnd(this.#rules, child, reason, this.#self.now())
+    const pause = this.#restarts.pauseAfterEnd(child, reason)
     if (pause === 0) await this.#recover(child)
     else this.#recoverAfter(pause, child)
   }
@@ -160,11 +146,8 @@ class Children {
   }
 
   async #recover(child: ChildRules): Promise<void> {
-    if (!this.#restarts.add(this.#self.now())) {
-      reportLimit(this.#self, child)
-      this.#self.exit('shutdown')
-    }
-    if ('reason' in (await this.#start(child))) this.#recoverAfter(this.#rules.backOff(++child.failures), child)
+    if (!this.#restarts.add(child)) this.#self.exit('shutdown')
+    if ('reason' in (await this.#start(child))) this.#recoverAfter(this.#restarts.pauseAfterFailure(child), child)
   }
 
   #recoverAfter(pause: Millis, child: ChildRules): void {

@@ -6,11 +6,8 @@ import type { ActorRef } from '../process/actor-ref.ts'
 import { isOrderly } from '../process/exit-reason.ts'
 import type { ExitSignal } from '../process/notice.ts'
 import type { ActorSelf } from '../server/self.ts'
-import { pauseAfterEnd } from './back-off.ts'
 import type { ChildEntry, ChildRules } from './child.ts'
-import { Restarts } from './restarts.ts'
-import { shutDown } from './shutdown.ts'
-import { reportLimit, type StartFailure, startChild, startError } from './start.ts'
+import { type RestartRules, Restarts, type StartFailure, shutDown, startChild, startError } from './restarts.ts'
 
 /** Which children are started again when one has crashed: this one, all, or this one and those after it. */
 export type Strategy = 'one-for-one' | 'one-for-all' | 'rest-for-one'
@@ -20,12 +17,9 @@ export type Strategy = 'one-for-one' | 'one-for-all' | 'rest-for-one'
 export type AutoShutdown = 'never' | 'any-significant' | 'all-significant'
 
 /** The checked options of a supervisor. */
-export interface SupervisorRules {
+export interface SupervisorRules extends RestartRules {
   readonly strategy: Strategy
-  readonly intensity: number
-  readonly periodMs: Millis
   readonly autoShutdown: AutoShutdown
-  readonly backOff: (failures: number) => Millis
   readonly children: readonly ChildRules[]
 }
 
@@ -56,7 +50,7 @@ export class Supervisor {
   constructor(self: Self, rules: SupervisorRules) {
     this.#self = self
     this.#rules = rules
-    this.#restarts = new Restarts(rules.intensity, rules.periodMs)
+    this.#restarts = new Restarts(self, rules)
     this.#children = rules.children.map(entryOf)
   }
 
@@ -112,7 +106,7 @@ export class Supervisor {
     if (child === undefined) return true
     child.actor = undefined
     const isOver = child.restart === 'temporary' || (child.restart === 'transient' && isOrderly(reason))
-    if (!isOver) return this.#recoverAfter(pauseAfterEnd(this.#rules, child, reason, this.#self.now()), child)
+    if (!isOver) return this.#recoverAfter(this.#restarts.pauseAfterEnd(child, reason), child)
     if (child.restart === 'temporary') this.#remove(child)
     return !this.#endsWith(child)
   }
@@ -126,14 +120,12 @@ export class Supervisor {
 
   /** Starts the child again, and others if the supervisor's strategy says so. Each attempt counts as a restart. */
   async #recover(child: ChildEntry): Promise<GoesOn> {
-    if (!this.#restarts.add(this.#self.now())) {
+    if (!this.#restarts.add(child)) {
       child.isRestarting = false
-      reportLimit(this.#self, child)
       return false
     }
     const failed = await this.#restartWith(child)
-    if (failed === undefined) return true
-    this.#tryAfter(this.#rules.backOff(++failed.child.failures), failed.child)
+    if (failed !== undefined) this.#tryAfter(this.#restarts.pauseAfterFailure(failed.child), failed.child)
     return true
   }
 
