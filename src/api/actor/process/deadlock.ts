@@ -1,7 +1,8 @@
 /** Finds actors that wait for each other. */
 
 import { TroupeError } from '../../../base/error.ts'
-import type { Call, Deadlines, Party } from './call.ts'
+import type { Deadlines } from '../../../call/deadlines.ts'
+import type { Call, Party } from './call.ts'
 import { Process } from './process.ts'
 import type { Target } from './target.ts'
 
@@ -37,14 +38,9 @@ function waitsForStart(supervisor: Target, process: Target): boolean {
 }
 
 /** Lists, for each actor that waits for a reply, one of its calls. */
-export function waitingCalls(deadlines: Deadlines): ReadonlyMap<Party, Call> {
+export function waitingCalls(deadlines: Deadlines<Call>): ReadonlyMap<Party, Call> {
   const waiting = new Map<Party, Call>()
-  let looked = 0
-  for (const call of deadlines.calls()) {
-    if (call.caller !== undefined) waiting.set(call.caller, call)
-    looked += 1
-    if (looked === MOST_CALLS) break
-  }
+  for (const call of deadlines.items(MOST_CALLS)) if (call.caller !== undefined) waiting.set(call.caller, call)
   return waiting
 }
 

@@ -4,11 +4,12 @@ import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import { type Clock, detached, type Millis, type Scheduler } from '../../../base/time.ts'
 import { Aborts } from '../../../call/aborts.ts'
+import { Deadlines } from '../../../call/deadlines.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../../telemetry/metric/handler-meters.ts'
 import { OTHER } from '../../../telemetry/metric/meters.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
-import { type Call, Deadlines, type Party } from './call.ts'
+import type { Call, Party } from './call.ts'
 import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
 import type { ExitReason } from './exit-reason.ts'
@@ -86,7 +87,7 @@ export interface ProgramPorts {
 export class Program implements Home {
   readonly clock: Clock
   readonly scheduler: Scheduler
-  readonly deadlines: Deadlines
+  readonly deadlines: Deadlines<Call>
   readonly aborts: Aborts<() => void> = new Aborts((aborted) => aborted())
   /** Whether anybody wants spans, as it was when this turn of the event loop began for processes. */
   #isTraced = false
@@ -128,8 +129,8 @@ export class Program implements Home {
     this.ports = ports
     this.observer = ports.observer
     this.#name = ports.name
-    this.deadlines = new Deadlines(ports, (call, timeout) =>
-      call.fail(waitingCycle(call, this.#waitingCalls()) ?? timeoutError(call, timeout)),
+    this.deadlines = new Deadlines(ports, (call) =>
+      call.fail(waitingCycle(call, this.#waitingCalls()) ?? timeoutError(call)),
     )
     void this.#loop()
   }
@@ -360,7 +361,7 @@ export class Program implements Home {
   }
 }
 
-function timeoutError({ name, target }: Call, timeout: Millis): TroupeError {
+function timeoutError({ name, target, timeout }: Call): TroupeError {
   const from = target === undefined ? '' : ` from ${target.type} ${target.id}`
   return new TroupeError(
     'TIMEOUT',

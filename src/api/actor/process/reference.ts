@@ -139,7 +139,7 @@ class Reference implements ActorRef, Sender {
   /** Ends the call after its timeout, or when its signal aborts. Returns false if the call has ended already. */
   #limit(call: Call, { signal, timeout = DEFAULT_TIMEOUT_MS }: ActorCallOptions): boolean {
     const { deadlines, aborts } = this.target.world
-    deadlines.add(call, timeout)
+    if (timeout !== Number.POSITIVE_INFINITY) call.waitIn(deadlines, timeout)
     if (signal === undefined) return true
     if (signal.aborted) {
       call.fail(signal.reason)

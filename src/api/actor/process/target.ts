@@ -3,8 +3,9 @@
 import { TroupeError } from '../../../base/error.ts'
 import type { Clock, Scheduler } from '../../../base/time.ts'
 import type { Aborts } from '../../../call/aborts.ts'
+import type { Deadlines } from '../../../call/deadlines.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
-import type { Deadlines } from './call.ts'
+import type { Call } from './call.ts'
 import { describeReason, type ExitReason } from './exit-reason.ts'
 import type { Letter } from './letter.ts'
 import type { Protocol } from './protocol.ts'
@@ -13,7 +14,7 @@ import type { Protocol } from './protocol.ts'
 export interface World {
   readonly clock: Clock
   readonly scheduler: Scheduler
-  readonly deadlines: Deadlines
+  readonly deadlines: Deadlines<Call>
   /** Ends calls whose callers have aborted. */
   readonly aborts: Aborts<() => void>
   /** The tracer, if anybody wants spans. */

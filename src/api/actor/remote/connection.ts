@@ -11,13 +11,10 @@ import { Call } from '../process/call.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
 import { LETTER_BYTES, Letter, type LetterTrace } from '../process/letter.ts'
 import { Process } from '../process/process.ts'
-import { endedError, type Monitor, type Target, type World } from '../process/target.ts'
-import { Bonds } from './bonds.ts'
-import { fullError, lostError, RemoteCalls, unsentError } from './calls.ts'
-import type { Exports } from './exports.ts'
-import { type Carrier, RemoteProcess } from './remote-process.ts'
-import { type Questions, readNumber, readSender, SIGNAL, writeSender } from './signal.ts'
-import { Wire } from './wire.ts'
+import { endedError, type World } from '../process/target.ts'
+import { type Carrier, type Exports, RemoteLinks, RemoteProcess } from './remote-process.ts'
+import { type Questions, readNumber, SIGNAL } from './signal.ts'
+import { fullError, lostError, unsentError, Wire } from './wire.ts'
 
 /**
  * How long signals wait for a program that this one has not seen yet: a reference to an actor may arrive before the
@@ -42,18 +39,14 @@ export interface ConnectionPorts {
 
 export class Connection implements Carrier {
   readonly program: string
+  readonly wire: Wire
+  readonly links: RemoteLinks
+  /** `'noproc'` for references to this program's own processes that have ended. */
+  readonly absence: ExitReason
   readonly #ports: ConnectionPorts
-  readonly #wire: Wire
-  readonly #calls: RemoteCalls
-  readonly #bonds: Bonds
   readonly #processes = new Map<number, WeakRef<RemoteProcess>>()
   /** Forgets the numbers of processes to which nothing refers any more. */
   readonly #unused: FinalizationRegistry<number>
-  /**
-   * The reason that callers get while signals cannot arrive: `'noproc'` for references to this program's own processes
-   * that have ended.
-   */
-  readonly #absence: ExitReason
   /** Closes the connection if the program does not join in time. */
   #patience: Timer | undefined
   #mayWait: boolean
@@ -61,10 +54,9 @@ export class Connection implements Carrier {
   constructor(program: string, ports: ConnectionPorts, absence: 'noconnection' | 'noproc' = 'noconnection') {
     this.program = program
     this.#ports = ports
-    this.#wire = new Wire(ports.codec)
-    this.#calls = new RemoteCalls(this.#wire, program)
-    this.#bonds = new Bonds(this.#wire, ports.exports)
-    this.#absence = absence
+    this.wire = new Wire(ports.codec, program)
+    this.links = new RemoteLinks(this.wire, ports.exports)
+    this.absence = absence
     this.#mayWait = absence === 'noconnection'
     this.#unused = new FinalizationRegistry((number) => {
       if (this.#processes.get(number)?.deref() === undefined) this.#processes.delete(number)
@@ -76,37 +68,22 @@ export class Connection implements Carrier {
     return this.#ports.world
   }
 
-  get isOpen(): boolean {
-    return this.#wire.isOpen
-  }
-
-  /** Whether further messages may wait for the other program. */
-  get hasRoom(): boolean {
-    return this.#wire.hasRoom
-  }
-
   /** Called when the other program has joined. Sends the signals that wait for it. */
   open(peer: Peer): void {
     this.#patience?.cancel()
     this.#patience = undefined
     this.#mayWait = false
-    this.#wire.open(peer)
+    this.wire.open(peer)
   }
 
   /** Called when the other program has left. */
-  close(reason: ExitReason = this.#absence): void {
+  close(reason: ExitReason = this.absence): void {
     this.#patience?.cancel()
     this.#patience = undefined
     this.#mayWait = false
-    this.#wire.close()
-    this.#calls.lost(reason)
-    this.#bonds.lost(reason)
+    this.wire.lost(reason)
+    this.links.lost(reason)
     this.#tidy()
-  }
-
-  /** Sends waiting signals, because the other program can receive more. */
-  advance(): void {
-    this.#wire.advance()
   }
 
   /**
@@ -126,24 +103,24 @@ export class Connection implements Carrier {
     const call = letter instanceof Call ? letter : undefined
     let content: Uint8Array
     try {
-      if (!this.#canSend()) throw endedError(to, this.#absence, 'failed')
-      if (!this.#wire.hasRoom) throw fullError(this.program)
-      content = this.#wire.encode(letter.content)
+      if (!this.canSend()) throw endedError(to, this.absence, 'failed')
+      if (!this.wire.hasRoom) throw fullError(this.program)
+      content = this.#ports.codec.encode(letter.content)
     } catch (error) {
       if (call !== undefined) call.fail(unsentError(error, `the call of \`${call.name}\` to`, to, 'failed'))
       else this.world.discard(letter, to, error instanceof Error ? error.message : 'it cannot be sent')
       return
     }
-    const writer = this.#wire.begin(call === undefined ? SIGNAL.letter : SIGNAL.call)
+    const writer = this.wire.begin(call === undefined ? SIGNAL.letter : SIGNAL.call)
     writer.u53(to.number)
     if (call === undefined) writer.u8(letter.kind)
     else {
-      writer.u32(this.#calls.begin(call, to))
+      writer.u32(this.wire.addCall(call, to))
       writer.u53(call.caller instanceof Process ? call.caller.number : 0)
     }
     writer.blob(encodeTrace(letter.trace?.scope))
     writer.text(letter.name)
-    this.#wire.send(content)
+    this.wire.send(content)
   }
 
   /**
@@ -151,52 +128,20 @@ export class Connection implements Carrier {
    * returns.
    */
   ask(question: Questions[keyof Questions], timeout: Millis = DEFAULT_TIMEOUT_MS): Promise<unknown> {
-    if (!this.#canSend()) return Promise.reject(lostError(this.program))
+    if (!this.canSend()) return Promise.reject(lostError(this.program))
     return new Promise((resolve, reject) => {
-      const content = this.#wire.encode(question)
+      const content = this.#ports.codec.encode(question)
       const call = new Call(question[0], question, resolve, reject)
-      this.world.deadlines.add(call, timeout)
-      this.#wire.begin(SIGNAL.question).u32(this.#calls.begin(call, undefined))
-      this.#wire.send(content)
+      call.waitIn(this.world.deadlines, timeout)
+      this.wire.sendAbout(SIGNAL.question, this.wire.addCall(call, undefined), content)
     })
   }
 
   /** Sends encoded news to the other program, if it is there. */
   tell(signal: number, news: Uint8Array): void {
-    if (!this.isOpen) return
-    this.#wire.begin(signal)
-    this.#wire.send(news)
-  }
-
-  exit(to: RemoteProcess, from: Target | undefined, reason: ExitReason): void {
-    if (!this.#canSend()) return
-    const content = this.#wire.encodeReason(reason)
-    const writer = this.#wire.begin(SIGNAL.exit)
-    writer.u53(to.number)
-    writeSender(writer, this.#ports.exports.add(from))
-    this.#wire.send(content)
-  }
-
-  link(near: Target, far: RemoteProcess): void {
-    if (this.#canSend()) this.#bonds.link(near, far)
-    else near.linkBroken(far, this.#absence)
-  }
-
-  unlink(near: Target, far: RemoteProcess): void {
-    this.#bonds.unlink(near, far)
-  }
-
-  breakLink(near: Target, far: RemoteProcess, reason: ExitReason): void {
-    if (this.#canSend()) this.#bonds.breakLink(near, far, reason)
-  }
-
-  monitor(far: RemoteProcess, monitor: Monitor): void {
-    if (this.#canSend()) this.#bonds.monitor(far, monitor)
-    else monitor.down(this.#absence)
-  }
-
-  demonitor(monitor: Monitor): void {
-    this.#bonds.demonitor(monitor)
+    if (!this.wire.isOpen) return
+    this.wire.begin(signal)
+    this.wire.send(news)
   }
 
   /**
@@ -215,7 +160,7 @@ export class Connection implements Carrier {
     const reader = new ByteReader(signal)
     const type = reader.u8()
     const number = readNumber(reader, type)
-    const calls = this.#calls
+    const { wire, links } = this
     switch (type) {
       case SIGNAL.letter:
         this.#letter(number, reader)
@@ -224,50 +169,42 @@ export class Connection implements Carrier {
         this.#call(number, reader)
         break
       case SIGNAL.reply:
-        calls.replied(number, this.#value(reader))
-        break
       case SIGNAL.failure:
-        calls.failed(number, this.#value(reader))
+        this.#answered(type, number, this.#value(reader))
         break
       case SIGNAL.missing:
-        calls.missed(number)
+        wire.missed(number)
         break
       case SIGNAL.abandoned:
-        calls.abandoned(number, this.#value(reader))
+        wire.abandoned(number, this.#value(reader))
         break
       case SIGNAL.monitor:
-        this.#bonds.monitored(this.#ports.exports.find(number), reader.u32())
+        links.monitored(number, reader.u32())
         break
       case SIGNAL.demonitor:
-        this.#bonds.demonitored(number)
+        links.demonitored(number)
         break
       case SIGNAL.down:
-        this.#bonds.down(number, this.#value(reader))
+        links.down(number, this.#value(reader))
         break
       case SIGNAL.question:
-        this.#ports.answer(calls.accept(number, '', this.#value(reader) as readonly unknown[]))
+        this.#ports.answer(wire.accept(number, '', this.#value(reader) as readonly unknown[]))
         break
       case SIGNAL.group:
       case SIGNAL.offer:
         this.#ports.heard(this, type, this.#value(reader))
         break
       default:
-        this.#bond(type, number, reader)
+        // Ignore unknown types, which a program of a newer version may send.
+        if (type < SIGNAL.exit || type > SIGNAL.broken) return
+        links.received(type, number, this.process(reader.u53(), reader.text()), () => this.#value(reader))
     }
   }
 
-  /** Handles links and exit signals. Ignores unknown types, which a program of a newer version may send. */
-  #bond(type: number, to: number, reader: ByteReader): void {
-    if (type < SIGNAL.exit || type > SIGNAL.broken) return
-    const near = this.#ports.exports.find(to)
-    const from = readSender(reader)
-    const far = this.process(from.number, from.type)
-    if (near === undefined) {
-      if (type === SIGNAL.link) this.#bonds.refuse(to, far)
-    } else if (type === SIGNAL.link) this.#bonds.linked(near, far)
-    else if (type === SIGNAL.unlink) this.#bonds.unlinked(near, far)
-    else if (type === SIGNAL.broken) this.#bonds.broken(near, far, this.#value(reader))
-    else near.exit(from.number === 0 ? undefined : far, this.#value(reader))
+  #answered(type: number, number: number, value: unknown): void {
+    const call = this.wire.takeSent(number)?.call
+    if (type === SIGNAL.reply) call?.reply(value)
+    else call?.fail(value)
   }
 
   #letter(to: number, reader: ByteReader): void {
@@ -289,16 +226,17 @@ export class Connection implements Carrier {
     if (near !== undefined) {
       const trace = this.#trace(reader)
       const bytes = reader.remaining
-      const call = this.#calls.accept(number, reader.text(), this.#value(reader) as readonly unknown[], near)
+      const call = this.wire.accept(number, reader.text(), this.#value(reader) as readonly unknown[], near)
       call.trace = trace
       call.bytes = LETTER_BYTES + bytes
-      // Only a caller that this program knows can be part of a deadlock with its actors.
-      if (caller !== undefined) this.world.deadlines.watch(call, caller, near)
+      call.caller = caller
+      call.target = near
+      // Only a caller that this program knows can be part of a deadlock with its actors. Its program ends the call.
+      if (caller !== undefined) call.waitIn(this.world.deadlines, Number.POSITIVE_INFINITY)
       near.deliver(call)
       return
     }
-    this.#wire.begin(SIGNAL.missing).u32(number)
-    this.#wire.send()
+    this.wire.sendAbout(SIGNAL.missing, number)
   }
 
   #trace(reader: ByteReader): LetterTrace | undefined {
@@ -307,16 +245,15 @@ export class Connection implements Carrier {
   }
 
   #tidy(): void {
-    if (!this.isOpen && this.#patience === undefined && this.#processes.size === 0) this.#ports.unused(this)
+    if (!this.wire.isOpen && this.#patience === undefined && this.#processes.size === 0) this.#ports.unused(this)
   }
 
   #value(reader: ByteReader): unknown {
     return this.#ports.codec.decode(reader.raw(reader.remaining))
   }
 
-  /** Whether signals can be sent now, or may wait until the other program joins. */
-  #canSend(): boolean {
-    if (this.isOpen) return true
+  canSend(): boolean {
+    if (this.wire.isOpen) return true
     if (!this.#mayWait) return false
     this.#patience ??= atDeadline(this.world, this.world.clock.now() + PATIENCE_MS, () => this.close())
     return true

@@ -5,7 +5,9 @@
 
 import { refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
+import { Feed } from '../../../call/feed.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkName } from '../../data/name.ts'
@@ -16,7 +18,6 @@ import { targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
 import type { Connection } from './connection.ts'
 import { type ActorGroup, type Entry, type GroupChange, type GroupMembership, Members } from './group.ts'
-import { GroupWatch } from './group-watch.ts'
 import type { Observer, Programs } from './programs.ts'
 import { SIGNAL } from './signal.ts'
 
@@ -31,6 +32,8 @@ const LISTING_MS: Millis = 2000
 const META_BYTES = 16 * 1024
 /** How many memberships one message lists. A message has room for 1 MiB. */
 const ROWS = 50
+/** How many changes a watch may be behind. If it is more, it gets the list of all members anew. */
+const CHANGES_LIMIT = 10_000
 /** The receiver of a lost broadcast, for the log. The names of groups may be private. */
 const GROUP = { type: 'group' }
 
@@ -66,7 +69,6 @@ export class Groups implements Observer {
   readonly #closing: AbortSignal
   readonly #groups = new Map<string, Members>()
   readonly #fars = new Map<string, Far>()
-  readonly #watches = new Set<GroupWatch>()
   #listing: Promise<void> | undefined
   #isReady = false
   /** Called when another program has listed its members, or was lost. */
@@ -221,7 +223,7 @@ export class Groups implements Observer {
       const content = this.#programs.codec.encode(['broadcast', group, copy, except] satisfies News)
       for (const program of others.keys()) {
         const connection = this.#fars.get(program)?.connection
-        if (connection?.hasRoom === true) connection.tell(SIGNAL.group, content)
+        if (connection?.wire.hasRoom === true) connection.tell(SIGNAL.group, content)
         else this.#programs.world.discard(new Letter(LETTER.message, '', message), GROUP, lossOf(connection))
       }
     }
@@ -238,27 +240,38 @@ export class Groups implements Observer {
 
   #watch(name: string, options: { readonly signal?: AbortSignal }): AsyncIterator<GroupChange, undefined> {
     refuseUnknownOptions('group.watch', options, new Set(['signal']))
-    const { signal } = options
-    checkSignal(signal)
-    const { aborts } = this.#programs.world
-    const members = this.#membersOf(name)
-    const aborted = (): void => watch.end(signal?.reason)
-    const watch = new GroupWatch(members, () => {
-      if (signal !== undefined) aborts.remove(aborted, signal)
-      this.#watches.delete(watch)
-      this.#tidy(name, members)
-    })
-    this.#watches.add(watch)
-    if (signal?.aborted === true) aborted()
-    else if (signal !== undefined) aborts.add(aborted, signal)
-    if (this.#closing.aborted) watch.end()
-    else {
-      this.#ready({ timeout: Number.POSITIVE_INFINITY }).then(
-        () => watch.begin(),
-        (error: unknown) => watch.end(error),
-      )
+    checkSignal(options.signal)
+    const closing = this.#closing
+    /** Whether the next item is the list of all members. */
+    let isBehind = true
+    let leave: (() => void) | undefined
+    const changed = (change: GroupChange): void => {
+      if (isBehind || closing.aborted) return
+      feed.push(change)
+      isBehind = feed.size > CHANGES_LIMIT
+      if (isBehind) feed.drop(() => true)
     }
-    return watch
+    const begin = (): void => {
+      if (closing.aborted) return
+      this.#membersOf(name).watchers.add(changed)
+      const wake = (): void => feed.wake()
+      leave = onAbort(closing, wake)
+      this.#ready({ timeout: Number.POSITIVE_INFINITY }).then(wake, (error: unknown) => feed.fail(error))
+    }
+    const take = (): GroupChange | undefined => {
+      if (closing.aborted) void feed.return()
+      if (closing.aborted || !isBehind || !this.#isReady) return undefined
+      isBehind = false
+      return { type: 'members', members: this.#membersOf(name).list() }
+    }
+    const end = (): void => {
+      leave?.()
+      const members = this.#membersOf(name)
+      members.watchers.delete(changed)
+      this.#tidy(name, members)
+    }
+    const feed: Feed<GroupChange> = new Feed({ begin, take, end }, options.signal)
+    return feed
   }
 
   /** Waits, at the first call only, until the other programs have listed their members. */
@@ -337,7 +350,6 @@ export class Groups implements Observer {
 
   #close(): void {
     for (const { grace } of this.#fars.values()) grace?.cancel()
-    for (const watch of this.#watches) watch.end()
     // One message says that all actors of this program end now, instead of one message for each.
     this.#programs.tell(SIGNAL.group, ['list', [], true, true] satisfies News)
   }

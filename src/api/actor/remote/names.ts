@@ -1,6 +1,7 @@
 /** Names that one actor in the whole cluster can have. */
 
 import { badArgument } from '../../../base/argument.ts'
+import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
@@ -20,7 +21,7 @@ const TTL_MS: Millis = 5000
  * How long to wait for a name whose holder has ended, before looking at the holder again. The time doubles with each
  * attempt, because a slow cluster may need longer to answer.
  */
-const FIRST_PATIENCE_MS: Millis = 1000
+const PATIENCE: Pauses = { firstMs: 1000, longestMs: Number.POSITIVE_INFINITY }
 const PREFIX = 'troupe/actor/'
 
 export class Names {
@@ -79,9 +80,9 @@ export class Names {
   }
 
   async #acquire(name: string, actor: ActorRef, signal: AbortSignal): Promise<Lock> {
-    for (let patience = 0; ; patience = Math.max(FIRST_PATIENCE_MS, 2 * patience)) {
+    for (let attempt = 0; ; attempt++) {
       try {
-        const wait = patience === 0 ? { wait: false } : { timeout: patience }
+        const wait = attempt === 0 ? { wait: false } : { timeout: pauseLength(PATIENCE, attempt - 1) }
         return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal })
       } catch (error) {
         if (!isTroupeError(error, 'LOCKED', 'TIMEOUT')) throw error

@@ -15,11 +15,10 @@ import type { Program } from '../process/program.ts'
 import { referenceTo, referredTarget, targetOf } from '../process/reference.ts'
 import { blueprintOf, type SpawnOptions, spawn } from '../process/spawn.ts'
 import type { World } from '../process/target.ts'
-import { lostError } from './calls.ts'
 import { Connection, type ConnectionPorts } from './connection.ts'
-import { Exports } from './exports.ts'
-import { RemoteProcess } from './remote-process.ts'
+import { Exports, RemoteProcess } from './remote-process.ts'
 import { type Questions, SIGNAL } from './signal.ts'
+import { lostError } from './wire.ts'
 
 /** The name under which the programs of a cluster join each other by default. */
 const ROOM = 'actors'
@@ -221,7 +220,7 @@ export class Programs implements PeerHandler {
   }
 
   hasRoom(peer: Peer): void {
-    this.#present.get(peer)?.advance()
+    this.#present.get(peer)?.wire.advance()
   }
 
   #connectionTo(program: string): Connection {

@@ -1,6 +1,6 @@
 /** The binary format of the signals between the actors of different programs. */
 
-import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import type { ByteReader } from '../../../base/binary/bytes.ts'
 import type { LogLevel } from '../../../telemetry/log/event.ts'
 
 /**
@@ -49,20 +49,11 @@ export function readNumber(reader: ByteReader, type: number): number {
   return isToProcess ? reader.u53() : reader.u32()
 }
 
-/** The process that sends a signal. */
+/** The process that sends a signal: `from` stands for `[number u53, type text]`. */
 export interface Sender {
   /** The number of the process; 0 if the signal comes from no process. */
   readonly number: number
   readonly type: string
-}
-
-export function writeSender(writer: ByteWriter, { number, type }: Sender): void {
-  writer.u53(number)
-  writer.text(type)
-}
-
-export function readSender(reader: ByteReader): Sender {
-  return { number: reader.u53(), type: reader.text() }
 }
 
 /** Requests to programs themselves, and their answers. */

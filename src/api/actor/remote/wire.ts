@@ -1,59 +1,32 @@
-/** Sends signals to another program, and queues them while that program has no room. */
+/** Writes the signals of actors for another program, and follows their calls in both directions. */
 
 import { ByteWriter } from '../../../base/binary/bytes.ts'
+import { isTroupeError, type Outcome, TroupeError } from '../../../base/error.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
-import type { Peer } from '../../../contract/contract.ts'
+import { PeerLink } from '../../link/link.ts'
+import { Call } from '../process/call.ts'
 import { describeReason, type ExitReason } from '../process/exit-reason.ts'
+import { endedError, type Target } from '../process/target.ts'
+import { SIGNAL } from './signal.ts'
 
-/** The most bytes of messages and replies that wait for a program. */
-const WAITING_BYTES = 16 * 2 ** 20
-/** Replies and reasons up to this size may exceed the limit, because an error in their place would save little. */
-const SHORT_BYTES = 4096
+/** A call of this program whose reply comes from the other one. */
+interface Pending {
+  readonly call: Call
+  /** The called process; undefined for a request to the other program itself. */
+  readonly target: Target | undefined
+}
 
-export class Wire {
+export class Wire extends PeerLink<Pending, Call> {
   readonly #codec: ValueCodec
-  /** The connection to the other program; undefined while that program is out of reach. */
-  #peer: Peer | undefined = undefined
+  /** The name of the other program. */
+  readonly #program: string
   readonly #writer = new ByteWriter(256)
-  /** The encoded signals for which the other program had no room, oldest first. */
-  #waiting: Uint8Array[] = []
-  #waitingBytes = 0
+  #last = 0
 
-  constructor(codec: ValueCodec) {
+  constructor(codec: ValueCodec, program: string) {
+    super()
     this.#codec = codec
-  }
-
-  get isOpen(): boolean {
-    return this.#peer !== undefined
-  }
-
-  open(peer: Peer): void {
-    this.#peer = peer
-    this.advance()
-  }
-
-  /** Drops the waiting signals. */
-  close(): void {
-    this.#peer = undefined
-    this.#waiting = []
-    this.#waitingBytes = 0
-  }
-
-  get hasRoom(): boolean {
-    return this.#waitingBytes < WAITING_BYTES
-  }
-
-  /** Whether this reply or reason may wait for the other program. */
-  hasRoomFor(content: Uint8Array): boolean {
-    return this.hasRoom || content.length <= SHORT_BYTES
-  }
-
-  /**
-   * Encodes the last part of a signal. Call this before `begin`, because encoding may run code of the application.
-   * Throws `UNSERIALIZABLE` and `TOO_LARGE`.
-   */
-  encode(value: unknown): Uint8Array {
-    return this.#codec.encode(value)
+    this.#program = program
   }
 
   /** Encodes an exit reason. A reason that cannot be encoded, or has no room, is replaced by an error that describes it. */
@@ -67,29 +40,118 @@ export class Wire {
     return this.#codec.encode(new Error(describeReason(reason)))
   }
 
+  /** Begins a signal. Encode its value before, because encoding may run code of the application. */
   begin(type: number): ByteWriter {
     this.#writer.length = 0
     this.#writer.u8(type)
     return this.#writer
   }
 
-  /** Adds the last part of the present signal, and sends the signal or lets it wait. */
+  /** Adds the encoded value to the present signal, and sends the signal or lets it wait. */
   send(content?: Uint8Array): void {
     if (content !== undefined) this.#writer.raw(content)
-    const signal = this.#writer.bytes.subarray(0, this.#writer.length)
-    if (this.#waiting.length === 0 && this.#peer?.send(signal) === true) return
-    this.#waiting.push(signal.slice())
-    this.#waitingBytes += signal.length
+    this.post(this.#writer.bytes.subarray(0, this.#writer.length))
   }
 
-  /** Sends waiting signals until the other program has no more room. */
-  advance(): void {
-    let sent = 0
-    for (const signal of this.#waiting) {
-      if (this.#peer?.send(signal) !== true) break
-      this.#waitingBytes -= signal.length
-      sent++
-    }
-    if (sent > 0) this.#waiting = this.#waiting.slice(sent)
+  /** Sends a signal about the call or monitor with this number. */
+  sendAbout(type: number, number: number, content?: Uint8Array): void {
+    this.begin(type).u32(number)
+    this.send(content)
   }
+
+  /** Registers a call of this program until it is settled. Returns its number. */
+  addCall(call: Call, target: Target | undefined): number {
+    do this.#last = (this.#last + 1) >>> 0
+    while (this.sent.has(this.#last))
+    const number = this.#last
+    this.sent.set(number, { call, target })
+    call.onSettled(() => {
+      if (this.sent.delete(number) && this.isOpen)
+        this.sendAbout(SIGNAL.abandoned, number, this.encodeReason(call.failure))
+    })
+    return number
+  }
+
+  /** Creates the local call that stands for a call from the other program. */
+  accept(number: number, name: string, given: readonly unknown[], target?: Target): Call {
+    const call = new Call(
+      name,
+      given,
+      (value) => this.received.delete(number) && this.#reply(number, value, name, target),
+      (error) => this.received.delete(number) && this.sendAbout(SIGNAL.failure, number, this.encodeReason(error)),
+    )
+    this.received.set(number, call)
+    return call
+  }
+
+  /** Fails a call whose process does not exist in the other program. */
+  missed(number: number): void {
+    const pending = this.takeSent(number)
+    if (pending?.target !== undefined) pending.call.fail(endedError(pending.target, 'noproc', 'failed'))
+  }
+
+  /** Ends a call for whose reply the other program does not wait any more. */
+  abandoned(number: number, error: unknown): void {
+    const call = this.received.get(number)
+    this.received.delete(number)
+    call?.fail(error)
+  }
+
+  /** Closes the link and fails all calls, because the other program is out of reach. */
+  lost(reason: ExitReason): void {
+    this.close()
+    const received = [...this.received.values()]
+    this.received.clear()
+    for (const { call, target } of this.takeAllSent()) {
+      call.fail(target === undefined ? lostError(this.#program) : endedError(target, reason, 'unknown'))
+    }
+    for (const call of received) call.fail(lostError(this.#program))
+  }
+
+  #reply(number: number, value: unknown, name: string, target: Target | undefined): void {
+    let content: Uint8Array
+    try {
+      content = this.#codec.encode(value)
+      if (!this.hasRoomFor(content)) throw fullError(this.#program)
+    } catch (thrown) {
+      const error =
+        target === undefined ? thrown : unsentError(thrown, `the reply to \`${name}\` from`, target, 'unknown')
+      this.sendAbout(SIGNAL.failure, number, this.encodeReason(error))
+      return
+    }
+    this.sendAbout(SIGNAL.reply, number, content)
+  }
+}
+
+export function fullError(program: string): TroupeError {
+  return new TroupeError(
+    'OVERLOADED',
+    `too much data waits to be sent to the program ${program}: make fewer calls at a time, or send less`,
+  )
+}
+
+/**
+ * Adds the actor to the error of a call or reply that cannot be sent.
+ *
+ * @param subject the words before the actor, such as "the call of `add` to"
+ */
+export function unsentError(error: unknown, subject: string, { type, id }: Target, outcome: Outcome): unknown {
+  if (!isTroupeError(error, 'OVERLOADED', 'TOO_LARGE', 'UNSERIALIZABLE')) return error
+  const { code, message, details, cause } = error
+  return new TroupeError(code, `${subject} ${type} ${id} cannot be sent: ${message}`, {
+    details: { ...details, actor: id },
+    cause,
+    outcome,
+  })
+}
+
+/** The error of a request to a program that is out of reach. */
+export function lostError(program: string): TroupeError {
+  return new TroupeError(
+    'UNREACHABLE',
+    `the program '${program}' has ended or is out of reach: choose one that \`troupe.actors.programs()\` lists`,
+    {
+      details: { program },
+    },
+  )
 }

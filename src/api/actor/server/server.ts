@@ -2,17 +2,17 @@
 
 import { invalidArgument, unknownName } from '../../../base/argument.ts'
 import { detached, type Millis, type Timer } from '../../../base/time.ts'
+import { rpcStart } from '../../../telemetry/trace/scope.ts'
+import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { Call } from '../process/call.ts'
 import { type ExitReason, Rejection, readable, reasonOf } from '../process/exit-reason.ts'
-import { LETTER, Letter } from '../process/letter.ts'
+import { LETTER, Letter, type LetterTrace } from '../process/letter.ts'
 import { Mailbox } from '../process/mailbox.ts'
 import type { DownSignal, ExitSignal } from '../process/notice.ts'
 import { Process, type ProcessKind } from '../process/process.ts'
 import { endedError, type Target } from '../process/target.ts'
-import { CallSignals } from './call-signals.ts'
 import { ActorSelf, type Caller, type Running, type Step } from './self.ts'
-import { traceHandler } from './trace.ts'
 
 type Self = ActorSelf<unknown>
 type Handler = (self: Self, ...given: readonly unknown[]) => unknown
@@ -312,5 +312,44 @@ export class Server extends Process implements Running {
       fail(thrown)
     }
     return false
+  }
+}
+
+/** A shorter wait in a mailbox gets no span. */
+const LEAST_WAIT_MS = 1
+
+/** Runs a handler of an actor in the trace of its letter. If the trace is recorded, the wait and the run are spans. */
+function traceHandler(tracer: Tracer, { scope, at }: LetterTrace, method: string, work: () => unknown): unknown {
+  if (!tracer.mayGrow(scope)) return tracer.run(scope, work)
+  const waitMs = tracer.now - at
+  if (waitMs >= LEAST_WAIT_MS) tracer.waited(scope, 'troupe.mailbox', tracer.wallTime - waitMs)
+  const span = tracer.begin(rpcStart('server', method), scope)
+  return span.follow(tracer.run({ ...span.context, steps: scope.steps }, async () => work()))
+}
+
+/** How many signals are listed before the first search for those that nobody uses any more. */
+const FIRST_SWEEP = 64
+
+/**
+ * The signals that handlers have got for their calls. Work that a handler begins may outlive the call, and must still
+ * end with the actor. The signals are held weakly, because an actor answers any number of calls.
+ */
+class CallSignals {
+  readonly #controllers = new WeakMap<AbortSignal, AbortController>()
+  #signals: WeakRef<AbortSignal>[] = []
+  #nextSweep = FIRST_SWEEP
+
+  add(controller: AbortController): void {
+    this.#controllers.set(controller.signal, controller)
+    if (this.#signals.push(new WeakRef(controller.signal)) < this.#nextSweep) return
+    this.#signals = this.#signals.filter((signal) => signal.deref() !== undefined)
+    this.#nextSweep = Math.max(FIRST_SWEEP, 2 * this.#signals.length)
+  }
+
+  abort(reason: unknown): void {
+    for (const weak of this.#signals.splice(0)) {
+      const signal = weak.deref()
+      if (signal !== undefined) this.#controllers.get(signal)?.abort(reason)
+    }
   }
 }

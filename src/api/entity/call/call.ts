@@ -1,19 +1,18 @@
 /** A call that this program has made. */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type WallMillis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import type { TraceScope } from '../../../telemetry/trace/scope.ts'
 import { RETRY_MS } from '../peer/answered.ts'
-import type { OutgoingCall } from '../peer/network.ts'
+import type { EntityNetwork, OutgoingCall } from '../peer/network.ts'
 import type { Abortable, DueTimer, Order, Request } from '../run/request.ts'
 import type { AwaitedCall, EntityRun } from '../run/run.ts'
 import type { StepCall } from '../run/steps.ts'
 import type { Input } from '../state/copy.ts'
-import { named } from './named.ts'
-import type { Timed } from './times.ts'
 
 /** How a call reaches the program that runs the called entity. */
 export interface Route {
@@ -25,19 +24,10 @@ export interface Route {
   ended(call: EntityCall): void
   /** Returns the present run of an entity, if this program runs it. */
   runOf(id: string): EntityRun | undefined
-  /** Gives the call its number, unless it has one already. */
-  number(call: EntityCall): void
-  /** Tells the program that runs the entity that it may forget the step after this delay. */
-  settle(call: EntityCall, step: string, delay: Millis): void
-  /** The id of this program. */
-  readonly program: string
-  readonly codec: ValueCodec
   /** The name of the entity's definition. */
   readonly entity: string
-  now(): Millis
-  wallTime(): WallMillis
-  /** Runs a task at the end of this turn of the event loop. */
-  defer(task: () => void): void
+  readonly network: EntityNetwork
+  readonly parts: TimePorts & { readonly codec: ValueCodec }
 }
 
 export interface Asked {
@@ -71,7 +61,7 @@ export const NO_SHARD = -1
 /** Stands for the run of a call that has left this program. `Route.ended` tells the other program to stop it. */
 const ELSEWHERE: Abortable = Object.freeze({ abort: () => {} })
 
-export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, StepCall {
+export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall, StepCall {
   readonly id: string
   readonly handler: string
   readonly due: DueTimer | undefined
@@ -82,7 +72,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   context: unknown
   readonly signal: AbortSignal | undefined
   readonly timeout: Millis
-  readonly deadline: Millis
+  readonly madeAt: Millis
   readonly result: Promise<unknown>
   isOver = false
   /** The shard of the entity; `NO_SHARD` until it is known. */
@@ -92,15 +82,15 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   isPlaced = false
   number = 0
   sentTo: OutgoingCall['sentTo']
-  /** The call before this one among those with the same timeout. */
-  earlier: Timed | undefined
-  later: Timed | undefined
+  deadline: Millis = 0
+  deadlineList: DeadlineList | undefined
+  earlier: Expiring | undefined
+  later: Expiring | undefined
   isRepeat = false
   since: WallMillis | undefined
   mayLinger = false
   /** Whether an earlier run of the caller may have made this step. */
   readonly #isRepeatedStep: boolean
-  readonly #madeAt: Millis
   readonly #input: Input
   readonly #route: Route
   readonly #caller: EntityRun | undefined
@@ -119,8 +109,7 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
     this.isQuery = asked.isQuery
     this.signal = options.signal
     this.timeout = options.timeout ?? DEFAULT_TIMEOUT_MS
-    this.#madeAt = route.now()
-    this.deadline = this.#madeAt + this.timeout
+    this.madeAt = route.parts.clock.now()
     this.context = asked.context
     this.#route = route
     this.#caller = caller
@@ -140,19 +129,19 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   }
 
   settle(delay: Millis): void {
-    if (this.step !== undefined) this.#route.settle(this, this.step, delay)
+    if (this.step !== undefined) this.#route.network.settle(this.#route.entity, this.shard, this.step, delay)
   }
 
   identify(): NonNullable<Request['origin']> {
-    this.#route.number(this)
+    this.#route.network.number(this)
     // End the call at once if its caller has given up while the handler runs.
     if (this.isOver) this.#route.ended(this)
-    return { program: this.#route.program, number: this.number }
+    return { program: this.#route.network.id, number: this.number }
   }
 
   /** The id of a call that has left this program, so that the call takes effect only once. */
   get origin(): Request['origin'] {
-    return this.number === 0 ? undefined : { program: this.#route.program, number: this.number }
+    return this.number === 0 ? undefined : { program: this.#route.network.id, number: this.number }
   }
 
   get input(): readonly unknown[] {
@@ -180,14 +169,14 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   }
 
   answer(encoded: Uint8Array): void {
-    if (!this.isOver) this.resolve(this.#route.codec.decode(encoded))
+    if (!this.isOver) this.resolve(this.#route.parts.codec.decode(encoded))
   }
 
   reject(error: unknown): void {
     // A handler that returns in this turn does not wait for its call, so the call closes no cycle.
     if (isTroupeError(error, 'DEADLOCK') && error.details.entity === undefined && this.#caller !== undefined) {
       this.#run = undefined
-      this.#route.defer(() => (this.callers.length === 0 ? this.moved() : this.#refuse(error)))
+      this.#route.parts.scheduler.defer(() => (this.callers.length === 0 ? this.moved() : this.#refuse(error)))
     } else this.#refuse(error)
   }
 
@@ -216,7 +205,8 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
 
   /** Notes that a run of this call may have begun, and made steps. */
   #leaveRun(): void {
-    if (this.#run !== undefined) this.since ??= this.#route.wallTime() - (this.#route.now() - this.#madeAt)
+    const { clock } = this.#route.parts
+    if (this.#run !== undefined) this.since ??= clock.wallTime() - (clock.now() - this.madeAt)
     this.#run = undefined
   }
 
@@ -227,7 +217,8 @@ export class EntityCall implements Request, OutgoingCall, Timed, AwaitedCall, St
   /** Whether the call may go to its entity. An old call is not repeated, because the entity may have forgotten it. */
   mayRun(): boolean {
     this.isPlaced = true
-    if (this.#isRepeatedChange && this.#route.now() - this.#madeAt > RETRY_MS) this.reject(this.#unknown(undefined))
+    if (this.#isRepeatedChange && this.#route.parts.clock.now() - this.madeAt > RETRY_MS)
+      this.reject(this.#unknown(undefined))
     if (this.step !== undefined && this.#caller?.isLost === true) this.reject(this.#unknown(callerMoved()))
     return !this.isOver
   }
@@ -295,4 +286,15 @@ function withUnknownOutcome({ code, message, cause, details }: TroupeError): Tro
 
 function callerMoved(): TroupeError {
   return new TroupeError('LEASE_LOST', 'another program has taken over the calling entity, and runs its handler again')
+}
+
+/** Returns a copy of an error of Troupe that names the entity. Other errors stay, and so do those of other entities. */
+export function named(error: unknown, entity: string, id: string): unknown {
+  if (!isTroupeError(error) || (error.details?.entity !== undefined && error.details.id !== undefined)) return error
+  const name = `${entity} '${id}'`
+  const message = error.message.includes(name) ? error.message : `${name}: ${error.message}`
+  const { code, cause, outcome, stack } = error
+  const copy = new TroupeError(code, message, { cause, outcome, details: { entity, id, ...error.details } })
+  if (stack !== undefined) copy.stack = stack.replace(error.message, () => message)
+  return copy
 }

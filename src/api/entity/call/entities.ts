@@ -1,8 +1,9 @@
 /** The entities that a program runs and calls. */
 
 import { CronTimes } from '../../../base/calendar/cron.ts'
+import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
-import { pause } from '../../../call/pause.ts'
+import { pause, pauseUnlessAborted } from '../../../call/pause.ts'
 import { checkKey } from '../../data/key.ts'
 import type { MessageParts, Working } from '../../message/parts.ts'
 import type { EntityCollection } from '../definition/collection.ts'
@@ -12,9 +13,8 @@ import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
 import { StoredEntities } from './collection.ts'
 import { type AnyHandle, type HandleMaker, handleMaker } from './handle.ts'
-import { otherDefinition, Realm } from './realm.ts'
+import { Realm } from './realm.ts'
 import { TimerWorker } from './timer-worker.ts'
-import { CallTimes } from './times.ts'
 
 const MICROS = 1000
 /** How often a draining program checks whether handlers still run. */
@@ -34,7 +34,6 @@ interface Known {
 
 export class Entities implements Working {
   readonly #parts: EntityParts
-  readonly #times: CallTimes
   readonly #cronTimes = new CronTimes()
   readonly #known = new Map<string, Known>()
   readonly #network: EntityNetwork
@@ -42,7 +41,6 @@ export class Entities implements Working {
   /** @param definitions the entities that this program runs */
   constructor(parts: EntityParts, definitions: readonly EntityDefinition[]) {
     this.#parts = parts
-    this.#times = new CallTimes(parts)
     this.#network = new EntityNetwork(parts, definitions, (name) => this.#known.get(name)?.realm)
     for (const definition of definitions) {
       const { realm } = this.#of(definition)
@@ -73,9 +71,9 @@ export class Entities implements Working {
     const { clock, closed } = this.#parts
     const end = clock.now() + timeout
     const realms = [...this.#known.values()].map(({ realm }) => realm)
-    for (const realm of realms) realm.leave()
+    for (const realm of realms) realm.ownership?.leave()
     while (realms.some(({ isDone }) => !isDone) && clock.now() < end && !closed.aborted)
-      await pause(this.#parts, DRAIN_STEP_MS, closed).catch(() => {})
+      await pauseUnlessAborted(this.#parts, DRAIN_STEP_MS, closed)
   }
 
   async close(): Promise<void> {
@@ -92,8 +90,11 @@ export class Entities implements Working {
   #of(definition: EntityDefinition): Known {
     const present = this.#known.get(definition.name)
     if (present !== undefined) {
-      if (present.definition !== definition) throw otherDefinition(definition.name)
-      return present
+      if (present.definition === definition) return present
+      throw new TroupeError(
+        'CONFLICT',
+        `two definitions of entity '${definition.name}' are in use: share one definition`,
+      )
     }
     const parts = {
       ...this.#parts,
@@ -101,7 +102,7 @@ export class Entities implements Working {
         this.#next(cron, after),
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
     }
-    const realm = new Realm({ definition, parts, times: this.#times, network: this.#network })
+    const realm = new Realm(definition, parts, this.#network)
     const known = { definition, realm, handle: handleMaker(definition, realm) }
     if (this.#known.size === 0) {
       this.#network.join()

@@ -13,13 +13,13 @@ export class NearShards {
   readonly #shards: Shards
   readonly #time: TimePorts
   readonly #closed: AbortSignal
-  readonly #changed: () => void
+  readonly #changed: (near: ReadonlySet<number>) => void
   /** For each shard, whether it was near at the last check. */
   #found: readonly (boolean | undefined)[]
   #near: ReadonlySet<number>
 
   /** @param changed called when `all` has changed */
-  constructor(shards: Shards, time: TimePorts, closed: AbortSignal, changed: () => void) {
+  constructor(shards: Shards, time: TimePorts, closed: AbortSignal, changed: (near: ReadonlySet<number>) => void) {
     this.#shards = shards
     this.#time = time
     this.#closed = closed
@@ -54,6 +54,6 @@ export class NearShards {
     const near = new Set([...found.keys()].filter(isNear))
     if (near.size === this.#near.size && [...near].every((shard) => this.#near.has(shard))) return
     this.#near = near
-    this.#changed()
+    this.#changed(near)
   }
 }

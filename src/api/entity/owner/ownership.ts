@@ -1,15 +1,18 @@
 /** Decides which shards of a definition this program runs, and holds their locks. */
 
+import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Hold, Shards } from '../../../contract/contract.ts'
-import type { Log } from '../../../telemetry/log/log.ts'
 import { isTransient } from '../../data/waiting.ts'
-import { PAUSE_LIMIT_MS } from '../peer/network.ts'
+import type { EntityDefinition } from '../definition/entity.ts'
+import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/network.ts'
+import type { Offer, OtherProgram } from '../peer/program.ts'
 import { NearShards } from './near-shards.ts'
 import { planOf } from './plan.ts'
-import { Territory, type TerritoryParts } from './territory.ts'
+import { Territory } from './territory.ts'
 
 /**
  * How long the owner of a shard may be out of touch before another program takes over. A program that loses its locks
@@ -28,8 +31,7 @@ const CANDIDATES = 3
  * How long no shard is handed over to a program that did not get the lock of the last one. Such a program may reach the
  * other programs, but not the leader. The time doubles with each failure.
  */
-const FIRST_REFUSAL_MS: Millis = 1000
-const LONGEST_REFUSAL_MS: Millis = 60_000
+const REFUSAL: Pauses = { firstMs: 1000, longestMs: 60_000 }
 /**
  * How long a program keeps a shard whose entities are busy, though another program should run it. So after the loss of
  * a program, each of its entities is loaded once, and not twice.
@@ -45,32 +47,25 @@ const ASK_MS: Millis = 250
 /** How often a program that ends tries to hand a shard over. */
 const LEAVE_MS: Millis = 50
 
-/** Another program that can run entities of this definition. */
-export interface Rival {
-  readonly id: string
-  readonly version: number
-  readonly handlers: readonly string[]
-}
-
-export interface OwnershipParts extends TerritoryParts {
-  readonly parts: TerritoryParts['parts'] & { readonly log?: Log | undefined }
-  readonly closed: AbortSignal
+export interface OwnershipParts {
+  readonly definition: EntityDefinition
+  readonly parts: Territory['parts'] & { readonly closed: AbortSignal }
+  readonly network: EntityNetwork
   readonly shards: Shards
-  /** The id of this program. */
-  readonly id: string
   /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
-  opened(shard: number, territory: Territory): void
-  /** Asks the program that runs the shard to hand it over. */
-  ask(shard: number): void
-  /** Tells the other programs that the shards that are near this one have changed. */
-  nearChanged(): void
+  opened(shard: number): void
 }
 
-export class Ownership {
+export class Ownership implements OwnerEvents {
   /** The shards that this program runs, by number; undefined for the others. */
   readonly territories: (Territory | undefined)[] = []
-  readonly #parts: OwnershipParts
-  readonly #rivals = new Map<string, Rival>()
+  readonly #definition: EntityDefinition
+  readonly #parts: OwnershipParts['parts']
+  readonly #network: EntityNetwork
+  readonly #shards: Shards
+  readonly #opened: (shard: number) => void
+  /** The other programs that can run entities of this definition, by id. */
+  readonly #rivals = new Map<string, Offer>()
   readonly #nearShards: NearShards
   /** The shards that are near each program; see `Shards.isNear`. */
   readonly #near = new Map<string, ReadonlySet<number>>()
@@ -81,7 +76,7 @@ export class Ownership {
   /** The program to which each shard was handed over last. */
   readonly #heirs = new Map<number, string>()
   /** The programs that did not take a shard, and how long they are refused. */
-  readonly #refused = new Map<string, { readonly until: Millis; readonly pause: Millis }>()
+  readonly #refused = new Map<string, { readonly until: Millis; readonly failures: number }>()
   /** The controllers that end the wait for the lock of a shard. */
   readonly #waits = new Map<number, AbortController>()
   /** The errors with which the engine has last refused the locks of shards. */
@@ -94,18 +89,17 @@ export class Ownership {
   #isLeaving = false
   #isEnding = false
 
-  constructor(parts: OwnershipParts) {
+  constructor({ definition, parts, network, shards, opened }: OwnershipParts) {
+    this.#definition = definition
     this.#parts = parts
-    this.#nearShards = new NearShards(parts.shards, parts.parts, parts.closed, () => {
-      parts.nearChanged()
-      this.moveNear(parts.id, this.near)
+    this.#network = network
+    this.#shards = shards
+    this.#opened = opened
+    this.#nearShards = new NearShards(shards, parts, parts.closed, (near) => {
+      for (const program of network.programs) network.tellNear(program, definition.name, near)
+      this.moveNear(network.id, near)
     })
-    this.#near.set(parts.id, this.near)
-  }
-
-  /** The shards that are near this program; see `Shards.isNear`. */
-  get near(): ReadonlySet<number> {
-    return this.#nearShards.all
+    this.#near.set(network.id, this.#nearShards.all)
   }
 
   /** Notes which shards are near a program from now on. */
@@ -114,14 +108,28 @@ export class Ownership {
     this.#update()
   }
 
-  /** Call this once the programs that run the definition are known. */
+  /** Meets the programs that have joined so far, and then asks for the locks of shards. */
   begin(): void {
+    const { name } = this.#definition
+    for (const program of this.#network.programs) {
+      this.announce(program)
+      const offer = program.offers.get(name)
+      if (offer !== undefined) this.joined(program.id, offer)
+      this.moveNear(program.id, program.near.get(name) ?? new Set())
+    }
     this.#isBegun = true
     this.#update()
   }
 
-  joined(rival: Rival): void {
-    this.#rivals.set(rival.id, rival)
+  announce(program: OtherProgram): void {
+    const { name } = this.#definition
+    this.#network.tellNear(program, name, this.#nearShards.all)
+    for (const [shard, territory] of this.territories.entries())
+      if (territory?.isHeld === true) this.#network.tellOwner(program, name, shard, territory.fence.token)
+  }
+
+  joined(id: string, offer: Offer): void {
+    this.#rivals.set(id, offer)
     this.#update()
     if (this.#isLeaving) this.end()
   }
@@ -130,7 +138,7 @@ export class Ownership {
     this.#refused.delete(id)
     this.#near.delete(id)
     if (!this.#rivals.delete(id)) return
-    this.#lostAt = this.#parts.parts.clock.now()
+    this.#lostAt = this.#parts.clock.now()
     this.#update()
   }
 
@@ -138,8 +146,8 @@ export class Ownership {
   wanted(shard: number, by: string): void {
     const rival = this.#rivals.get(by)
     const territory = this.territories[shard]
-    if (territory === undefined || rival === undefined || rival.version < this.#parts.definition.version) return
-    const now = this.#parts.parts.clock.now()
+    if (territory === undefined || rival === undefined || rival.version < this.#definition.version) return
+    const now = this.#parts.clock.now()
     const mayLeave = now - territory.since > KEEP_BUSY_MS || (now - this.#lostAt > AFTER_LOSS_MS && territory.isIdle)
     const isPlanned = this.#plan[shard]?.[0] === by && mayLeave && this.#hasAllHandlers(rival)
     // Stay a moment, so that the calls for which the shard has come here can run before it leaves for other ones.
@@ -150,7 +158,7 @@ export class Ownership {
 
   /** Handles the news that a program runs the shard from now on. */
   moved(shard: number, to: string): void {
-    if (this.#taken.delete(shard) && to !== this.#parts.id) this.#update()
+    if (this.#taken.delete(shard) && to !== this.#network.id) this.#update()
     const heir = this.#heirs.get(shard)
     if (heir === undefined) return
     this.#heirs.delete(shard)
@@ -158,8 +166,8 @@ export class Ownership {
       this.#refused.delete(heir)
       return
     }
-    const pause = Math.min(LONGEST_REFUSAL_MS, 2 * (this.#refused.get(heir)?.pause ?? FIRST_REFUSAL_MS / 2))
-    this.#refused.set(heir, { until: this.#parts.parts.clock.now() + pause, pause })
+    const earlier = this.#refused.get(heir)?.failures ?? 0
+    this.#refused.set(heir, { until: this.#parts.clock.now() + pauseLength(REFUSAL, earlier), failures: earlier + 1 })
   }
 
   /** Takes a shard that another program has asked this one to run. */
@@ -170,14 +178,16 @@ export class Ownership {
   }
 
   /**
-   * Finds the programs that have the handler `handler`, and no older version of the definition; without `handler`, the
-   * programs with a newer version.
+   * Asks the programs that have `handler`, and no older version of the definition, to run a shard. Without `handler`, it
+   * asks those with a newer version. Returns their ids.
    */
-  successorsFor(handler: string | undefined): readonly string[] {
-    const own = this.#parts.definition.version
-    const isFit = ({ version, handlers }: Rival): boolean =>
+  #askSuccessors(shard: number, territory: Territory, handler: string | undefined): readonly string[] {
+    const { name, version: own } = this.#definition
+    const isFit = ({ version, handlers }: Offer): boolean =>
       handler === undefined ? version > own : version >= own && handlers.includes(handler)
-    return [...this.#rivals.values()].filter(isFit).map(({ id }) => id)
+    const successors = [...this.#rivals].filter(([, offer]) => isFit(offer)).map(([id]) => id)
+    if (this.territories[shard] === territory) for (const id of successors) this.#network.offer(name, shard, id)
+    return successors
   }
 
   /** Why no program runs the shard: the engine refuses its lock to this program, and there is no other one. */
@@ -208,12 +218,17 @@ export class Ownership {
   async #giveUp(shard: number, territory: Territory): Promise<void> {
     while (territory.isHeld && !this.#parts.closed.aborted) {
       await this.#leave(shard, territory, this.#plan[shard]?.find((other) => this.#rivals.has(other)) ?? '', true)
-      if (territory.isHeld) await pause(this.#parts.parts, LEAVE_MS)
+      if (territory.isHeld) await pause(this.#parts, LEAVE_MS)
     }
   }
 
   async #leave(shard: number, territory: Territory, to: string, isUrgent: boolean): Promise<void> {
-    if (await territory.leave(to, isUrgent)) this.#parts.opened(shard, territory)
+    if (await territory.leave(to, isUrgent)) this.#open(shard, territory)
+  }
+
+  #open(shard: number, territory: Territory): void {
+    this.#network.owns(this.#definition.name, shard, territory.fence.token)
+    this.#opened(shard)
   }
 
   get #hasRivals(): boolean {
@@ -221,13 +236,13 @@ export class Ownership {
   }
 
   /** A program that lacks a handler gets a shard only for a call that needs it. Otherwise the shard would soon return. */
-  #hasAllHandlers({ handlers }: Rival): boolean {
-    return Object.keys(this.#parts.definition.handlers).every((name) => handlers.includes(name))
+  #hasAllHandlers({ handlers }: Offer): boolean {
+    return Object.keys(this.#definition.handlers).every((name) => handlers.includes(name))
   }
 
   #update(): void {
     if (this.#isEnding || !this.#isBegun) return
-    const { shards, id } = this.#parts
+    const [shards, { id }] = [this.#shards, this.#network]
     this.#plan = planOf(shards.keys.length, [id, ...this.#rivals.keys()], this.#near)
     for (const shard of shards.keys.keys()) {
       const wait = this.#waits.get(shard)
@@ -239,20 +254,22 @@ export class Ownership {
   }
 
   #isCandidate(shard: number): boolean {
-    return this.#taken.has(shard) || this.#plan[shard]?.slice(0, CANDIDATES).includes(this.#parts.id) === true
+    return this.#taken.has(shard) || this.#plan[shard]?.slice(0, CANDIDATES).includes(this.#network.id) === true
   }
 
   /** Asks the other programs for the shards that this one should run, as long as there are any. */
   #ask(): void {
     if (this.#asking !== undefined) return
-    const { shards, id, parts } = this.#parts
-    const missing = [...shards.keys.keys()].filter(
+    const { id } = this.#network
+    const { clock, scheduler, closed } = this.#parts
+    const missing = [...this.#shards.keys.keys()].filter(
       (shard) => this.territories[shard] === undefined && (this.#plan[shard]?.[0] === id || this.#taken.has(shard)),
     )
-    if (missing.length === 0 || this.#rivals.size === 0 || this.#isEnding || this.#parts.closed.aborted) return
-    this.#asking = parts.scheduler.at(parts.clock.now() + ASK_MS, () => {
+    if (missing.length === 0 || this.#rivals.size === 0 || this.#isEnding || closed.aborted) return
+    this.#asking = scheduler.at(clock.now() + ASK_MS, () => {
       this.#asking = undefined
-      for (const shard of missing) if (this.territories[shard] === undefined) this.#parts.ask(shard)
+      for (const shard of missing)
+        if (this.territories[shard] === undefined) this.#network.ask(this.#definition.name, shard)
       this.#ask()
     })
   }
@@ -262,16 +279,15 @@ export class Ownership {
     const { closed } = this.#parts
     const wait = new AbortController()
     this.#waits.set(shard, wait)
-    const close = (): void => wait.abort(closed.reason)
-    this.#parts.parts.aborts.add(close, closed)
-    if (closed.aborted) close()
+    const leave = onAbort(closed, () => wait.abort(closed.reason))
+    if (closed.aborted) wait.abort(closed.reason)
     try {
       do await this.#hold(shard, await this.#acquire(shard, wait.signal))
       while (!wait.signal.aborted && this.#isCandidate(shard))
     } catch {
       // Ignore the error: the wait for the lock was aborted.
     } finally {
-      this.#parts.parts.aborts.remove(close, closed)
+      leave()
       this.#waits.delete(shard)
       this.#failures.delete(shard)
     }
@@ -280,26 +296,33 @@ export class Ownership {
   }
 
   async #hold(shard: number, hold: Hold): Promise<void> {
-    const territory = new Territory(this.#parts, hold)
+    const askSuccessors = (handler?: string): readonly string[] => this.#askSuccessors(shard, territory, handler)
+    const ports = {
+      definition: this.#definition,
+      parts: this.#parts,
+      unanswered: this.#network.unanswered,
+      askSuccessors,
+    }
+    const territory: Territory = new Territory(ports, hold)
     this.territories[shard] = territory
-    this.#parts.opened(shard, territory)
+    this.#open(shard, territory)
     this.#failures.delete(shard)
     if (this.#isEnding) void this.#giveUp(shard, territory)
-    const since = this.#parts.parts.clock.now()
+    const since = this.#parts.clock.now()
     const to = await territory.ended
-    if (this.#parts.parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
-    else if (hold.lost.aborted) this.#ttl = Math.min(LONGEST_TTL_MS, 2 * this.#ttl)
+    if (this.#parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
+    else if (hold.lost.aborted) this.#ttl = LONGEST_TTL_MS
     if (to !== '') this.#heirs.set(shard, to)
-    await hold.release(to === '' ? {} : { to: this.#parts.parts.codec.encode(to) }).catch(() => {})
+    await hold.release(to === '' ? {} : { to: this.#parts.codec.encode(to) }).catch(() => {})
     this.territories[shard] = undefined
     this.#ask()
   }
 
   async #acquire(shard: number, signal: AbortSignal): Promise<Hold> {
-    const { definition, shards, parts, id } = this.#parts
+    const [definition, parts] = [this.#definition, this.#parts]
     const placement = definition.map.slice(definition.map.indexOf('@') + 1)
-    const lock = `entity/${definition.name}@${placement}#${shards.keys[shard]}`
-    const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(id) }
+    const lock = `entity/${definition.name}@${placement}#${this.#shards.keys[shard]}`
+    const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(this.#network.id) }
     for (;;) {
       signal.throwIfAborted()
       try {
@@ -320,12 +343,11 @@ export class Ownership {
   }
 
   #refusedLock(shard: number, error: unknown): void {
-    const { definition, parts } = this.#parts
     const isFirst = this.#failures.size === 0
     this.#failures.set(shard, { error })
     if (!isFirst) return
     const { code, message: why } = isTroupeError(error) ? error : { code: 'INTERNAL', message: String(error) }
-    const message = `this program cannot run entity '${definition.name}', because the engine refuses its lock: ${why}`
-    parts.log?.add({ level: 'error', module: 'entities', code, message })
+    const message = `this program cannot run entity '${this.#definition.name}', because the engine refuses its lock: ${why}`
+    this.#parts.log?.add({ level: 'error', module: 'entities', code, message })
   }
 }

@@ -8,7 +8,6 @@ import { GroupCommit } from '../run/group-commit.ts'
 import { type Ground, Instance } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
-import { QUIET_MS, SlowRuns } from './slow-runs.ts'
 
 /**
  * How many entities stay in memory after their last use. Beyond that number, those that are idle leave the memory
@@ -19,19 +18,18 @@ const RECENT_LIMIT = 10_000
 const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
 
-export interface TerritoryParts {
+interface TerritoryParts {
   readonly definition: EntityDefinition
   readonly parts: Ground['parts']
   readonly unanswered: Ground['unanswered']
-  /** Finds the programs with the handler, or with a newer definition. See {@link Ground.yields}. */
-  readonly successorsFor: (handler: string | undefined) => readonly string[]
-  /** Asks another program to take over the entities of a shard. */
-  readonly offer: (territory: Territory, successor: string) => void
+  /** Asks the programs with the handler, or with a newer definition, to take over. See {@link Ground.yields}. */
+  readonly askSuccessors: (handler: string | undefined) => readonly string[]
 }
 
 export class Territory implements Ground {
   readonly definition: EntityDefinition
   readonly parts: Ground['parts']
+  readonly unanswered: Ground['unanswered']
   readonly fence: Fence
   readonly commits: GroupCommit
   /**
@@ -40,7 +38,7 @@ export class Territory implements Ground {
   readonly ended: Promise<string>
   /** The programs that were asked to take over the shard. */
   readonly successors: Set<string> = new Set()
-  readonly #ports: TerritoryParts
+  readonly #askSuccessors: TerritoryParts['askSuccessors']
   readonly #hold: Hold
   #end: (to: string) => void = () => {}
   #state: 'open' | 'leaving' | 'over' = 'open'
@@ -58,7 +56,8 @@ export class Territory implements Ground {
   #limit = RECENT_LIMIT
 
   constructor(ports: TerritoryParts, hold: Hold) {
-    this.#ports = ports
+    this.#askSuccessors = ports.askSuccessors
+    this.unanswered = ports.unanswered
     this.definition = ports.definition
     this.parts = ports.parts
     this.#hold = hold
@@ -103,16 +102,9 @@ export class Territory implements Ground {
     return runs
   }
 
-  unanswered(calls: Parameters<Ground['unanswered']>[0]): ReturnType<Ground['unanswered']> {
-    return this.#ports.unanswered(calls)
-  }
-
   yields(handler?: string): boolean {
-    const successors = this.#ports.successorsFor(handler)
-    for (const successor of successors) {
-      this.successors.add(successor)
-      this.#ports.offer(this, successor)
-    }
+    const successors = this.#askSuccessors(handler)
+    for (const successor of successors) this.successors.add(successor)
     return successors.length > 0
   }
 
@@ -193,5 +185,47 @@ export class Territory implements Ground {
       : new Error('another program has taken over this entity')
     for (const run of this.#runs) run.abort(reason)
     this.#end(to)
+  }
+}
+
+/** How long a shard takes no calls before a handover, at most. A run that takes longer is slow. */
+const QUIET_MS: Millis = 500
+/** How long a handover stays urgent after the last demand for it. */
+const URGENT_MS: Millis = 2000
+
+/** Finds the runs that delay the handover of a shard, and the calls that would delay it further. */
+class SlowRuns {
+  /** The runs at the last look, each with the time when it was first seen. */
+  #seen = new Map<EntityRun, Millis>()
+  #urgency: { readonly since: Millis; until: Millis; readonly handlers: Set<string> } | undefined
+  /** The entities that had a slow run at the last look. */
+  #ids = new Set<string>()
+
+  /** Notes that the handover cannot wait for a quiet moment that may never come. */
+  urge(now: Millis): void {
+    if (this.#urgency === undefined || now >= this.#urgency.until)
+      this.#urgency = { since: now, until: now, handlers: new Set() }
+    this.#urgency.until = now + URGENT_MS
+  }
+
+  /** Looks at the present runs. Returns whether one is slow. */
+  look(runs: readonly EntityRun[], now: Millis): boolean {
+    this.#seen = new Map(runs.map((run) => [run, this.#seen.get(run) ?? now]))
+    this.#ids = new Set()
+    for (const [{ id, handler }, since] of this.#seen) {
+      if (now - since < QUIET_MS) continue
+      this.#ids.add(id)
+      if (this.#urgency !== undefined && since > this.#urgency.since) this.#urgency.handlers.add(handler)
+    }
+    return this.#ids.size > 0
+  }
+
+  /**
+   * Whether a call must wait for the next owner. That is so during an urgent handover, if the call would wait behind a
+   * slow run anyway, or if its handler has begun another slow run since the handover became urgent.
+   */
+  holdsBack({ id, handler }: Request, now: Millis): boolean {
+    const urgency = this.#urgency
+    return urgency !== undefined && now < urgency.until && (this.#ids.has(id) || urgency.handlers.has(handler))
   }
 }

@@ -1,9 +1,8 @@
 /** Knows which calls of other programs need not be remembered any more. */
 
 import type { Clock, Millis } from '../../../base/time.ts'
-import { isStep } from '../run/repeat.ts'
-import { KEEP_MS, type StoredCall } from '../state/record.ts'
-import { SettledSteps } from './settled.ts'
+import { isStep, stepOf } from '../run/repeat.ts'
+import { KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 
 /**
  * Up to which age a call is sent again after the loss of the entity's program. The age counts from the start of the
@@ -60,5 +59,37 @@ export class AnsweredCalls {
       const isGone = caller.lostAt !== undefined && this.#clock.now() - caller.lostAt > KEEP_MS
       return number >= caller.oldest && !isGone
     })
+  }
+}
+
+/** The program remembers between one and two times this many settled steps. Others stay stored until they are old. */
+const RECENT_LIMIT = 20_000
+/** With this many stored steps, an entity forgets settled steps at once, to make room for the others. */
+const CROWDED = 256
+
+/** Knows which steps entities need not remember any more, because the runs that made them are over. */
+class SettledSteps {
+  readonly #clock: Clock
+  /** The times from which on the steps may be forgotten, by their ids. */
+  #recent = new Map<string, Millis>()
+  #older = new Map<string, Millis>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  add(step: string, delay: Millis): void {
+    this.#recent.set(step, this.#clock.now() + delay)
+    if (this.#recent.size < RECENT_LIMIT) return
+    this.#older = this.#recent
+    this.#recent = new Map()
+  }
+
+  /** @param count the number of steps that the entity stores */
+  isNeeded(call: StoredCall, count: number): boolean {
+    const step = stepOf(call)
+    const end = this.#recent.get(step) ?? this.#older.get(step)
+    if (end === undefined) return this.#clock.wallTime() - call.number < STEP_KEEP_MS
+    return count < CROWDED && this.#clock.now() < end
   }
 }

@@ -1,6 +1,7 @@
 /** The connections to the other programs that run or call entities. */
 
-import { ByteReader } from '../../../base/binary/bytes.ts'
+import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
+import { TurnoverSet } from '../../../base/collection/turnover.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Clock, Millis, Scheduler } from '../../../base/time.ts'
@@ -9,8 +10,6 @@ import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/con
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Request } from '../run/request.ts'
 import { AnsweredCalls } from './answered.ts'
-import { Directory } from './directory.ts'
-import { OpenCalls } from './open-calls.ts'
 import { type Offer, OtherProgram, type ProgramInfo, type Sent } from './program.ts'
 import { ReceivedCall, type ReceiverParts } from './received-call.ts'
 import { ANSWER, type CallNames, NO_ORIGIN, readCall, readOrigin, SIGNAL, writeCall, writeOrigin } from './signal.ts'
@@ -23,20 +22,26 @@ const LOST_CALLER_MS: Millis = 10_000
 /** How long a program whose event loop is blocked keeps its entities and its calls. Then it counts as hung. */
 export const PAUSE_LIMIT_MS: Millis = 60_000
 
-/** Receives the events and calls of other programs, for the entities of one definition. */
+/** Receives the calls of other programs for the entities of one definition, and learns who runs them. */
 export interface Resident {
-  joined(program: string, offer: Offer): void
-  left(program: string): void
+  /** Undefined if this program does not run the definition. */
+  readonly ownership: OwnerEvents | undefined
   /** Called when another program runs a shard from now on. `from` ran it before, unless that one is lost or this one. */
   moved(shard: number, from: OtherProgram | undefined): void
+  /** Called when another program calls an entity. */
+  receive(call: Request): void
+}
+
+/** Receives the news of other programs that decide which shards this program runs. */
+export interface OwnerEvents {
+  joined(program: string, offer: Offer): void
+  left(program: string): void
   /** Called when another program wants to run a shard. */
   wanted(shard: number, by: string): void
   /** Called when another program asks this one to run a shard. */
   take(shard: number): void
-  /** Called when other shards are near another program; see `Shards.isNear`. */
-  near(program: string, shards: ReadonlySet<number>): void
-  /** Called when another program calls an entity. */
-  receive(call: Request): void
+  /** Called when other shards are near a program; see `Shards.isNear`. */
+  moveNear(program: string, shards: ReadonlySet<number>): void
   /** Tells another program which shards run here, and which are near this program. */
   announce(program: OtherProgram): void
 }
@@ -121,7 +126,7 @@ export class EntityNetwork implements PeerHandler {
   }
 
   /** Sends a call. A call that was sent before keeps its number, so that it has its effect once. */
-  send({ name }: EntityDefinition, to: OtherProgram, call: OutgoingCall): void {
+  send(name: string, to: OtherProgram, call: OutgoingCall): void {
     try {
       const { encodedInput } = call
       to.checkRoom()
@@ -154,7 +159,7 @@ export class EntityNetwork implements PeerHandler {
   settle(definition: string, shard: number, step: string, delay: Millis): void {
     const owner = this.directory.ownerOf(definition, shard)
     if (owner === undefined) this.#answered.steps.add(step, delay)
-    else tellPlace(owner.program, SIGNAL.settled, step, delay)
+    else tellPlace(owner, SIGNAL.settled, step, delay)
   }
 
   readonly unanswered: AnsweredCalls['unanswered'] = (calls) => {
@@ -163,35 +168,30 @@ export class EntityNetwork implements PeerHandler {
   }
 
   /** Tells all programs that this one runs a shard. */
-  owns({ name }: EntityDefinition, shard: number, token: bigint): void {
+  owns(name: string, shard: number, token: bigint): void {
     this.#change(name, shard, undefined, Number(token))
     for (const program of this.#programs.values()) this.tellOwner(program, name, shard, token)
   }
 
   tellOwner(program: OtherProgram, definition: string, shard: number, token: bigint): void {
-    const writer = program.begin(SIGNAL.owns)
-    writer.text(definition)
-    writer.u32(shard)
-    writer.u53(Number(token))
+    beginPlace(program, SIGNAL.owns, definition, shard).u53(Number(token))
     program.end()
   }
 
   tellNear(program: OtherProgram, definition: string, shards: ReadonlySet<number>): void {
-    const writer = program.begin(SIGNAL.near)
-    writer.text(definition)
-    writer.u32(shards.size)
+    const writer = beginPlace(program, SIGNAL.near, definition, shards.size)
     for (const shard of shards) writer.u32(shard)
     program.end()
   }
 
   /** Asks the program that runs a shard to hand it over. */
-  ask({ name }: EntityDefinition, shard: number): void {
+  ask(name: string, shard: number): void {
     const owner = this.directory.ownerOf(name, shard)
-    if (owner !== undefined) tellPlace(owner.program, SIGNAL.wants, name, shard)
+    if (owner !== undefined) tellPlace(owner, SIGNAL.wants, name, shard)
   }
 
   /** Asks a program with a newer definition to run a shard. */
-  offer({ name }: EntityDefinition, shard: number, to: string): void {
+  offer(name: string, shard: number, to: string): void {
     for (const program of this.#programs.values()) if (program.id === to) tellPlace(program, SIGNAL.take, name, shard)
   }
 
@@ -201,8 +201,8 @@ export class EntityNetwork implements PeerHandler {
     for (const [former, { id }] of this.#programs) if (id === program.id) this.left(former)
     this.#programs.set(peer, program)
     this.#answered.joined(program.id)
-    for (const offer of program.offers.values()) this.#residentOf(offer.name)?.joined(program.id, offer)
-    for (const { name } of this.#offers) this.#residentOf(name)?.announce(program)
+    for (const offer of program.offers.values()) this.#residentOf(offer.name)?.ownership?.joined(program.id, offer)
+    for (const { name } of this.#offers) this.#residentOf(name)?.ownership?.announce(program)
   }
 
   left(peer: Peer): void {
@@ -211,8 +211,8 @@ export class EntityNetwork implements PeerHandler {
     this.#programs.delete(peer)
     this.#answered.left(program.id)
     this.directory.left(program)
-    for (const name of program.offers.keys()) this.#residentOf(name)?.left(program.id)
-    program.lost()
+    for (const name of program.offers.keys()) this.#residentOf(name)?.ownership?.left(program.id)
+    for (const call of program.takeAllSent()) call.lost()
     if (program.received.size === 0) return
     // The program can no longer cancel its calls, so a handler that never settles would block its entity for ever.
     const { clock, scheduler } = this.#parts
@@ -247,21 +247,20 @@ export class EntityNetwork implements PeerHandler {
     const shards = new Set<number>()
     for (let left = reader.u32(); left > 0; left--) shards.add(reader.u32())
     program.near.set(definition, shards)
-    this.#residentOf(definition)?.near(program.id, shards)
+    this.#residentOf(definition)?.ownership?.moveNear(program.id, shards)
   }
 
   #place(signal: number, program: OtherProgram, reader: ByteReader): void {
     const definition = reader.text()
     const shard = reader.u32()
     if (signal === SIGNAL.owns) this.#change(definition, shard, program, reader.u53())
-    else if (signal === SIGNAL.wants) this.#residentOf(definition)?.wanted(shard, program.id)
-    else if (signal === SIGNAL.take) this.#residentOf(definition)?.take(shard)
+    else if (signal === SIGNAL.wants) this.#residentOf(definition)?.ownership?.wanted(shard, program.id)
+    else if (signal === SIGNAL.take) this.#residentOf(definition)?.ownership?.take(shard)
   }
 
   #change(definition: string, shard: number, program: OtherProgram | undefined, token: number): void {
-    const owner = program === undefined ? undefined : { program, token }
-    const from = this.directory.ownerOf(definition, shard)?.program
-    if (this.directory.owns(definition, shard, owner, token)) this.#residentOf(definition)?.moved(shard, from)
+    const from = this.directory.ownerOf(definition, shard)
+    if (this.directory.owns(definition, shard, program, token)) this.#residentOf(definition)?.moved(shard, from)
   }
 
   #call(program: OtherProgram, reader: ByteReader): void {
@@ -277,10 +276,8 @@ export class EntityNetwork implements PeerHandler {
   }
 
   #answer(program: OtherProgram, reader: ByteReader): void {
-    const number = reader.u53()
-    const call = program.sent.get(number)
+    const call = program.takeSent(reader.u53())
     if (call === undefined) return
-    program.sent.delete(number)
     call.sentTo = undefined
     const answer = reader.u8()
     const content = reader.raw(reader.remaining)
@@ -294,9 +291,63 @@ export class EntityNetwork implements PeerHandler {
   }
 }
 
-function tellPlace(program: OtherProgram, signal: number, definition: string, shard: number): void {
+/** Begins a signal with a text and a number, which are mostly a definition and a shard. */
+function beginPlace(program: OtherProgram, signal: number, text: string, number: number): ByteWriter {
   const writer = program.begin(signal)
-  writer.text(definition)
-  writer.u32(shard)
+  writer.text(text)
+  writer.u32(number)
+  return writer
+}
+
+function tellPlace(program: OtherProgram, signal: number, text: string, number: number): void {
+  beginPlace(program, signal, text, number)
   program.end()
+}
+
+/** Remembers which program runs which shard. */
+class Directory {
+  /** The owner of each shard, by definition: undefined for this program, and for one that is gone. */
+  readonly #owners = new Map<string, ({ program: OtherProgram | undefined; readonly token: number } | undefined)[]>()
+
+  ownerOf(definition: string, shard: number): OtherProgram | undefined {
+    return this.#owners.get(definition)?.[shard]?.program
+  }
+
+  /** Notes the owner of a shard. Returns false if a later owner is known, whose lock has a higher fencing token. */
+  owns(definition: string, shard: number, program: OtherProgram | undefined, token: number): boolean {
+    const owners = this.#owners.get(definition) ?? []
+    this.#owners.set(definition, owners)
+    if (token < (owners[shard]?.token ?? 0)) return false
+    owners[shard] = { program, token }
+    return true
+  }
+
+  left(program: OtherProgram): void {
+    for (const owners of this.#owners.values())
+      for (const owner of owners) if (owner?.program === program) owner.program = undefined
+  }
+}
+
+/** Numbers the calls that leave this program, and knows the lowest number without an answer. */
+class OpenCalls {
+  readonly #open = new TurnoverSet<number>()
+  #last = 0
+  #oldest = 1
+
+  /** Begins a call, and returns its number. */
+  begin(): number {
+    this.#open.add(++this.#last)
+    return this.#last
+  }
+
+  end(number: number): void {
+    this.#open.delete(number)
+  }
+
+  /** The number of the oldest open call. If no call is open, it is the number of the next one. */
+  get oldest(): number {
+    // Look at each number once: a set would search through all its deleted entries each time.
+    while (this.#oldest <= this.#last && !this.#open.has(this.#oldest)) this.#oldest++
+    return this.#oldest
+  }
 }

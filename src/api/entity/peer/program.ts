@@ -1,14 +1,12 @@
-/** Another program, as long as it is there: sends it signals, and knows the calls that it has not answered. */
+/** Another program that runs or calls entities, as long as it is there. The signals of a turn leave in one message. */
 
 import { ByteWriter } from '../../../base/binary/bytes.ts'
-import { TurnoverMap } from '../../../base/collection/turnover.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Peer } from '../../../contract/contract.ts'
+import { PeerLink, WAITING_BYTES } from '../../link/link.ts'
 import type { Abortable } from '../run/request.ts'
 import { type CallOrigin, NO_ORIGIN } from './signal.ts'
 
-/** How many bytes may wait for a program that is slow to receive. */
-const WAITING_BYTES = 16 * 2 ** 20
 /** The size from which on a message is sent before the turn of the event loop ends. */
 const MESSAGE_BYTES = 64 * 1024
 
@@ -38,32 +36,22 @@ export interface Sent {
   lost(): void
 }
 
-export class OtherProgram {
+export class OtherProgram extends PeerLink<Sent, Abortable> {
   readonly id: string
   readonly offers: ReadonlyMap<string, Offer>
   /** The shards that are near the other program, by definition; see `Shards.isNear`. */
   readonly near: Map<string, ReadonlySet<number>> = new Map()
-  /** Calls to the other program that wait for an answer, by number. */
-  readonly sent: TurnoverMap<number, Sent> = new TurnoverMap()
-  /** Calls of the other program that have not ended, by number. */
-  readonly received: TurnoverMap<number, Abortable> = new TurnoverMap()
   /** The origin of the next call of the other program. */
   origin: CallOrigin = NO_ORIGIN
-  readonly #peer: Peer
   readonly #writer = new ByteWriter(1024)
   /** Where the present signal (a message to the other program) begins in the buffer. */
   #start = 0
-  #waiting: Uint8Array[] = []
-  #waitingBytes = 0
 
   constructor(peer: Peer, { id, offers }: ProgramInfo) {
-    this.#peer = peer
+    super()
+    this.open(peer)
     this.id = id
     this.offers = new Map(offers.map((offer) => [offer.name, offer]))
-  }
-
-  get hasRoom(): boolean {
-    return this.#waitingBytes <= WAITING_BYTES
   }
 
   /** Throws `OVERLOADED` if too many calls wait for the program. */
@@ -92,29 +80,7 @@ export class OtherProgram {
 
   #flush(): void {
     if (this.#writer.length === 0) return
-    const message = this.#writer.bytes.subarray(0, this.#writer.length)
-    if (this.#waiting.length > 0 || !this.#peer.send(message)) {
-      this.#waiting.push(message.slice())
-      this.#waitingBytes += message.length
-    }
+    this.post(this.#writer.bytes.subarray(0, this.#writer.length))
     this.#writer.length = 0
-  }
-
-  /** Sends waiting signals, because the program can receive more. */
-  advance(): void {
-    let sent = 0
-    for (const message of this.#waiting) {
-      if (!this.#peer.send(message)) break
-      this.#waitingBytes -= message.length
-      sent++
-    }
-    if (sent > 0) this.#waiting = this.#waiting.slice(sent)
-  }
-
-  /** Gives up the calls to this program, because it is lost. They go to other programs. */
-  lost(): void {
-    const calls = [...this.sent.values()]
-    this.sent.clear()
-    for (const call of calls) call.lost()
   }
 }

@@ -8,9 +8,6 @@ import type { Abortable, DueTimer, Order, Request } from '../run/request.ts'
 import type { OtherProgram } from './program.ts'
 import { ANSWER, type CallSignal, SIGNAL } from './signal.ts'
 
-/** Replies up to this size are sent even to a program that is slow to receive, because an error is not much smaller. */
-const SMALL_BYTES = 4096
-
 export interface ReceiverParts {
   readonly clock: Clock
   readonly codec: ValueCodec
@@ -87,7 +84,7 @@ export class ReceivedCall implements Request, Abortable {
   }
 
   answer(encoded: Uint8Array): void {
-    if (encoded.length <= SMALL_BYTES || this.#from.hasRoom) this.#answer(ANSWER.done, encoded)
+    if (this.#from.hasRoomFor(encoded)) this.#answer(ANSWER.done, encoded)
     else
       this.reject(
         new TroupeError(

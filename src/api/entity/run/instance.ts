@@ -1,5 +1,6 @@
 /** A live entity: runs its handlers one after the other, and commits the changes of each run. */
 
+import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { Ring } from '../../../base/collection/ring.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -8,11 +9,10 @@ import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
-import { AGAIN_MS, isPromise, type WaitingParts } from '../../data/waiting.ts'
+import { AGAIN_MS, isPromise, retryOutages, type WaitingParts } from '../../data/waiting.ts'
 import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
-import { copyTree, findParts, freeze, frozenCopy, type View } from '../state/frozen.ts'
-import type { GivenObjects } from '../state/given.ts'
+import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
 import { readState } from '../state/journal.ts'
 import { type EntityRecord, isPresent, isStored, KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 import {
@@ -28,10 +28,8 @@ import { synchronous } from '../state/synchronous.ts'
 import { cleanupOf, isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
 import type { GroupCommit } from './group-commit.ts'
-import { failureOf } from './outcome.ts'
 import { isStep, withRequest } from './repeat.ts'
-import { copyFor, pass, type Reply } from './reply.ts'
-import type { Request } from './request.ts'
+import { copyFor, pass, type Reply, type Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
 import type { NextState } from './run-state.ts'
 import { callable, taskOf, unknownHandler } from './task.ts'
@@ -42,8 +40,7 @@ const WAITING_LIMIT = 10_000
 /** How long a handler may take to end after its caller has given up. Then its run is abandoned. */
 const GRACE_MS: Millis = 1000
 /** The pauses between attempts to load an entity that cannot be loaded. */
-const FIRST_PAUSE_MS: Millis = 1000
-const LONGEST_PAUSE_MS: Millis = 60_000
+const QUARANTINE: Pauses = { firstMs: 1000, longestMs: 60_000 }
 
 const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 
@@ -72,7 +69,7 @@ export interface Ground {
 interface Quarantine {
   readonly error: unknown
   readonly until: Millis
-  readonly pause: Millis
+  readonly failures: number
 }
 
 /** The effects of one run, and the entity after it. */
@@ -416,8 +413,12 @@ export class Instance implements Before {
   #notLoaded(error: unknown, isCurrent: boolean): never {
     if (isCurrent) this.#loading = undefined
     if (isCurrent && isUnreadable(error)) {
-      const wait = Math.min(LONGEST_PAUSE_MS, 2 * (this.#quarantine?.pause ?? FIRST_PAUSE_MS / 2))
-      this.#quarantine = { error, until: this.#ground.parts.clock.now() + wait, pause: wait }
+      const earlier = this.#quarantine?.failures ?? 0
+      this.#quarantine = {
+        error,
+        until: this.#ground.parts.clock.now() + pauseLength(QUARANTINE, earlier),
+        failures: earlier + 1,
+      }
     }
     throw error
   }
@@ -509,4 +510,23 @@ export class Instance implements Before {
     const { definition, parts } = this.#ground
     return parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
   }
+}
+
+/**
+ * Resolves with undefined if the commit has happened, and otherwise with the error for the caller.
+ *
+ * @param name the name of the entity with its id
+ */
+async function failureOf(
+  error: TroupeError,
+  name: string,
+  parts: WaitingParts & { readonly driver: CompleteDriver },
+): Promise<TroupeError | undefined> {
+  const { operationId } = error.details
+  if (typeof operationId !== 'string') return error
+  // Do not pass on an error of the lookup: it would say that the call had no effect.
+  const outcome = await retryOutages(parts, {}, (options) => parts.driver.outcome(operationId, options)).catch(() => {})
+  if (outcome === 'committed') return undefined
+  if (outcome !== 'not-committed') return error
+  return new TroupeError('NO_QUORUM', `${name} was not changed, because the commit failed: try again`, { cause: error })
 }

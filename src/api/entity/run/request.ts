@@ -1,7 +1,9 @@
 /** A call as the program that runs the entity sees it. */
 
 import type { WallMillis } from '../../../base/time.ts'
+import type { ValueCodec } from '../../../base/value/codec.ts'
 import type { TraceScope } from '../../../telemetry/trace/scope.ts'
+import { copyOf } from '../state/copy.ts'
 import type { StoredCall } from '../state/record.ts'
 
 /** A timer that is due. */
@@ -65,4 +67,18 @@ export interface Request {
    * Called when this program does not run the entity any more, and the call had no effect: another program must run it.
    */
   moved(): void
+}
+
+/** A result as its caller gets it. */
+export type Reply = { readonly encoded: Uint8Array } | { readonly copy: unknown }
+
+export function copyFor({ origin, step }: Request, result: unknown, codec: ValueCodec): Reply {
+  return origin === undefined && step === undefined
+    ? { copy: copyOf(result, codec) }
+    : { encoded: codec.encode(result) }
+}
+
+export function pass(request: Request, reply: Reply): void {
+  if ('encoded' in reply) request.answer(reply.encoded)
+  else request.resolve(reply.copy)
 }

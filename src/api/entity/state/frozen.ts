@@ -1,7 +1,6 @@
 /** Makes states read-only, and copies them. No object of the application is frozen, or becomes part of a state. */
 
 import type { ValueCodec } from '../../../base/value/codec.ts'
-import type { GivenObjects } from './given.ts'
 
 type Parts = Record<string, unknown>
 
@@ -127,4 +126,35 @@ function shallowCopy(value: object): object {
 
 function isPlain(value: object): boolean {
   return Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype
+}
+
+/** How often the list is searched before a set takes its place. */
+const MOST_SEARCHES = 16
+
+/**
+ * Remembers the objects of the state that a handler was given, to tell them from those of the application. A list is
+ * much faster than a set here, because most objects are taken in the order in which they were added.
+ */
+export class GivenObjects {
+  readonly #list: (object | undefined)[] = []
+  #next = 0
+  #searches = 0
+  #set: Set<object | undefined> | undefined
+
+  add(value: object): void {
+    this.#list.push(value)
+  }
+
+  /** Removes an object. Returns false if the handler was not given it, or it was taken before. */
+  take(value: object): boolean {
+    if (this.#set !== undefined) return this.#set.delete(value)
+    const isNext = this.#list[this.#next] === value
+    const at = isNext ? this.#next : this.#list.indexOf(value)
+    if (at >= 0) {
+      this.#list[at] = undefined
+      this.#next = at + 1
+    }
+    if (!isNext && ++this.#searches > MOST_SEARCHES) this.#set = new Set(this.#list)
+    return at >= 0
+  }
 }

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { createProgram } from '../../../../src/api/actor/actors.ts'
-import { Deadlines } from '../../../../src/api/actor/process/call.ts'
 import type { ProcessSelf } from '../../../../src/api/actor/process/plain.ts'
 import { blueprintOf, spawn } from '../../../../src/api/actor/process/spawn.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
+import { Deadlines } from '../../../../src/call/deadlines.ts'
 import { EventQueue } from '../../../../src/testing/simulation/world/event-queue.ts'
 import { openWorld, pass, settle } from '../message/world.ts'
 
@@ -68,7 +68,7 @@ test('data within objects counts for the limit of the mailbox of an actor that i
 
 test('when many calls of actors time out together, the search for deadlocks lists the waiting calls once', async () => {
   const { troupe, pass } = openWorld()
-  const lists = vi.spyOn(Deadlines.prototype, 'calls')
+  const lists = vi.spyOn(Deadlines.prototype, 'items')
   onTestFinished(() => lists.mockRestore())
   const stuck = await troupe.spawn(
     defineActor('stuck', { state: () => 0, handlers: { wait: () => new Promise<void>(() => {}) } }),

@@ -1,11 +1,12 @@
 import { describe, expect, test } from 'vitest'
 import { createProgram } from '../../../../src/api/actor/actors.ts'
-import { Call, Deadlines } from '../../../../src/api/actor/process/call.ts'
+import { Call } from '../../../../src/api/actor/process/call.ts'
 import type { ProcessContext } from '../../../../src/api/actor/process/program.ts'
 import { blueprintOf, spawn } from '../../../../src/api/actor/process/spawn.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Timer } from '../../../../src/base/time.ts'
+import { Deadlines } from '../../../../src/call/deadlines.ts'
 import { EventQueue } from '../../../../src/testing/simulation/world/event-queue.ts'
 import { openWorld, settle } from '../message/world.ts'
 
@@ -92,18 +93,18 @@ test('once calls with many different timeouts are answered, none of their timers
     return timer
   }
   const ignore = (): void => {}
-  const deadlines = new Deadlines({ clock: new EventQueue(), scheduler: { at, defer: ignore } }, ignore)
+  const deadlines = new Deadlines<Call>({ clock: new EventQueue(), scheduler: { at, defer: ignore } }, ignore)
   const calls = Array.from({ length: 100 }, () => new Call('get', [], ignore, ignore))
-  for (const [after, call] of calls.entries()) deadlines.add(call, 1000 + after)
-  expect(timers.size).toBe(100)
+  for (const [after, call] of calls.entries()) call.waitIn(deadlines, 1000 + after)
+  expect(deadlines.size).toBe(100)
   for (const call of calls) call.reply(1)
   for (let timeout = 1; timeout < 100; timeout++) {
     const call = new Call('get', [], ignore, ignore)
-    deadlines.add(call, timeout)
+    call.waitIn(deadlines, timeout)
     call.reply(1)
   }
   // One timer stays for the next call.
-  expect(timers.size).toBe(1)
+  expect([deadlines.size, timers.size]).toEqual([0, 1])
 })
 
 describe('a full mailbox', () => {

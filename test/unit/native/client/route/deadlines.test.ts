@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Deadlines as ActorDeadlines, Call } from '../../../../../src/api/actor/process/call.ts'
-import { CallTimes } from '../../../../../src/api/entity/call/times.ts'
+import { Call } from '../../../../../src/api/actor/process/call.ts'
+import { EntityCall } from '../../../../../src/api/entity/call/call.ts'
 import type { Millis, TimePorts } from '../../../../../src/base/time.ts'
 import { Deadlines } from '../../../../../src/call/deadlines.ts'
 import { Operation } from '../../../../../src/native/client/route/operation.ts'
@@ -62,13 +62,15 @@ const LISTS: Readonly<Record<string, List>> = {
     return () => list.add(new Operation(VERB, {}), 1000)
   },
   actors(ports, late) {
-    const list = new ActorDeadlines(ports, (call) => call.fail('late'))
-    return () => list.add(new Call('get', [], () => {}, late), 1000)
+    const list = new Deadlines<Call>(ports, (call) => call.fail('late'))
+    return () => new Call('get', [], () => {}, late).waitIn(list, 1000)
   },
   entities(ports, late) {
-    const list = new CallTimes(ports)
-    return () =>
-      list.add({ timeout: 1000, deadline: ports.clock.now() + 1000, earlier: undefined, later: undefined, late })
+    const list = new Deadlines<EntityCall>(ports, late)
+    return () => {
+      const call = new EntityCall({ parts: ports } as never, {} as never, { timeout: 1000 })
+      list.add(call, call.timeout, call.madeAt)
+    }
   },
 }
 
