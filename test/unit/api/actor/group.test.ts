@@ -3,7 +3,7 @@ import type { ActorRef } from '../../../../src/api/actor/process/actor-ref.ts'
 import type { GroupChange } from '../../../../src/api/actor/remote/group.ts'
 import { defineActor } from '../../../../src/api/actor/server/definition.ts'
 import { sizeOf } from '../../../campaign.ts'
-import { settle } from '../message/world.ts'
+import { openWorld, settle } from '../message/world.ts'
 import { type Opened, openRemoteWorld, type RemoteWorld } from './remote-world.ts'
 
 const NODES = ['n1', 'n2', 'n3']
@@ -37,6 +37,42 @@ function watch({ troupe }: Opened, signal?: AbortSignal): string[] {
   read().catch((error: unknown) => seen.push(`error ${String(error)}`))
   return seen
 }
+
+describe('a watch of an actor group whose reader is behind', () => {
+  async function watching(options: { readonly signal?: AbortSignal } = {}) {
+    const { troupe, pass } = openWorld()
+    const room = troupe.actors.group<unknown, number>('room')
+    const joined = room.join(await troupe.spawn(listener), { meta: 0 })
+    await pass(1)
+    const changes = room.watch(options)[Symbol.asyncIterator]()
+    const next = async (): Promise<unknown> => (await changes.next()).value
+    expect(await next()).toMatchObject({ type: 'members', members: [{ meta: 0 }] })
+    return { troupe, membership: await joined, next }
+  }
+
+  test.each([
+    [10_000, { type: 'updated', member: { meta: 1 } }],
+    [10_001, { type: 'members', members: [{ meta: 10_001 }] }],
+  ])('after %i changes, the watch yields %j', async (count, item) => {
+    const { membership, next } = await watching()
+    for (let meta = 1; meta <= count; meta++) membership.update(meta)
+    expect(await next()).toMatchObject(item)
+  })
+
+  test('the watch yields the changes from before the Troupe has closed, and then ends', async () => {
+    const { troupe, next } = await watching()
+    await troupe.close()
+    expect([await next(), await next()]).toMatchObject([{ type: 'left' }, undefined])
+  })
+
+  test('the watch throws the reason of its signal once, and then ends', async () => {
+    const stop = new AbortController()
+    const { next } = await watching({ signal: stop.signal })
+    stop.abort('enough')
+    await expect(next()).rejects.toBe('enough')
+    expect(await next()).toBeUndefined()
+  })
+})
 
 describe('a group of actors', () => {
   test('a broadcast reaches each member of an actor group once, in all programs, except the excluded actor', async () => {
