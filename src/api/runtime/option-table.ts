@@ -4,11 +4,10 @@ import type { NodeId } from '../../base/identity.ts'
 import type { Millis } from '../../base/time.ts'
 import type { FacetDriver } from '../../contract/contract.ts'
 import type { FacetDrivers } from '../../contract/middleware/combined.ts'
-import type { LevelTable } from '../../telemetry/log/levels.ts'
+import { DEFAULT_LEVELS, type LevelTable } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
-import type { Address } from './address.ts'
-import { parseAddress } from './address.ts'
+import { type Address, parseAddress } from './address.ts'
 import { OTLP, parseCollector, ZIPKIN } from './collector-url.ts'
 import {
   addresses,
@@ -44,26 +43,49 @@ export type Trigger = 'automatic' | 'manual'
 /** How events are printed: as warnings for people, or as lines of JSON. */
 export type LogFormat = 'text' | 'json'
 
-export interface OptionValues {
+/** The options after parsing. */
+export interface OptionValues extends Defaults {
   readonly dataDir: string
+  /** The address on which the node listens. Without it, the node opens no port. */
   readonly listen: Address
+  /** The address under which others reach the node. Without it, the address on which the node actually listens. */
   readonly advertise: Address
-  readonly join: readonly Address[]
+  /** How many new nodes create a cluster together. Without it, as many as `join` names. */
   readonly founders: number
-  readonly connect: readonly Address[]
-  readonly waitForClusterMs: Millis
   readonly node: NodeId
   readonly cluster: string
-  readonly namespace: string
   readonly secret: string
   readonly secretFile: string
   readonly tlsCertificate: string
   readonly tlsKey: string
   readonly tlsAuthority: string
-  readonly durability: Durability
-  readonly shards: number
   readonly copies: number
   readonly takeOverAfterMs: Millis
+  readonly memory: number
+  readonly memoryMb: number
+  /** The address of the HTTP server. Without it, this process has none. */
+  readonly http: Address
+  readonly otlp: string
+  readonly zipkin: string
+  readonly logger: Logger
+  readonly driver: FacetDriver
+  readonly drivers: FacetDrivers
+}
+
+/** The options that always have a value. */
+export interface Defaults {
+  /**
+   * The addresses of members. Empty: the node is a cluster by itself. With the node's own address, these are the first
+   * members of a new cluster; without it, the node joins an existing one.
+   */
+  readonly join: readonly Address[]
+  /** The addresses of a cluster's nodes. Not empty: this process is a client, and starts no node. */
+  readonly connect: readonly Address[]
+  readonly waitForClusterMs: Millis
+  /** `''` for none. */
+  readonly namespace: string
+  readonly durability: Durability
+  readonly shards: number
   readonly rejoin: Trigger
   readonly activation: Trigger
   readonly balancing: Trigger
@@ -71,19 +93,32 @@ export interface OptionValues {
   readonly engine: EngineMode
   readonly electionTimeoutMs: Millis
   readonly heartbeatMs: Millis
-  readonly memory: number
-  readonly memoryMb: number
-  readonly http: Address
   readonly httpHosts: readonly string[]
-  readonly otlp: string
-  readonly zipkin: string
   readonly logLevel: LevelTable
   readonly logFormat: LogFormat
   readonly logErrors: 'hidden' | 'shown'
-  readonly logger: Logger
   readonly entities: readonly EntityDefinition[]
-  readonly driver: FacetDriver
-  readonly drivers: FacetDrivers
+}
+
+export const DEFAULTS: Defaults = {
+  join: [],
+  connect: [],
+  waitForClusterMs: 0,
+  namespace: '',
+  durability: 'disk',
+  shards: 16,
+  rejoin: 'manual',
+  activation: 'automatic',
+  balancing: 'automatic',
+  reads: 'quorum',
+  engine: 'thread',
+  electionTimeoutMs: 1000,
+  heartbeatMs: 50,
+  httpHosts: [],
+  logLevel: DEFAULT_LEVELS,
+  logFormat: 'text',
+  logErrors: 'hidden',
+  entities: [],
 }
 
 export type OptionName = keyof OptionValues

@@ -2,16 +2,16 @@
 
 import { badArgument, invalidArgument, refuseUnknownOptions, unknownName } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { NodeId } from '../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Driver, FacetDriver } from '../../contract/contract.ts'
-import type { Drivers, FacetDrivers } from '../../contract/middleware/combined.ts'
-import { DEFAULT_LEVELS, type LevelTable } from '../../telemetry/log/levels.ts'
+import type { Drivers } from '../../contract/middleware/combined.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
-import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
+import { formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
 import {
+  DEFAULTS,
+  type Defaults,
   type Durability,
   type EngineMode,
   type LogFormat,
@@ -186,56 +186,12 @@ export interface DriversOptions<Given extends Drivers = Drivers> extends LogOpti
   readonly namespace?: string
 }
 
-/** All options after parsing: complete, checked and consistent. */
-export interface Settings {
-  readonly dataDir: string | undefined
-  /** The address on which the node listens. Undefined: the node opens no port. */
-  readonly listen: Address | undefined
-  /** The address under which others reach the node. Undefined: the address on which the node actually listens. */
-  readonly advertise: Address | undefined
-  /**
-   * The addresses of members. Empty: the node is a cluster by itself. With the node's own address, these are the first
-   * members of a new cluster; without it, the node joins an existing one.
-   */
-  readonly join: readonly Address[]
-  /** How many new nodes create a cluster together. Undefined: as many as `join` names. */
-  readonly founders: number | undefined
-  /** The addresses of a cluster's nodes. Not empty: this process is a client, and starts no node. */
-  readonly connect: readonly Address[]
-  readonly waitForClusterMs: Millis
-  readonly node: NodeId | undefined
-  readonly cluster: string | undefined
-  /** `''` for none. */
-  readonly namespace: string
-  readonly secret: string | undefined
-  readonly secretFile: string | undefined
-  readonly tlsCertificate: string | undefined
-  readonly tlsKey: string | undefined
-  readonly tlsAuthority: string | undefined
-  readonly durability: Durability
-  readonly shards: number
-  readonly copies: number | undefined
-  readonly takeOverAfterMs: Millis | undefined
-  readonly rejoin: Trigger
-  readonly activation: Trigger
-  readonly balancing: Trigger
-  readonly reads: ReadProof
-  readonly engine: EngineMode
-  readonly electionTimeoutMs: Millis
-  readonly heartbeatMs: Millis
-  readonly memoryMb: number | undefined
-  /** The address of the HTTP server. Undefined: this process has none. */
-  readonly http: Address | undefined
-  readonly httpHosts: readonly string[]
-  readonly otlp: string | undefined
-  readonly zipkin: string | undefined
-  readonly logLevel: LevelTable
-  readonly logFormat: LogFormat
-  readonly logErrors: 'hidden' | 'shown'
-  readonly logger: Logger | undefined
-  readonly entities: readonly EntityDefinition[]
-  readonly driver: FacetDriver | undefined
-  readonly drivers: FacetDrivers | undefined
+/** All options after parsing: complete, checked and consistent. `memory` has become `memoryMb`. */
+export type Settings = {
+  readonly [Name in Exclude<OptionName, 'memory'>]:
+    | OptionValues[Name]
+    | (Name extends keyof Defaults ? never : undefined)
+} & {
   /** False: the Troupe has only what `driver` or `drivers` name. */
   readonly hasEngine: boolean
 }
@@ -370,48 +326,13 @@ function parsedAs(kind: 'text' | 'number' | 'list' | 'object', text: string): un
 }
 
 function settle(given: Given): Settings {
-  const listen = given.listen ?? (given.join === undefined ? undefined : parseAddress(DEFAULT_LISTEN))
-  return {
-    dataDir: given.dataDir,
-    listen,
-    advertise: given.advertise,
-    join: given.join ?? [],
-    founders: given.founders,
-    connect: given.connect ?? [],
-    waitForClusterMs: given.waitForClusterMs ?? 0,
-    node: given.node,
-    cluster: given.cluster,
-    namespace: given.namespace ?? '',
-    secret: given.secret,
-    secretFile: given.secretFile,
-    tlsCertificate: given.tlsCertificate,
-    tlsKey: given.tlsKey,
-    tlsAuthority: given.tlsAuthority,
-    durability: given.durability ?? (given.dataDir === undefined ? 'memory' : 'disk'),
-    shards: given.shards ?? 16,
-    copies: given.copies,
-    takeOverAfterMs: given.takeOverAfterMs,
-    rejoin: given.rejoin ?? 'manual',
-    activation: given.activation ?? 'automatic',
-    balancing: given.balancing ?? 'automatic',
-    reads: given.reads ?? 'quorum',
-    engine: given.engine ?? 'thread',
-    electionTimeoutMs: given.electionTimeoutMs ?? 1000,
-    heartbeatMs: given.heartbeatMs ?? 50,
-    memoryMb: given.memory ?? given.memoryMb,
-    http: given.http,
-    httpHosts: given.httpHosts ?? [],
-    otlp: given.otlp,
-    zipkin: given.zipkin,
-    logLevel: given.logLevel ?? DEFAULT_LEVELS,
-    logFormat: given.logFormat ?? 'text',
-    logErrors: given.logErrors ?? 'hidden',
-    logger: given.logger,
-    entities: given.entities ?? [],
-    driver: given.driver,
-    drivers: given.drivers,
-    hasEngine: given.driver === undefined,
+  const defaults: Given = {
+    ...DEFAULTS,
+    ...(given.join && { listen: parseAddress(DEFAULT_LISTEN) }),
+    ...(given.dataDir === undefined && { durability: 'memory' }),
   }
+  const { memory, ...values } = Object.fromEntries(NAMES.map((name) => [name, given[name] ?? defaults[name]]))
+  return { ...values, memoryMb: memory ?? given.memoryMb, hasEngine: given.driver === undefined } as Settings
 }
 
 /** Whether the code sets an option of Troupe's own engine. */
