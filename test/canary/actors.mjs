@@ -109,7 +109,7 @@ export const ACTORS = [
   },
   {
     name: 'hand a shard over while a slow handler runs',
-    file: 'api/entity/owner/territory.js',
+    file: 'api/entity/owner/owned-shard.js',
     find: 'if (this.isIdle) { this.#close(to);',
     replace: 'if (true) { this.#close(to);',
     seeds: 40,
@@ -117,7 +117,7 @@ export const ACTORS = [
   },
   {
     name: 'close a shard until its slow handlers have ended',
-    file: 'api/entity/owner/territory.js',
+    file: 'api/entity/owner/owned-shard.js',
     find: '&& clock.now() < begun + QUIET_MS',
     replace: '',
     seeds: 40,

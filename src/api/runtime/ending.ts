@@ -7,7 +7,7 @@ import type { Aborts } from '../../call/aborts.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Program } from '../actor/process/program.ts'
 import { stopActors } from '../actor/process/stop.ts'
-import type { Programs } from '../actor/remote/programs.ts'
+import type { Programs } from '../actor/remote/peers.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import type { Working } from '../message/parts.ts'
 

@@ -1,8 +1,8 @@
 import { badArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { LETTER, Letter } from '../process/envelope.ts'
 import { Rejection } from '../process/exit-reason.ts'
-import { LETTER, Letter } from '../process/letter.ts'
 import { Self } from '../process/self.ts'
 import type { ActorSelf, Caller } from '../server/self.ts'
 

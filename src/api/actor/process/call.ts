@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../../base/time.ts'
 import type { DeadlineList, Deadlines, Expiring } from '../../../call/deadlines.ts'
-import { LETTER, Letter } from './letter.ts'
+import { LETTER, Letter } from './envelope.ts'
 
 /** An actor at one end of a call. */
 export interface Party {

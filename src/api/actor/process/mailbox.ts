@@ -1,6 +1,6 @@
 /** The letters that wait for a process, oldest first. */
 
-import { type Letter, weigh, weighNested } from './letter.ts'
+import { type Letter, weigh, weighNested } from './envelope.ts'
 
 /** The limits of a mailbox, as options of a definition. */
 export interface MailboxOptions {

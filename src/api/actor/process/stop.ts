@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../../base/time.ts'
 import { waitAtMost } from '../../data/waiting.ts'
-import { LETTER, Letter } from './letter.ts'
+import { LETTER, Letter } from './envelope.ts'
 import type { Process } from './process.ts'
 import type { Program } from './program.ts'
 import { referenceTo } from './reference.ts'

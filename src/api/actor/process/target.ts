@@ -6,8 +6,8 @@ import type { Aborts } from '../../../call/aborts.ts'
 import type { Deadlines } from '../../../call/deadlines.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import type { Call } from './call.ts'
+import type { Letter } from './envelope.ts'
 import { describeReason, type ExitReason } from './exit-reason.ts'
-import type { Letter } from './letter.ts'
 import type { Protocol } from './protocol.ts'
 
 /** The program in which a process runs, as the process uses it. */

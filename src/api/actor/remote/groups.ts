@@ -13,12 +13,12 @@ import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/cal
 import { checkName } from '../../data/name.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
-import { LETTER, Letter } from '../process/letter.ts'
+import { LETTER, Letter } from '../process/envelope.ts'
 import { targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
 import type { Connection } from './connection.ts'
 import { type ActorGroup, type Entry, type GroupChange, type GroupMembership, Members } from './group.ts'
-import type { Observer, Programs } from './programs.ts'
+import type { Observer, Programs } from './peers.ts'
 import { SIGNAL } from './signal.ts'
 
 /**

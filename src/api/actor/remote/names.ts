@@ -10,10 +10,10 @@ import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
 import { acquireLock, type Lock, type LockParts } from '../../data/lock/lock.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
-import { LETTER, Letter } from '../process/letter.ts'
+import { LETTER, Letter } from '../process/envelope.ts'
 import { referredTarget, targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
-import type { Programs } from './programs.ts'
+import type { Programs } from './peers.ts'
 
 /** How long the name of an actor stays taken after its program was killed. */
 const TTL_MS: Millis = 5000

@@ -1,7 +1,7 @@
 /** Processes of another program, and their links and monitors with the processes of this one. */
 
+import type { Letter } from '../process/envelope.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
-import type { Letter } from '../process/letter.ts'
 import { ANY_PROTOCOL, type Protocol } from '../process/protocol.ts'
 import type { Monitor, Target, World } from '../process/target.ts'
 import { type Sender, SIGNAL } from './signal.ts'

@@ -10,7 +10,7 @@ import { censusOf, findActors, type ProgramActors } from '../inspect/census.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Program } from '../process/program.ts'
 import type { Names } from './names.ts'
-import type { Programs } from './programs.ts'
+import type { Programs } from './peers.ts'
 import type { Questions } from './signal.ts'
 
 /** How long to wait for the answer of a program. After that, the program counts as silent. */

@@ -13,7 +13,7 @@ import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
 import { StoredEntities } from './collection.ts'
 import { type AnyHandle, type HandleMaker, handleMaker } from './handle.ts'
-import { Realm } from './realm.ts'
+import { Realm } from './router.ts'
 import { TimerWorker } from './timer-worker.ts'
 
 const MICROS = 1000

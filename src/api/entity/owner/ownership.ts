@@ -11,8 +11,8 @@ import type { EntityDefinition } from '../definition/entity.ts'
 import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { Offer, OtherProgram } from '../peer/program.ts'
 import { NearShards } from './near-shards.ts'
+import { Territory } from './owned-shard.ts'
 import { planOf } from './plan.ts'
-import { Territory } from './territory.ts'
 
 /**
  * How long the owner of a shard may be out of touch before another program takes over. A program that loses its locks
