@@ -4,7 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { createProgram } from '../api/actor/actors.ts'
 import { BLUEPRINT, type Spawnable } from '../api/actor/process/definition.ts'
 import type { Process } from '../api/actor/process/process.ts'
-import { Programs } from '../api/actor/remote/peers.ts'
+import { ActorPeers } from '../api/actor/remote/peers.ts'
 import { ActorReports } from '../api/actor/reports.ts'
 import { THREAD_MESSAGE_BYTES } from '../api/actor/thread/isolated-process.ts'
 import { TroupeError } from '../base/error.ts'
@@ -61,4 +61,4 @@ const program = createProgram({
   trackProcesses,
 })
 const peers = new ThreadPeers(new PortChannel(end))
-await new Programs(program, () => peers, THREAD_MESSAGE_BYTES).offer([definition])
+await new ActorPeers(program, () => peers, THREAD_MESSAGE_BYTES).offer([definition])

@@ -3,7 +3,7 @@
 import type { Clock, Millis, Scheduler } from '../../base/time.ts'
 import type { LogReport } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'
-import type { Letter } from './process/envelope.ts'
+import type { Envelope } from './process/envelope.ts'
 import { describeReason, type ExitReason, isOrderly } from './process/exit-reason.ts'
 import type { Process } from './process/process.ts'
 import type { KillCause, ProgramObserver } from './process/program.ts'
@@ -84,8 +84,8 @@ export class ActorReports implements ProgramObserver {
     })
   }
 
-  discarded(letter: Letter, { type }: Pick<Target, 'type'>, why: string): void {
-    const subject = letter.name === '' ? 'a message' : `\`${letter.name}\``
+  discarded(envelope: Envelope, { type }: Pick<Target, 'type'>, why: string): void {
+    const subject = envelope.name === '' ? 'a message' : `\`${envelope.name}\``
     const message = `${subject} for ${type} is lost: ${why}`
     this.#report({ level: 'warn', module: `actor:${type}`, code: 'DEAD_LETTER', message })
   }

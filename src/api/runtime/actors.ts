@@ -6,10 +6,10 @@ import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
 import type { HandlersOf, Spawnable } from '../actor/process/definition.ts'
 import type { SpawnOptions } from '../actor/process/spawn.ts'
 import type { ActorGroup } from '../actor/remote/group.ts'
-import { Groups } from '../actor/remote/groups.ts'
-import type { Names } from '../actor/remote/names.ts'
-import type { ProgramInfo, Programs } from '../actor/remote/peers.ts'
-import type { Survey } from '../actor/remote/survey.ts'
+import { ActorGroups } from '../actor/remote/groups.ts'
+import type { GlobalNames } from '../actor/remote/names.ts'
+import type { ActorPeers, ProgramInfo } from '../actor/remote/peers.ts'
+import type { ActorSurvey } from '../actor/remote/survey.ts'
 import { NO_OPTIONS } from '../data/call.ts'
 import type { Lock } from '../data/lock/lock.ts'
 import type { MessageParts } from '../message/parts.ts'
@@ -99,9 +99,13 @@ export interface TroupeActors {
 
 export function actorCalls(
   { ending, closed, succession }: MessageParts & { readonly closed: AbortSignal },
-  { programs, names, survey }: { readonly programs: Programs; readonly names: Names; readonly survey: Survey },
+  {
+    programs,
+    names,
+    survey,
+  }: { readonly programs: ActorPeers; readonly names: GlobalNames; readonly survey: ActorSurvey },
 ): TroupeActors {
-  const groups = new Groups(programs, closed)
+  const groups = new ActorGroups(programs, closed)
   // The casts to `never` leave it to the interface to say which calls and messages belong to a definition or a group.
   return {
     list: (options = NO_OPTIONS) => survey.actors(options),

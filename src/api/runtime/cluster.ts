@@ -6,7 +6,7 @@ import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { MovePlan } from '../../contract/model/moves.ts'
 import type { MapSize } from '../../contract/model/status.ts'
 import type { LogLevel } from '../../telemetry/log/event.ts'
-import type { Survey } from '../actor/remote/survey.ts'
+import type { ActorSurvey } from '../actor/remote/survey.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../data/call.ts'
 import { type LockState, lockState } from '../data/lock/lock.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
@@ -189,7 +189,7 @@ export interface TroupeCluster {
   locks(options?: CallOptions): Promise<readonly LockState[]>
 }
 
-export function clusterCalls(parts: HandleParts, programs: Survey): TroupeCluster {
+export function clusterCalls(parts: HandleParts, programs: ActorSurvey): TroupeCluster {
   const { driver } = parts
   const nodes = new NodeSurvey(driver, parts.clock)
   return {

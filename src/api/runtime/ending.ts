@@ -7,7 +7,7 @@ import type { Aborts } from '../../call/aborts.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Program } from '../actor/process/program.ts'
 import { stopActors } from '../actor/process/stop.ts'
-import type { Programs } from '../actor/remote/peers.ts'
+import type { ActorPeers } from '../actor/remote/peers.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import type { Working } from '../message/parts.ts'
 
@@ -15,7 +15,7 @@ import type { Working } from '../message/parts.ts'
 interface Running {
   readonly driver: Pick<CompleteDriver, 'settled' | 'close'>
   readonly actors: Program
-  readonly programs: Pick<Programs, 'leave'>
+  readonly programs: Pick<ActorPeers, 'leave'>
 }
 
 export interface EndingPorts extends TimePorts {

@@ -16,9 +16,9 @@ import type { HandlersOf, ProcessBody, Spawnable } from '../actor/process/defini
 import type { Program } from '../actor/process/program.ts'
 import { referenceTo } from '../actor/process/reference.ts'
 import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts'
-import { Names } from '../actor/remote/names.ts'
-import { Programs } from '../actor/remote/peers.ts'
-import { Survey } from '../actor/remote/survey.ts'
+import { GlobalNames } from '../actor/remote/names.ts'
+import { ActorPeers } from '../actor/remote/peers.ts'
+import { ActorSurvey } from '../actor/remote/survey.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
 import {
@@ -94,8 +94,8 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly #handleParts: HandleParts & EntityParts
   readonly #ending: Ending
   readonly #actors: Program
-  readonly #programs: Programs
-  readonly #names: Names
+  readonly #programs: ActorPeers
+  readonly #names: GlobalNames
   #isShared = false
   readonly #health: HealthChecks
   readonly #metrics: Metrics
@@ -142,9 +142,9 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       retire: () => parts.retire?.() ?? false,
     })
     this.#actors = createProgram({ ...parts, tracer: this.#tracer, handlers: this.#handleParts.handlers })
-    this.#programs = new Programs(this.#actors, () => this.#driver.peers, undefined, parts.room)
-    this.#names = new Names(this.#programs, this.#driver)
-    const survey = new Survey(this.#actors, this.#programs, this.#names)
+    this.#programs = new ActorPeers(this.#actors, () => this.#driver.peers, undefined, parts.room)
+    this.#names = new GlobalNames(this.#programs, this.#driver)
+    const survey = new ActorSurvey(this.#actors, this.#programs, this.#names)
     this.cluster = clusterCalls(this.#handleParts, survey)
     this.actors = callable(
       'actors',

@@ -1,7 +1,7 @@
 import { badArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
-import { LETTER, Letter } from '../process/envelope.ts'
+import { ENVELOPE, Envelope } from '../process/envelope.ts'
 import { Rejection } from '../process/exit-reason.ts'
 import { Self } from '../process/self.ts'
 import type { ActorSelf, Caller } from '../server/self.ts'
@@ -238,7 +238,7 @@ export class Machine {
 
   #discard({ name, given }: Queued, why: string): void {
     const process = Self.processOf(this.self)
-    process.world.discard(new Letter(LETTER.cast, name, given), process, why)
+    process.world.discard(new Envelope(ENVELOPE.cast, name, given), process, why)
   }
 
   #insert(events: readonly Queued[]): void {

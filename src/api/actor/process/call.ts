@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../../base/time.ts'
 import type { DeadlineList, Deadlines, Expiring } from '../../../call/deadlines.ts'
-import { LETTER, Letter } from './envelope.ts'
+import { ENVELOPE, Envelope } from './envelope.ts'
 
 /** An actor at one end of a call. */
 export interface Party {
@@ -14,7 +14,7 @@ export interface Party {
  * A call between actors. It is settled once: by a reply, an error, the end of its target, a timeout or its caller's
  * signal.
  */
-export class Call extends Letter implements Expiring {
+export class Call extends Envelope implements Expiring {
   isSettled = false
   /** The actor that waits for the reply, if it is known. `target` is the actor that owes the reply. */
   caller: Party | undefined = undefined
@@ -37,7 +37,7 @@ export class Call extends Letter implements Expiring {
     resolve: (value: unknown) => void,
     reject: (reason: unknown) => void,
   ) {
-    super(LETTER.call, name, given)
+    super(ENVELOPE.call, name, given)
     this.#resolve = resolve
     this.#reject = reject
   }

@@ -1,6 +1,6 @@
-/** The letters that wait for a process, oldest first. */
+/** The messages that wait for a process, oldest first. */
 
-import { type Letter, weigh, weighNested } from './envelope.ts'
+import { type Envelope, weigh, weighNested } from './envelope.ts'
 
 /** The limits of a mailbox, as options of a definition. */
 export interface MailboxOptions {
@@ -17,21 +17,21 @@ export type MailboxRules = Required<MailboxOptions>
 
 export const DEFAULT_MAILBOX: MailboxRules = { count: 1_000_000, bytes: 2 ** 28, overflow: 'reject' }
 
-/** A place in a mailbox, which is valid until a letter is taken. */
+/** A place in a mailbox, which is valid until a message is taken. */
 export interface Mark {
-  readonly last: Letter | undefined
+  readonly last: Envelope | undefined
   readonly removals: number
 }
 
 export class Mailbox {
   count = 0
   #bytes = 0
-  #first: Letter | undefined = undefined
-  #last: Letter | undefined = undefined
-  /** How many letters were taken from the mailbox. A {@link Mark} is valid while this number stays the same. */
+  #first: Envelope | undefined = undefined
+  #last: Envelope | undefined = undefined
+  /** How many messages were taken from the mailbox. A {@link Mark} is valid while this number stays the same. */
   removals = 0
 
-  get first(): Letter | undefined {
+  get first(): Envelope | undefined {
     return this.#first
   }
 
@@ -39,24 +39,24 @@ export class Mailbox {
     return this.count < count && this.#bytes < bytes
   }
 
-  push(letter: Letter, now: number): void {
-    // Take the time for a closer look only if the receiver is behind: a letter of an earlier turn still waits.
+  push(envelope: Envelope, now: number): void {
+    // Take the time for a closer look only if the receiver is behind: a message of an earlier turn still waits.
     const isBehind = this.#first !== undefined && this.#first.since !== now
-    if (letter.bytes === 0) letter.bytes = isBehind ? weighNested(letter.content) : weigh(letter.content)
-    letter.since = now
-    if (this.#last === undefined) this.#first = letter
-    else this.#last.next = letter
-    this.#last = letter
+    if (envelope.bytes === 0) envelope.bytes = isBehind ? weighNested(envelope.content) : weigh(envelope.content)
+    envelope.since = now
+    if (this.#last === undefined) this.#first = envelope
+    else this.#last.next = envelope
+    this.#last = envelope
     this.count++
-    this.#bytes += letter.bytes
+    this.#bytes += envelope.bytes
   }
 
-  shift(): Letter | undefined {
-    const letter = this.#first
-    if (letter === undefined) return undefined
-    this.#first = letter.next
-    if (letter.next === undefined) this.#last = undefined
-    return this.#taken(letter)
+  shift(): Envelope | undefined {
+    const envelope = this.#first
+    if (envelope === undefined) return undefined
+    this.#first = envelope.next
+    if (envelope.next === undefined) this.#last = undefined
+    return this.#taken(envelope)
   }
 
   /** The present end of the mailbox, from which a later `take` can go on. */
@@ -65,31 +65,31 @@ export class Mailbox {
   }
 
   /**
-   * Takes the oldest letter that `fits`; the others keep their order.
+   * Takes the oldest message that `fits`; the others keep their order.
    *
-   * @param seen the end of the mailbox when nothing fitted before, so that those letters are not tried again
+   * @param seen the end of the mailbox when nothing fitted before, so that those messages are not tried again
    */
-  take(fits: (letter: Letter) => boolean, seen?: Mark): Letter | undefined {
+  take(fits: (envelope: Envelope) => boolean, seen?: Mark): Envelope | undefined {
     let before = seen?.removals === this.removals ? seen.last : undefined
     for (
-      let letter = before === undefined ? this.#first : before.next;
-      letter !== undefined;
-      before = letter, letter = letter.next
+      let envelope = before === undefined ? this.#first : before.next;
+      envelope !== undefined;
+      before = envelope, envelope = envelope.next
     ) {
-      if (!fits(letter)) continue
+      if (!fits(envelope)) continue
       if (before === undefined) return this.shift()
-      before.next = letter.next
-      if (letter.next === undefined) this.#last = before
-      return this.#taken(letter)
+      before.next = envelope.next
+      if (envelope.next === undefined) this.#last = before
+      return this.#taken(envelope)
     }
     return undefined
   }
 
-  #taken(letter: Letter): Letter {
-    letter.next = undefined
+  #taken(envelope: Envelope): Envelope {
+    envelope.next = undefined
     this.count--
     this.removals++
-    this.#bytes -= letter.bytes
-    return letter
+    this.#bytes -= envelope.bytes
+    return envelope
   }
 }

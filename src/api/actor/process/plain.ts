@@ -6,7 +6,7 @@ import type { Millis, Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { Call } from './call.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
-import { LETTER, type Letter } from './envelope.ts'
+import { ENVELOPE, type Envelope } from './envelope.ts'
 import { type ExitReason, reasonOf } from './exit-reason.ts'
 import { DEFAULT_MAILBOX, type Mark } from './mailbox.ts'
 import { Process, type ProcessKind } from './process.ts'
@@ -20,23 +20,23 @@ export class ActorRequest {
   readonly name: string
   /** The arguments that the caller has passed. */
   readonly given: readonly unknown[]
-  readonly #letter: Letter
+  readonly #envelope: Envelope
 
   /** @internal */
-  constructor(letter: Letter) {
-    this.name = letter.name
-    this.given = letter.content as readonly unknown[]
-    this.#letter = letter
+  constructor(envelope: Envelope) {
+    this.name = envelope.name
+    this.given = envelope.content as readonly unknown[]
+    this.#envelope = envelope
   }
 
   /** Replies to the caller. Does nothing for a cast, after the first reply, and after the end of the process. */
   reply(value: unknown): void {
-    if (this.#letter instanceof Call) this.#letter.reply(value)
+    if (this.#envelope instanceof Call) this.#envelope.reply(value)
   }
 
   /** Lets the caller's promise reject with this error. */
   fail(error: Error): void {
-    if (this.#letter instanceof Call) this.#letter.fail(error)
+    if (this.#envelope instanceof Call) this.#envelope.fail(error)
   }
 }
 
@@ -115,10 +115,10 @@ class PlainProcess extends Process {
     this.schedule()
   }
 
-  override deliver(letter: Letter): void {
+  override deliver(envelope: Envelope): void {
     // A process without handlers has no clean-up, so `stop` ends it like a signal.
-    if (letter.kind === LETTER.stop) this.end(letter.content)
-    else super.deliver(letter)
+    if (envelope.kind === ENVELOPE.stop) this.end(envelope.content)
+    else super.deliver(envelope)
   }
 
   turn(): void {
@@ -131,14 +131,14 @@ class PlainProcess extends Process {
     const receiver = this.#receiver
     if (receiver === undefined) return
     try {
-      const letter = this.#find(receiver.fits, receiver.seen)
-      if (letter === undefined) {
+      const envelope = this.#find(receiver.fits, receiver.seen)
+      if (envelope === undefined) {
         receiver.seen = this.mailbox.mark
         this.phase = 'idle'
         return
       }
       this.#settle(receiver)
-      const message = messageOf(letter)
+      const message = messageOf(envelope)
       receiver.resolve(receiver.isIterating ? { done: false, value: message } : message)
     } catch (thrown) {
       this.#settle(receiver)
@@ -187,8 +187,8 @@ class PlainProcess extends Process {
   }
 
   take(fits: Receiver['fits']): unknown {
-    const letter = this.#find(fits)
-    return letter === undefined ? undefined : messageOf(letter)
+    const envelope = this.#find(fits)
+    return envelope === undefined ? undefined : messageOf(envelope)
   }
 
   protected release(reason: ExitReason): void {
@@ -225,13 +225,13 @@ class PlainProcess extends Process {
     if (!this.hasEnded) this.phase = 'busy'
   }
 
-  #find(fits: Receiver['fits'], seen?: Mark): Letter | undefined {
+  #find(fits: Receiver['fits'], seen?: Mark): Envelope | undefined {
     const { mailbox } = this
     for (;;) {
-      const letter = fits === undefined ? mailbox.shift() : mailbox.take((each) => fits(messageOf(each)), seen)
-      if (!(letter instanceof Call)) return letter
-      if (!letter.isSettled) return this.#keep(letter)
-      this.world.discard(letter, this, 'its caller does not wait any more')
+      const envelope = fits === undefined ? mailbox.shift() : mailbox.take((each) => fits(messageOf(each)), seen)
+      if (!(envelope instanceof Call)) return envelope
+      if (!envelope.isSettled) return this.#keep(envelope)
+      this.world.discard(envelope, this, 'its caller does not wait any more')
     }
   }
 
@@ -251,8 +251,10 @@ export function plainBlueprint(body: ProcessBody): Blueprint {
   }
 }
 
-function messageOf(letter: Letter): unknown {
-  return letter.kind === LETTER.call || letter.kind === LETTER.cast ? new ActorRequest(letter) : letter.content
+function messageOf(envelope: Envelope): unknown {
+  return envelope.kind === ENVELOPE.call || envelope.kind === ENVELOPE.cast
+    ? new ActorRequest(envelope)
+    : envelope.content
 }
 
 function secondReceiver(): TroupeError {

@@ -1,9 +1,9 @@
-/** A process: a mailbox, links, monitors and an end. Subclasses handle the letters. */
+/** A process: a mailbox, links, monitors and an end. Subclasses handle the messages. */
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { Call } from './call.ts'
-import { LETTER, Letter } from './envelope.ts'
+import { ENVELOPE, Envelope } from './envelope.ts'
 import { type ExitReason, isOrderly, readable } from './exit-reason.ts'
 import { Mailbox, type MailboxRules } from './mailbox.ts'
 import { DownSignal, ExitSignal } from './notice.ts'
@@ -63,11 +63,11 @@ export interface ProcessKind {
   readonly mailbox: MailboxRules
 }
 
-/** The state of a process. `idle`: it runs as soon as a letter comes. `busy`: its code runs, or waits for a promise. */
+/** The state of a process. `idle`: it runs as soon as a message comes. `busy`: its code runs, or waits for a promise. */
 type Phase = 'starting' | 'idle' | 'scheduled' | 'busy' | 'ended'
 
 /**
- * Invariant: once a process has ended it has no links, monitors, timers or letters, and nothing that it does reaches
+ * Invariant: once a process has ended it has no links, monitors, timers or messages, and nothing that it does reaches
  * others.
  */
 export abstract class Process implements Target {
@@ -136,26 +136,26 @@ export abstract class Process implements Target {
     return false
   }
 
-  /** Prepares the process for its first letter. If this throws or rejects, the process has never run. */
+  /** Prepares the process for its first message. If this throws or rejects, the process has never run. */
   abstract start(input: unknown): unknown
 
-  /** Called when the start has succeeded: from now on the process handles letters. */
+  /** Called when the start has succeeded: from now on the process handles messages. */
   abstract started(): void
 
-  /** Handles some letters, then returns. If it leaves letters, it schedules itself again. */
+  /** Handles some messages, then returns. If it leaves messages, it schedules itself again. */
   abstract turn(): void
 
   /** Ends the open work of the subclass, such as calls without a reply. */
   protected abstract release(reason: ExitReason): void
 
-  deliver(letter: Letter): void {
+  deliver(envelope: Envelope): void {
     if (this.phase === 'ended') {
-      this.#return(letter, 'noproc')
+      this.#return(envelope, 'noproc')
       return
     }
     const { mailbox } = this.#kind
-    if (!letter.isNotice && !this.mailbox.hasRoom(mailbox) && !this.#makeRoom(letter)) return
-    this.mailbox.push(letter, this.#kind.home.turnTime())
+    if (!envelope.isNotice && !this.mailbox.hasRoom(mailbox) && !this.#makeRoom(envelope)) return
+    this.mailbox.push(envelope, this.#kind.home.turnTime())
     if (this.phase === 'idle') this.schedule()
   }
 
@@ -223,7 +223,7 @@ export abstract class Process implements Target {
       target: target ?? this,
       down: (reason) => {
         if (this.#watched?.delete(monitor) === true)
-          this.deliver(new Letter(LETTER.down, '', new DownSignal(monitor, { from: target, name, reason })))
+          this.deliver(new Envelope(ENVELOPE.down, '', new DownSignal(monitor, { from: target, name, reason })))
       },
     }
     this.#watched ??= new Set()
@@ -288,8 +288,8 @@ export abstract class Process implements Target {
     this.parent = undefined
     this.#ending?.abort(endedError(this, reason, 'failed'))
     this.release(reason)
-    for (let letter = this.mailbox.shift(); letter !== undefined; letter = this.mailbox.shift()) {
-      this.#return(letter, reason)
+    for (let envelope = this.mailbox.shift(); envelope !== undefined; envelope = this.mailbox.shift()) {
+      this.#return(envelope, reason)
     }
     const links = this.#links
     this.#links = undefined
@@ -302,14 +302,14 @@ export abstract class Process implements Target {
   }
 
   #signal(from: Target | undefined, reason: ExitReason): void {
-    if (this.trapsExits) this.deliver(new Letter(LETTER.exit, '', new ExitSignal(from, reason)))
+    if (this.trapsExits) this.deliver(new Envelope(ENVELOPE.exit, '', new ExitSignal(from, reason)))
     else this.end(reason)
   }
 
-  #makeRoom(letter: Letter): boolean {
+  #makeRoom(envelope: Envelope): boolean {
     const { mailbox } = this.#kind
     if (mailbox.overflow === 'reject') {
-      this.#drop(letter)
+      this.#drop(envelope)
       return false
     }
     while (!this.mailbox.hasRoom(mailbox)) {
@@ -320,15 +320,15 @@ export abstract class Process implements Target {
     return true
   }
 
-  #drop(letter: Letter): void {
-    if (letter instanceof Call) letter.fail(fullError(this))
-    else this.#kind.home.discard(letter, this, 'its mailbox is full')
+  #drop(envelope: Envelope): void {
+    if (envelope instanceof Call) envelope.fail(fullError(this))
+    else this.#kind.home.discard(envelope, this, 'its mailbox is full')
   }
 
-  /** Returns an error to the sender of a letter that nobody will handle, because the process has ended. */
-  #return(letter: Letter, reason: ExitReason): void {
-    if (letter instanceof Call) letter.fail(endedError(this, reason, 'failed', this.reason))
-    else if (!letter.isNotice) this.#kind.home.discard(letter, this, 'it has ended')
+  /** Returns an error to the sender of a message that nobody will handle, because the process has ended. */
+  #return(envelope: Envelope, reason: ExitReason): void {
+    if (envelope instanceof Call) envelope.fail(endedError(this, reason, 'failed', this.reason))
+    else if (!envelope.isNotice) this.#kind.home.discard(envelope, this, 'it has ended')
   }
 }
 

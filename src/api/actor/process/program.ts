@@ -12,7 +12,7 @@ import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import type { Call, Party } from './call.ts'
 import { hopelessCall, waitingCalls, waitingCycle } from './deadlock.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
-import type { Letter } from './envelope.ts'
+import type { Envelope } from './envelope.ts'
 import type { ExitReason } from './exit-reason.ts'
 import { Losses } from './lost-messages.ts'
 import type { Home, Isolate, Process, ProcessKind, Tally } from './process.ts'
@@ -21,7 +21,7 @@ import type { Target } from './target.ts'
 /** How long processes run before the event loop gets a turn for input and timers. */
 const TURN_MS: Millis = 4
 /**
- * The most turns of processes and letters between two looks at the clock. The first looks in a turn of the event loop
+ * The most turns of processes and messages between two looks at the clock. The first looks in a turn of the event loop
  * come sooner, so that slow handlers are noticed at once.
  */
 const STEPS_PER_LOOK = 32
@@ -51,7 +51,7 @@ export interface ProgramObserver {
   /** Called in addition for an actor that could not clean up at an orderly stop. */
   killed?(type: string, cause: KillCause): void
   /** Called when a message was lost, because nobody will handle it. */
-  discarded(letter: Letter, target: Pick<Target, 'type'>, why: string): void
+  discarded(envelope: Envelope, target: Pick<Target, 'type'>, why: string): void
 }
 
 /**
@@ -81,7 +81,7 @@ export interface ProgramPorts {
 }
 
 /**
- * Gives turns to the processes that have letters, in the order in which they became ready. Handlers run outside of the
+ * Gives turns to the processes that have messages, in the order in which they became ready. Handlers run outside of the
  * caller's stack, and the event loop gets a turn every few milliseconds however many messages wait.
  */
 export class Program implements Home {
@@ -106,7 +106,7 @@ export class Program implements Home {
   #ready: Process[] = []
   /** The position in `#ready` of the process that runs next. */
   #next = 0
-  /** How many turns of processes and letters this turn of the event loop has had. */
+  /** How many turns of processes and messages this turn of the event loop has had. */
   #steps = 0
   /** The value of `#steps` from which on the clock is read again. */
   #nextLook = 0
@@ -282,8 +282,8 @@ export class Program implements Home {
     return false
   }
 
-  /** How long ago a letter has arrived. */
-  ageOf({ since }: Letter): Millis {
+  /** How long ago a message has arrived. */
+  ageOf({ since }: Envelope): Millis {
     return (this.clock.now() - since) >>> 0
   }
 
@@ -291,9 +291,9 @@ export class Program implements Home {
     this.ports.handlers?.sampled(type, duration)
   }
 
-  discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void {
-    this.losses.add(target.type, letter.name, why, this.clock.wallTime())
-    this.observer.discarded(letter, target, why)
+  discard(envelope: Envelope, target: Pick<Target, 'type'>, why: string): void {
+    this.losses.add(target.type, envelope.name, why, this.clock.wallTime())
+    this.observer.discarded(envelope, target, why)
   }
 
   /**

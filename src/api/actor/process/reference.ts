@@ -6,7 +6,7 @@ import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import { checkSignal } from '../../data/call.ts'
 import type { ActorCallOptions, ActorRef, Calls, Casts, Handlers } from './actor-ref.ts'
 import { Call } from './call.ts'
-import { LETTER, Letter, type LetterTrace } from './envelope.ts'
+import { ENVELOPE, Envelope, type EnvelopeTrace } from './envelope.ts'
 import type { ExitReason } from './exit-reason.ts'
 import type { Sender } from './protocol.ts'
 import { endedError, type Monitor, type Target } from './target.ts'
@@ -74,7 +74,7 @@ class Reference implements ActorRef, Sender {
     return span.follow(this.#ask(name, given, { scope: { ...span.context, steps: scope.steps }, at: tracer.now }))
   }
 
-  #ask(name: string, given: readonly unknown[], trace?: LetterTrace): Promise<unknown> {
+  #ask(name: string, given: readonly unknown[], trace?: EnvelopeTrace): Promise<unknown> {
     const { target } = this
     return new Promise((resolve, reject) => {
       const call = new Call(name, given, resolve, reject)
@@ -88,19 +88,19 @@ class Reference implements ActorRef, Sender {
   }
 
   tell(name: string, given: readonly unknown[]): void {
-    this.#post(new Letter(LETTER.cast, name, given))
+    this.#post(new Envelope(ENVELOPE.cast, name, given))
   }
 
   send(message: unknown): void {
-    this.#post(new Letter(LETTER.message, '', message))
+    this.#post(new Envelope(ENVELOPE.message, '', message))
   }
 
-  #post(letter: Letter): void {
+  #post(envelope: Envelope): void {
     const { tracer } = this.target.world
     const present = tracer?.scope
     const scope = present && nextStep(present)
-    if (tracer !== undefined && scope !== undefined) letter.trace = { scope, at: tracer.now }
-    this.target.deliver(letter)
+    if (tracer !== undefined && scope !== undefined) envelope.trace = { scope, at: tracer.now }
+    this.target.deliver(envelope)
   }
 
   async stop(reason: ExitReason = 'normal', options: ActorCallOptions = NO_LIMIT): Promise<void> {
@@ -109,7 +109,7 @@ class Reference implements ActorRef, Sender {
     checkOptions('stop', options)
     options.signal?.throwIfAborted()
     const ended = this.ended(options)
-    this.target.deliver(new Letter(LETTER.stop, '', reason))
+    this.target.deliver(new Envelope(ENVELOPE.stop, '', reason))
     const actual = await ended
     if (!isSame(actual, reason)) throw endedError(this.target, actual, 'unknown')
   }

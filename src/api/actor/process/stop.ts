@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../../base/time.ts'
 import { waitAtMost } from '../../data/waiting.ts'
-import { LETTER, Letter } from './envelope.ts'
+import { ENVELOPE, Envelope } from './envelope.ts'
 import type { Process } from './process.ts'
 import type { Program } from './program.ts'
 import { referenceTo } from './reference.ts'
@@ -51,6 +51,6 @@ function byType(processes: Iterable<Process>): Process[][] {
 
 function stop(process: Process): Promise<unknown> {
   const ended = referenceTo(process).ended()
-  process.deliver(new Letter(LETTER.stop, '', 'shutdown'))
+  process.deliver(new Envelope(ENVELOPE.stop, '', 'shutdown'))
   return ended
 }

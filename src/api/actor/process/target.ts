@@ -6,7 +6,7 @@ import type { Aborts } from '../../../call/aborts.ts'
 import type { Deadlines } from '../../../call/deadlines.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import type { Call } from './call.ts'
-import type { Letter } from './envelope.ts'
+import type { Envelope } from './envelope.ts'
 import { describeReason, type ExitReason } from './exit-reason.ts'
 import type { Protocol } from './protocol.ts'
 
@@ -26,7 +26,7 @@ export interface World {
    */
   hopeless(target: Target, name: string): TroupeError | undefined
   /** Counts a message that nobody will handle. */
-  discard(letter: Letter, target: Pick<Target, 'type'>, why: string): void
+  discard(envelope: Envelope, target: Pick<Target, 'type'>, why: string): void
 }
 
 /** A monitor runs `down` once, when its target has ended. */
@@ -49,8 +49,8 @@ export interface Target {
   readonly protocol: Protocol
   /** Made by `referenceTo`, so that a process has one reference. */
   reference: object | undefined
-  /** Appends a letter to the mailbox of the process. */
-  deliver(letter: Letter): void
+  /** Appends a message to the mailbox of the process. */
+  deliver(envelope: Envelope): void
   /** Sends the process an exit signal. `from` is undefined if no process has sent it. */
   exit(from: Target | undefined, reason: ExitReason): void
   addLink(other: Target): void

@@ -8,7 +8,7 @@ import { atDeadline } from '../../../call/deadlines.ts'
 import type { Peer } from '../../../contract/contract.ts'
 import { decodeTrace, encodeTrace } from '../../../telemetry/trace/headers.ts'
 import { Call } from '../process/call.ts'
-import { LETTER_BYTES, Letter, type LetterTrace } from '../process/envelope.ts'
+import { ENVELOPE_BYTES, Envelope, type EnvelopeTrace } from '../process/envelope.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
 import { Process } from '../process/process.ts'
 import { endedError, type World } from '../process/target.ts'
@@ -99,27 +99,27 @@ export class Connection implements Carrier {
     return process
   }
 
-  deliver(to: RemoteProcess, letter: Letter): void {
-    const call = letter instanceof Call ? letter : undefined
+  deliver(to: RemoteProcess, envelope: Envelope): void {
+    const call = envelope instanceof Call ? envelope : undefined
     let content: Uint8Array
     try {
       if (!this.canSend()) throw endedError(to, this.absence, 'failed')
       if (!this.wire.hasRoom) throw fullError(this.program)
-      content = this.#ports.codec.encode(letter.content)
+      content = this.#ports.codec.encode(envelope.content)
     } catch (error) {
       if (call !== undefined) call.fail(unsentError(error, `the call of \`${call.name}\` to`, to, 'failed'))
-      else this.world.discard(letter, to, error instanceof Error ? error.message : 'it cannot be sent')
+      else this.world.discard(envelope, to, error instanceof Error ? error.message : 'it cannot be sent')
       return
     }
-    const writer = this.wire.begin(call === undefined ? SIGNAL.letter : SIGNAL.call)
+    const writer = this.wire.begin(call === undefined ? SIGNAL.message : SIGNAL.call)
     writer.u53(to.number)
-    if (call === undefined) writer.u8(letter.kind)
+    if (call === undefined) writer.u8(envelope.kind)
     else {
       writer.u32(this.wire.addCall(call, to))
       writer.u53(call.caller instanceof Process ? call.caller.number : 0)
     }
-    writer.blob(encodeTrace(letter.trace?.scope))
-    writer.text(letter.name)
+    writer.blob(encodeTrace(envelope.trace?.scope))
+    writer.text(envelope.name)
     this.wire.send(content)
   }
 
@@ -162,8 +162,8 @@ export class Connection implements Carrier {
     const number = readNumber(reader, type)
     const { wire, links } = this
     switch (type) {
-      case SIGNAL.letter:
-        this.#letter(number, reader)
+      case SIGNAL.message:
+        this.#message(number, reader)
         break
       case SIGNAL.call:
         this.#call(number, reader)
@@ -207,16 +207,16 @@ export class Connection implements Carrier {
     else call?.fail(value)
   }
 
-  #letter(to: number, reader: ByteReader): void {
+  #message(to: number, reader: ByteReader): void {
     const bytes = reader.remaining
     const kind = reader.u8()
     const trace = this.#trace(reader)
-    const letter = new Letter(kind, reader.text(), this.#value(reader))
-    letter.trace = trace
-    letter.bytes = LETTER_BYTES + bytes
+    const envelope = new Envelope(kind, reader.text(), this.#value(reader))
+    envelope.trace = trace
+    envelope.bytes = ENVELOPE_BYTES + bytes
     const near = this.#ports.exports.find(to)
-    if (near !== undefined) near.deliver(letter)
-    else if (!letter.isNotice) this.world.discard(letter, FORGOTTEN, 'it has ended')
+    if (near !== undefined) near.deliver(envelope)
+    else if (!envelope.isNotice) this.world.discard(envelope, FORGOTTEN, 'it has ended')
   }
 
   #call(to: number, reader: ByteReader): void {
@@ -228,7 +228,7 @@ export class Connection implements Carrier {
       const bytes = reader.remaining
       const call = this.wire.accept(number, reader.text(), this.#value(reader) as readonly unknown[], near)
       call.trace = trace
-      call.bytes = LETTER_BYTES + bytes
+      call.bytes = ENVELOPE_BYTES + bytes
       call.caller = caller
       call.target = near
       // Only a caller that this program knows can be part of a deadlock with its actors. Its program ends the call.
@@ -239,7 +239,7 @@ export class Connection implements Carrier {
     this.wire.sendAbout(SIGNAL.missing, number)
   }
 
-  #trace(reader: ByteReader): LetterTrace | undefined {
+  #trace(reader: ByteReader): EnvelopeTrace | undefined {
     const scope = decodeTrace(reader.blob())
     return scope && { scope, at: this.world.clock.now() }
   }

@@ -67,7 +67,7 @@ export interface Entry extends GroupMember {
 }
 
 /** The members of one group. */
-export class Members {
+export class GroupMembers {
   /** Members of this program, by the number of the membership. */
   readonly own: Map<number, Entry> = new Map()
   /** Members of other programs, by the program's name. Programs without members are removed. */

@@ -13,12 +13,12 @@ import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/cal
 import { checkName } from '../../data/name.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
-import { LETTER, Letter } from '../process/envelope.ts'
+import { ENVELOPE, Envelope } from '../process/envelope.ts'
 import { targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
 import type { Connection } from './connection.ts'
-import { type ActorGroup, type Entry, type GroupChange, type GroupMembership, Members } from './group.ts'
-import type { Observer, Programs } from './peers.ts'
+import { type ActorGroup, type Entry, type GroupChange, GroupMembers, type GroupMembership } from './group.ts'
+import type { ActorPeers, Observer } from './peers.ts'
 import { SIGNAL } from './signal.ts'
 
 /**
@@ -64,10 +64,10 @@ interface Far {
   grace: Timer | undefined
 }
 
-export class Groups implements Observer {
-  readonly #programs: Programs
+export class ActorGroups implements Observer {
+  readonly #programs: ActorPeers
   readonly #closing: AbortSignal
-  readonly #groups = new Map<string, Members>()
+  readonly #groups = new Map<string, GroupMembers>()
   readonly #fars = new Map<string, Far>()
   #listing: Promise<void> | undefined
   #isReady = false
@@ -78,7 +78,7 @@ export class Groups implements Observer {
   #told: Promise<void> | undefined
   #last = 0
 
-  constructor(programs: Programs, closing: AbortSignal) {
+  constructor(programs: ActorPeers, closing: AbortSignal) {
     this.#programs = programs
     this.#closing = closing
     programs.observer = this
@@ -224,7 +224,7 @@ export class Groups implements Observer {
       for (const program of others.keys()) {
         const connection = this.#fars.get(program)?.connection
         if (connection?.wire.hasRoom === true) connection.tell(SIGNAL.group, content)
-        else this.#programs.world.discard(new Letter(LETTER.message, '', message), GROUP, lossOf(connection))
+        else this.#programs.world.discard(new Envelope(ENVELOPE.message, '', message), GROUP, lossOf(connection))
       }
     }
     this.#deliver(group, message, except)
@@ -234,7 +234,7 @@ export class Groups implements Observer {
   #deliver(group: string, message: unknown, except: ActorRef | undefined): void {
     const spared = except === undefined ? undefined : targetOf(except, 'except')
     for (const target of this.#groups.get(group)?.targets.keys() ?? []) {
-      if (target !== spared) target.deliver(new Letter(LETTER.message, '', message))
+      if (target !== spared) target.deliver(new Envelope(ENVELOPE.message, '', message))
     }
   }
 
@@ -313,7 +313,7 @@ export class Groups implements Observer {
     }
   }
 
-  #put(entry: Entry): Members {
+  #put(entry: Entry): GroupMembers {
     const members = this.#membersOf(entry.group)
     members.put(entry)
     return members
@@ -329,13 +329,13 @@ export class Groups implements Observer {
     this.#tidy(group, members)
   }
 
-  #membersOf(group: string): Members {
-    const members = this.#groups.get(group) ?? new Members()
+  #membersOf(group: string): GroupMembers {
+    const members = this.#groups.get(group) ?? new GroupMembers()
     this.#groups.set(group, members)
     return members
   }
 
-  #tidy(group: string, members: Members): void {
+  #tidy(group: string, members: GroupMembers): void {
     if (members.isUnused && this.#groups.get(group) === members) this.#groups.delete(group)
   }
 

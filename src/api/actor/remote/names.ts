@@ -10,10 +10,10 @@ import { CALL_OPTIONS, checkCall } from '../../data/call.ts'
 import { acquireLock, type Lock, type LockParts } from '../../data/lock/lock.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
-import { LETTER, Letter } from '../process/envelope.ts'
+import { ENVELOPE, Envelope } from '../process/envelope.ts'
 import { referredTarget, targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
-import type { Programs } from './peers.ts'
+import type { ActorPeers } from './peers.ts'
 
 /** How long the name of an actor stays taken after its program was killed. */
 const TTL_MS: Millis = 5000
@@ -24,13 +24,13 @@ const TTL_MS: Millis = 5000
 const PATIENCE: Pauses = { firstMs: 1000, longestMs: Number.POSITIVE_INFINITY }
 const PREFIX = 'troupe/actor/'
 
-export class Names {
-  readonly #programs: Programs
+export class GlobalNames {
+  readonly #programs: ActorPeers
   readonly #parts: LockParts
   readonly #held = new Map<string, ActorRef>()
 
   /** @param driver its locks decide who has a name */
-  constructor(programs: Programs, driver: LockParts['driver']) {
+  constructor(programs: ActorPeers, driver: LockParts['driver']) {
     this.#programs = programs
     this.#parts = { driver, codec: programs.codec }
   }
@@ -111,7 +111,7 @@ function heldBy(target: Target, lock: Lock, released: () => void): Lock {
   const lost = (): void => {
     target.exit(undefined, signal.reason)
     // An actor that traps exits, such as a supervisor, survives the signal.
-    target.deliver(new Letter(LETTER.stop, '', signal.reason))
+    target.deliver(new Envelope(ENVELOPE.stop, '', signal.reason))
   }
   const monitor: Monitor = { target, down: () => void release() }
   const leave = (): void => {

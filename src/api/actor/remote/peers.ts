@@ -40,7 +40,7 @@ export interface Observer {
   heard(from: Connection, message: unknown): void
 }
 
-export class Programs implements PeerHandler {
+export class ActorPeers implements PeerHandler {
   readonly codec: ValueCodec
   readonly #program: Program
   readonly #peers: () => Peers

@@ -1,6 +1,6 @@
 /** Processes of another program, and their links and monitors with the processes of this one. */
 
-import type { Letter } from '../process/envelope.ts'
+import type { Envelope } from '../process/envelope.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
 import { ANY_PROTOCOL, type Protocol } from '../process/protocol.ts'
 import type { Monitor, Target, World } from '../process/target.ts'
@@ -17,7 +17,7 @@ export interface Carrier {
   readonly absence: ExitReason
   /** Whether signals can be sent now, or may wait until the other program joins. */
   canSend(): boolean
-  deliver(to: RemoteProcess, letter: Letter): void
+  deliver(to: RemoteProcess, envelope: Envelope): void
 }
 
 export class RemoteProcess implements Target {
@@ -44,8 +44,8 @@ export class RemoteProcess implements Target {
     return this.knownAs ?? `${this.carrier.program}/${this.number}`
   }
 
-  deliver(letter: Letter): void {
-    this.carrier.deliver(this, letter)
+  deliver(envelope: Envelope): void {
+    this.carrier.deliver(this, envelope)
   }
 
   exit(from: Target | undefined, reason: ExitReason): void {

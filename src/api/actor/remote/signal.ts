@@ -9,7 +9,7 @@ import type { LogLevel } from '../../../telemetry/log/event.ts'
  */
 export const SIGNAL = {
   /** `[to u53, kind u8, trace blob, name text, value]`: a message, a cast, or a request to stop. */
-  letter: 1,
+  message: 1,
   /** `[to u53, call u32, caller u53, trace blob, name text, value]`. The caller is a process of the sender, or 0. */
   call: 2,
   /** `[call u32, value]` */

@@ -9,19 +9,19 @@ import { endOfCall, within } from '../../data/waiting.ts'
 import { censusOf, findActors, type ProgramActors } from '../inspect/census.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Program } from '../process/program.ts'
-import type { Names } from './names.ts'
-import type { Programs } from './peers.ts'
+import type { GlobalNames } from './names.ts'
+import type { ActorPeers } from './peers.ts'
 import type { Questions } from './signal.ts'
 
 /** How long to wait for the answer of a program. After that, the program counts as silent. */
 const PATIENCE_MS: Millis = 2000
 
-export class Survey {
+export class ActorSurvey {
   readonly #program: Program
-  readonly #programs: Programs
-  readonly #names: Names
+  readonly #programs: ActorPeers
+  readonly #names: GlobalNames
 
-  constructor(program: Program, programs: Programs, names: Names) {
+  constructor(program: Program, programs: ActorPeers, names: GlobalNames) {
     this.#program = program
     this.#programs = programs
     this.#names = names

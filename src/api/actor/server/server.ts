@@ -6,7 +6,7 @@ import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { Call } from '../process/call.ts'
-import { LETTER, Letter, type LetterTrace } from '../process/envelope.ts'
+import { ENVELOPE, Envelope, type EnvelopeTrace } from '../process/envelope.ts'
 import { type ExitReason, Rejection, readable, reasonOf } from '../process/exit-reason.ts'
 import { Mailbox } from '../process/mailbox.ts'
 import type { DownSignal, ExitSignal } from '../process/notice.ts'
@@ -29,8 +29,8 @@ export interface Behaviour {
   readonly trapExits: boolean
 }
 
-/** After how many letters in a row an actor lets other processes run. */
-const LETTERS_A_TURN = 128
+/** After how many messages in a row an actor lets other processes run. */
+const MESSAGES_A_TURN = 128
 
 const NOTHING: readonly unknown[] = Object.freeze([])
 const NOBODY: Caller = Object.freeze({ isWaiting: false, reply: () => {}, reject: () => {} })
@@ -44,7 +44,7 @@ export class Server extends Process implements Running {
   #holding: Call | undefined = undefined
   /** The calls that get their replies after their handlers have returned. */
   #held: Set<Call> | undefined = undefined
-  /** The steps that run before the next letter. */
+  /** The steps that run before the next message. */
   #steps: Mailbox | undefined = undefined
   #run: AbortController | undefined = undefined
   #signals: CallSignals | undefined = undefined
@@ -80,7 +80,7 @@ export class Server extends Process implements Running {
     this.phase = 'busy'
     this.#idleTimer?.cancel()
     const { world } = this
-    for (let left = LETTERS_A_TURN; left > 0; left--) {
+    for (let left = MESSAGES_A_TURN; left > 0; left--) {
       const step = this.#steps?.shift()
       if (step !== undefined) {
         if (!this.#handleApart(step)) return
@@ -88,13 +88,13 @@ export class Server extends Process implements Running {
         continue
       }
       this.#steps = undefined
-      const letter = this.mailbox.shift()
-      if (letter === undefined) {
+      const envelope = this.mailbox.shift()
+      if (envelope === undefined) {
         this.#rest()
         return
       }
       this.#idleMs = undefined
-      if (!(left === LETTERS_A_TURN ? this.#handle(letter) : this.#handleApart(letter))) return
+      if (!(left === MESSAGES_A_TURN ? this.#handle(envelope) : this.#handleApart(envelope))) return
       if (this.mailbox.count > 0 && world.mustYield()) break
     }
     this.schedule()
@@ -141,12 +141,12 @@ export class Server extends Process implements Running {
 
   next(step: Step): void {
     this.#steps ??= new Mailbox()
-    this.#steps.push(new Letter(LETTER.step, '', step), this.world.turnTime())
+    this.#steps.push(new Envelope(ENVELOPE.step, '', step), this.world.turnTime())
     if (this.phase === 'idle') this.schedule()
   }
 
   run(step: Step): void {
-    this.deliver(new Letter(LETTER.step, '', step))
+    this.deliver(new Envelope(ENVELOPE.step, '', step))
   }
 
   stopAfterwards(reason: ExitReason): void {
@@ -190,55 +190,55 @@ export class Server extends Process implements Running {
     this.#idleMs = undefined
   }
 
-  /** Handles a letter. False if the actor waits for a promise or has ended. */
-  #handle(letter: Letter): boolean {
+  /** Handles a message. False if the actor waits for a promise or has ended. */
+  #handle(envelope: Envelope): boolean {
     const { exited, down, message } = this.#behaviour
-    const { content } = letter
-    switch (letter.kind) {
-      case LETTER.call:
-      case LETTER.cast:
-        return this.#serve(letter)
-      case LETTER.step:
+    const { content } = envelope
+    switch (envelope.kind) {
+      case ENVELOPE.call:
+      case ENVELOPE.cast:
+        return this.#serve(envelope)
+      case ENVELOPE.step:
         return this.#perform(content as Step, NOTHING)
-      case LETTER.stop:
+      case ENVELOPE.stop:
         return this.#finish(content)
-      case LETTER.exit:
+      case ENVELOPE.exit:
         // As in Erlang/OTP, an actor that was started without a link is its own parent.
         if ((content as ExitSignal).isFrom(this.parent ?? this)) return this.#finish((content as ExitSignal).reason)
         return exited === undefined || this.#perform(exited as Handler, [content])
-      case LETTER.down:
+      case ENVELOPE.down:
         return down === undefined || this.#perform(down as Handler, [content])
       default:
-        if (message !== undefined) return this.#performFor(letter, message, [content])
-        this.world.discard(letter, this, 'its definition has no `message`')
+        if (message !== undefined) return this.#performFor(envelope, message, [content])
+        this.world.discard(envelope, this, 'its definition has no `message`')
         return true
     }
   }
 
-  /** Handles a letter in an async context of its own, because an earlier handler may have changed that of the turn. */
-  #handleApart(letter: Letter): boolean {
-    return detached(this.world.scheduler, () => this.#handle(letter))
+  /** Handles a message in an async context of its own, because an earlier handler may have changed that of the turn. */
+  #handleApart(envelope: Envelope): boolean {
+    return detached(this.world.scheduler, () => this.#handle(envelope))
   }
 
-  #serve(letter: Letter): boolean {
-    const call = letter instanceof Call ? letter : undefined
+  #serve(envelope: Envelope): boolean {
+    const call = envelope instanceof Call ? envelope : undefined
     if (call?.isSettled === true) {
-      this.world.discard(letter, this, 'its caller does not wait any more')
+      this.world.discard(envelope, this, 'its caller does not wait any more')
       return true
     }
-    const handler = this.#behaviour.handlers.get(letter.name)
+    const handler = this.#behaviour.handlers.get(envelope.name)
     if (handler !== undefined) {
       this.#call = call
-      return this.#performFor(letter, handler, letter.content as readonly unknown[])
+      return this.#performFor(envelope, handler, envelope.content as readonly unknown[])
     }
     const known = this.#behaviour.handlers.keys()
-    if (call === undefined) this.world.discard(letter, this, 'it has no such handler')
-    else call.fail(invalidArgument(unknownName(`${this.type} has no handler`, letter.name, known)))
+    if (call === undefined) this.world.discard(envelope, this, 'it has no such handler')
+    else call.fail(invalidArgument(unknownName(`${this.type} has no handler`, envelope.name, known)))
     return true
   }
 
-  /** Runs the handler of a letter, in the trace of its sender. */
-  #performFor({ name, trace }: Letter, handler: Handler, given: readonly unknown[]): boolean {
+  /** Runs the handler of a message, in the trace of its sender. */
+  #performFor({ name, trace }: Envelope, handler: Handler, given: readonly unknown[]): boolean {
     if (this.takesTime()) this.#began = this.world.clock.now()
     const tracer = trace && this.world.tracer
     if (trace === undefined || tracer === undefined) return this.#perform(handler, given)
@@ -318,8 +318,8 @@ export class Server extends Process implements Running {
 /** A shorter wait in a mailbox gets no span. */
 const LEAST_WAIT_MS = 1
 
-/** Runs a handler of an actor in the trace of its letter. If the trace is recorded, the wait and the run are spans. */
-function traceHandler(tracer: Tracer, { scope, at }: LetterTrace, method: string, work: () => unknown): unknown {
+/** Runs a handler of an actor in the trace of its message. If the trace is recorded, the wait and the run are spans. */
+function traceHandler(tracer: Tracer, { scope, at }: EnvelopeTrace, method: string, work: () => unknown): unknown {
   if (!tracer.mayGrow(scope)) return tracer.run(scope, work)
   const waitMs = tracer.now - at
   if (waitMs >= LEAST_WAIT_MS) tracer.waited(scope, 'troupe.mailbox', tracer.wallTime - waitMs)

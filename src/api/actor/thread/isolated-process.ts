@@ -4,14 +4,14 @@ import { isTroupeError } from '../../../base/error.ts'
 import { detached } from '../../../base/time.ts'
 import type { Peers } from '../../../contract/contract.ts'
 import { Call } from '../process/call.ts'
-import { LETTER, Letter } from '../process/envelope.ts'
+import { ENVELOPE, Envelope } from '../process/envelope.ts'
 import { Exit, type ExitReason } from '../process/exit-reason.ts'
 import type { ExitSignal } from '../process/notice.ts'
 import { type Isolation, Process, type ProcessKind } from '../process/process.ts'
 import type { Program } from '../process/program.ts'
 import { referenceTo, targetOf } from '../process/reference.ts'
 import type { Target } from '../process/target.ts'
-import { Programs } from '../remote/peers.ts'
+import { ActorPeers } from '../remote/peers.ts'
 import { RemoteProcess } from '../remote/remote-process.ts'
 
 /** The largest message between two threads. */
@@ -44,7 +44,7 @@ export class IsolatedProcess extends Process {
   readonly #module: string
   readonly #startThread: StartThread
   #thread: ActorThread | undefined = undefined
-  #programs: Programs | undefined = undefined
+  #programs: ActorPeers | undefined = undefined
   #actor: Target | undefined = undefined
 
   constructor(
@@ -63,7 +63,7 @@ export class IsolatedProcess extends Process {
     const task = { module: this.#module, actor: this.type, program: this.id }
     const thread = detached(this.world.scheduler, () => this.#startThread(task, (reason) => this.end(reason)))
     this.#thread = thread
-    const programs = new Programs(this.world as Program, () => thread.peers, THREAD_MESSAGE_BYTES)
+    const programs = new ActorPeers(this.world as Program, () => thread.peers, THREAD_MESSAGE_BYTES)
     this.#programs = programs
     try {
       const started = await programs.spawn(this.id, { name: this.type }, { input }, Number.POSITIVE_INFINITY)
@@ -78,13 +78,13 @@ export class IsolatedProcess extends Process {
     }
   }
 
-  override deliver(letter: Letter): void {
-    if (this.phase === 'starting' && !letter.isNotice && this.#programs !== undefined)
-      letter.content = this.#programs.copyIfPossible(letter.content)
-    super.deliver(letter)
+  override deliver(envelope: Envelope): void {
+    if (this.phase === 'starting' && !envelope.isNotice && this.#programs !== undefined)
+      envelope.content = this.#programs.copyIfPossible(envelope.content)
+    super.deliver(envelope)
   }
 
-  /** Passes a letter on at once, which copies it before its sender can change it. */
+  /** Passes a message on at once, which copies it before its sender can change it. */
   override schedule(): void {
     this.turn()
   }
@@ -96,7 +96,8 @@ export class IsolatedProcess extends Process {
   /** Does nothing after the start. Messages wait here only while the thread starts, and then in the thread. */
   turn(): void {
     this.phase = 'idle'
-    for (let letter = this.mailbox.shift(); letter !== undefined; letter = this.mailbox.shift()) this.#forward(letter)
+    for (let envelope = this.mailbox.shift(); envelope !== undefined; envelope = this.mailbox.shift())
+      this.#forward(envelope)
   }
 
   protected release(reason: ExitReason): void {
@@ -104,17 +105,17 @@ export class IsolatedProcess extends Process {
     this.#thread?.terminate()
   }
 
-  #forward(letter: Letter): void {
-    if (letter.kind !== LETTER.exit) {
+  #forward(envelope: Envelope): void {
+    if (envelope.kind !== ENVELOPE.exit) {
       // Skip a call whose caller has given up while the thread started.
-      if (!(letter instanceof Call && letter.isSettled)) this.#actor?.deliver(letter)
+      if (!(envelope instanceof Call && envelope.isSettled)) this.#actor?.deliver(envelope)
       return
     }
-    const signal = letter.content as ExitSignal
+    const signal = envelope.content as ExitSignal
     const { from, reason } = signal
     // The exit signal of the actor's parent lets the actor clean up and end. The thread does not know the parent.
     if (this.parent !== undefined && signal.isFrom(this.parent))
-      this.#actor?.deliver(new Letter(LETTER.stop, '', reason))
+      this.#actor?.deliver(new Envelope(ENVELOPE.stop, '', reason))
     else this.#actor?.exit(from === undefined ? undefined : targetOf(from, 'from'), reason)
   }
 }

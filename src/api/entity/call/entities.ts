@@ -13,7 +13,7 @@ import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
 import { StoredEntities } from './collection.ts'
 import { type AnyHandle, type HandleMaker, handleMaker } from './handle.ts'
-import { Realm } from './router.ts'
+import { EntityRouter } from './router.ts'
 import { TimerWorker } from './timer-worker.ts'
 
 const MICROS = 1000
@@ -28,7 +28,7 @@ export interface EntityParts extends MessageParts {
 
 interface Known {
   readonly definition: EntityDefinition
-  readonly realm: Realm
+  readonly router: EntityRouter
   readonly handle: HandleMaker
 }
 
@@ -41,15 +41,15 @@ export class Entities implements Working {
   /** @param definitions the entities that this program runs */
   constructor(parts: EntityParts, definitions: readonly EntityDefinition[]) {
     this.#parts = parts
-    this.#network = new EntityNetwork(parts, definitions, (name) => this.#known.get(name)?.realm)
+    this.#network = new EntityNetwork(parts, definitions, (name) => this.#known.get(name)?.router)
     for (const definition of definitions) {
-      const { realm } = this.#of(definition)
-      realm.open().catch(() => {})
+      const { router } = this.#of(definition)
+      router.open().catch(() => {})
       // Begin in an empty context: the application may open its Troupe while it serves a request.
-      parts.contexts.run(undefined, () => new TimerWorker(definition, realm, parts).begin())
+      parts.contexts.run(undefined, () => new TimerWorker(definition, router, parts).begin())
       const ended = parts.succession?.add(`entity ${definition.name}`, () => {
         ended?.()
-        return this.#resign(definition.name, realm)
+        return this.#resign(definition.name, router)
       })
     }
   }
@@ -60,7 +60,7 @@ export class Entities implements Working {
   }
 
   collection(definition: EntityDefinition): EntityCollection {
-    return new StoredEntities(definition, this.#parts, this.#of(definition).realm)
+    return new StoredEntities(definition, this.#parts, this.#of(definition).router)
   }
 
   /**
@@ -70,20 +70,20 @@ export class Entities implements Working {
   async drain({ timeout }: { readonly timeout: Millis }): Promise<void> {
     const { clock, closed } = this.#parts
     const end = clock.now() + timeout
-    const realms = [...this.#known.values()].map(({ realm }) => realm)
-    for (const realm of realms) realm.ownership?.leave()
-    while (realms.some(({ isDone }) => !isDone) && clock.now() < end && !closed.aborted)
+    const routers = [...this.#known.values()].map(({ router }) => router)
+    for (const router of routers) router.ownership?.leave()
+    while (routers.some(({ isDone }) => !isDone) && clock.now() < end && !closed.aborted)
       await pauseUnlessAborted(this.#parts, DRAIN_STEP_MS, closed)
   }
 
   async close(): Promise<void> {
-    for (const { realm } of this.#known.values()) realm.close(this.#parts.closed.reason)
+    for (const { router } of this.#known.values()) router.close(this.#parts.closed.reason)
   }
 
   /** Leaves the entities of a definition to other programs, and from then on only calls them. */
-  async #resign(name: string, realm: Realm): Promise<void> {
-    realm.resign()
-    while (!realm.isDone) await pause(this.#parts, DRAIN_STEP_MS, this.#parts.closed)
+  async #resign(name: string, router: EntityRouter): Promise<void> {
+    router.resign()
+    while (!router.isDone) await pause(this.#parts, DRAIN_STEP_MS, this.#parts.closed)
     this.#network.withdraw(name)
   }
 
@@ -102,8 +102,8 @@ export class Entities implements Working {
         this.#next(cron, after),
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
     }
-    const realm = new Realm(definition, parts, this.#network)
-    const known = { definition, realm, handle: handleMaker(definition, realm) }
+    const router = new EntityRouter(definition, parts, this.#network)
+    const known = { definition, router, handle: handleMaker(definition, router) }
     if (this.#known.size === 0) {
       this.#network.join()
       this.#parts.workers.add(this)

@@ -10,7 +10,7 @@ import { isTransient } from '../../data/waiting.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { Ownership, type OwnershipParts } from '../owner/ownership.ts'
-import type { EntityNetwork, Resident } from '../peer/network.ts'
+import type { CallReceiver, EntityNetwork } from '../peer/network.ts'
 import type { OtherProgram } from '../peer/program.ts'
 import { PRESENT } from '../run/context.ts'
 import type { Request } from '../run/request.ts'
@@ -26,7 +26,7 @@ const SEEK_MS: Millis = 50
 /** How long a due timer looks for the program that runs its entity. */
 const TIMER_SEEK_MS: Millis = 5000
 
-export class Realm implements Route, Caller, Resident {
+export class EntityRouter implements Route, Caller, CallReceiver {
   readonly entity: string
   readonly parts: OwnershipParts['parts'] & MessageParts
   readonly network: EntityNetwork
@@ -46,7 +46,7 @@ export class Realm implements Route, Caller, Resident {
   #seeking: Timer | undefined
   #sweeping: Timer | undefined
 
-  constructor(definition: EntityDefinition, parts: Realm['parts'], network: EntityNetwork) {
+  constructor(definition: EntityDefinition, parts: EntityRouter['parts'], network: EntityNetwork) {
     this.entity = definition.name
     this.parts = parts
     this.network = network
@@ -98,9 +98,9 @@ export class Realm implements Route, Caller, Resident {
     }
     if (call.shard === NO_SHARD) call.shard = this.#shardOf?.(call.id) ?? NO_SHARD
     const { shard } = call
-    const territory = this.ownership?.territories[shard]
-    if (territory?.takes(call) === true) {
-      if (call.mayRun()) territory.add(call)
+    const owned = this.ownership?.ownedShards[shard]
+    if (owned?.takes(call) === true) {
+      if (call.mayRun()) owned.add(call)
       return
     }
     const owner = this.network.directory.ownerOf(this.entity, shard)
@@ -148,12 +148,12 @@ export class Realm implements Route, Caller, Resident {
   }
 
   runOf(id: string): EntityRun | undefined {
-    return this.ownership?.territories[this.#shardOf?.(id) ?? -1]?.runOf(id)
+    return this.ownership?.ownedShards[this.#shardOf?.(id) ?? -1]?.runOf(id)
   }
 
   receive(call: Request): void {
-    const territory = this.ownership?.territories[this.#shardOf?.(call.id) ?? -1]
-    if (territory?.takes(call) === true) territory.add(call)
+    const owned = this.ownership?.ownedShards[this.#shardOf?.(call.id) ?? -1]
+    if (owned?.takes(call) === true) owned.add(call)
     else call.moved()
   }
 
@@ -218,7 +218,7 @@ export class Realm implements Route, Caller, Resident {
 
   /** Whether a program that runs the shard is known, or the reason why there is none. */
   #isOwned(shard: number): boolean {
-    const isHere = this.ownership?.territories[shard]?.isHeld === true
+    const isHere = this.ownership?.ownedShards[shard]?.isHeld === true
     if (isHere || this.ownership?.failureOf(shard) !== undefined) return true
     return this.network.directory.ownerOf(this.entity, shard) !== undefined
   }
@@ -227,9 +227,9 @@ export class Realm implements Route, Caller, Resident {
     const { clock, scheduler } = this.parts
     this.#sweeping ??= scheduler.at(clock.now() + this.#definition.idle, () => {
       this.#sweeping = undefined
-      const territories = this.ownership?.territories.filter((territory) => territory !== undefined) ?? []
-      for (const territory of territories) territory.sweep()
-      if (territories.length > 0) this.#scheduleSweep()
+      const ownedShards = this.ownership?.ownedShards.filter((owned) => owned !== undefined) ?? []
+      for (const owned of ownedShards) owned.sweep()
+      if (ownedShards.length > 0) this.#scheduleSweep()
     })
   }
 }

@@ -5,7 +5,7 @@ import { pause } from '../../../call/pause.ts'
 import type { Fence, Hold } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { GroupCommit } from '../run/group-commit.ts'
-import { type Ground, Instance } from '../run/instance.ts'
+import { type EntityShard, Instance } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
 
@@ -18,18 +18,18 @@ const RECENT_LIMIT = 10_000
 const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
 
-interface TerritoryParts {
+interface OwnedShardParts {
   readonly definition: EntityDefinition
-  readonly parts: Ground['parts']
-  readonly unanswered: Ground['unanswered']
-  /** Asks the programs with the handler, or with a newer definition, to take over. See {@link Ground.yields}. */
+  readonly parts: EntityShard['parts']
+  readonly unanswered: EntityShard['unanswered']
+  /** Asks the programs with the handler, or with a newer definition, to take over. See {@link EntityShard.yields}. */
   readonly askSuccessors: (handler: string | undefined) => readonly string[]
 }
 
-export class Territory implements Ground {
+export class OwnedShard implements EntityShard {
   readonly definition: EntityDefinition
-  readonly parts: Ground['parts']
-  readonly unanswered: Ground['unanswered']
+  readonly parts: EntityShard['parts']
+  readonly unanswered: EntityShard['unanswered']
   readonly fence: Fence
   readonly commits: GroupCommit
   /**
@@ -38,7 +38,7 @@ export class Territory implements Ground {
   readonly ended: Promise<string>
   /** The programs that were asked to take over the shard. */
   readonly successors: Set<string> = new Set()
-  readonly #askSuccessors: TerritoryParts['askSuccessors']
+  readonly #askSuccessors: OwnedShardParts['askSuccessors']
   readonly #hold: Hold
   #end: (to: string) => void = () => {}
   #state: 'open' | 'leaving' | 'over' = 'open'
@@ -55,7 +55,7 @@ export class Territory implements Ground {
   /** How many recent entities there are when the next sweep begins. */
   #limit = RECENT_LIMIT
 
-  constructor(ports: TerritoryParts, hold: Hold) {
+  constructor(ports: OwnedShardParts, hold: Hold) {
     this.#askSuccessors = ports.askSuccessors
     this.unanswered = ports.unanswered
     this.definition = ports.definition

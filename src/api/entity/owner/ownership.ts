@@ -11,7 +11,7 @@ import type { EntityDefinition } from '../definition/entity.ts'
 import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { Offer, OtherProgram } from '../peer/program.ts'
 import { NearShards } from './near-shards.ts'
-import { Territory } from './owned-shard.ts'
+import { OwnedShard } from './owned-shard.ts'
 import { planOf } from './plan.ts'
 
 /**
@@ -49,7 +49,7 @@ const LEAVE_MS: Millis = 50
 
 export interface OwnershipParts {
   readonly definition: EntityDefinition
-  readonly parts: Territory['parts'] & { readonly closed: AbortSignal }
+  readonly parts: OwnedShard['parts'] & { readonly closed: AbortSignal }
   readonly network: EntityNetwork
   readonly shards: Shards
   /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
@@ -58,14 +58,14 @@ export interface OwnershipParts {
 
 export class Ownership implements OwnerEvents {
   /** The shards that this program runs, by number; undefined for the others. */
-  readonly territories: (Territory | undefined)[] = []
+  readonly ownedShards: (OwnedShard | undefined)[] = []
   readonly #definition: EntityDefinition
   readonly #parts: OwnershipParts['parts']
   readonly #network: EntityNetwork
   readonly #shards: Shards
   readonly #opened: (shard: number) => void
   /** The other programs that can run entities of this definition, by id. */
-  readonly #rivals = new Map<string, Offer>()
+  readonly #others = new Map<string, Offer>()
   readonly #nearShards: NearShards
   /** The shards that are near each program; see `Shards.isNear`. */
   readonly #near = new Map<string, ReadonlySet<number>>()
@@ -74,7 +74,7 @@ export class Ownership implements OwnerEvents {
   /** The shards that another program has asked this one to take. */
   readonly #taken = new Set<number>()
   /** The program to which each shard was handed over last. */
-  readonly #heirs = new Map<number, string>()
+  readonly #recipients = new Map<number, string>()
   /** The programs that did not take a shard, and how long they are refused. */
   readonly #refused = new Map<string, { readonly until: Millis; readonly failures: number }>()
   /** The controllers that end the wait for the lock of a shard. */
@@ -124,12 +124,12 @@ export class Ownership implements OwnerEvents {
   announce(program: OtherProgram): void {
     const { name } = this.#definition
     this.#network.tellNear(program, name, this.#nearShards.all)
-    for (const [shard, territory] of this.territories.entries())
-      if (territory?.isHeld === true) this.#network.tellOwner(program, name, shard, territory.fence.token)
+    for (const [shard, owned] of this.ownedShards.entries())
+      if (owned?.isHeld === true) this.#network.tellOwner(program, name, shard, owned.fence.token)
   }
 
   joined(id: string, offer: Offer): void {
-    this.#rivals.set(id, offer)
+    this.#others.set(id, offer)
     this.#update()
     if (this.#isLeaving) this.end()
   }
@@ -137,37 +137,40 @@ export class Ownership implements OwnerEvents {
   left(id: string): void {
     this.#refused.delete(id)
     this.#near.delete(id)
-    if (!this.#rivals.delete(id)) return
+    if (!this.#others.delete(id)) return
     this.#lostAt = this.#parts.clock.now()
     this.#update()
   }
 
   /** Handles the news that another program wants to run the shard. */
   wanted(shard: number, by: string): void {
-    const rival = this.#rivals.get(by)
-    const territory = this.territories[shard]
-    if (territory === undefined || rival === undefined || rival.version < this.#definition.version) return
+    const offer = this.#others.get(by)
+    const owned = this.ownedShards[shard]
+    if (owned === undefined || offer === undefined || offer.version < this.#definition.version) return
     const now = this.#parts.clock.now()
-    const mayLeave = now - territory.since > KEEP_BUSY_MS || (now - this.#lostAt > AFTER_LOSS_MS && territory.isIdle)
-    const isPlanned = this.#plan[shard]?.[0] === by && mayLeave && this.#hasAllHandlers(rival)
+    const mayLeave = now - owned.since > KEEP_BUSY_MS || (now - this.#lostAt > AFTER_LOSS_MS && owned.isIdle)
+    const isPlanned = this.#plan[shard]?.[0] === by && mayLeave && this.#hasAllHandlers(offer)
     // Stay a moment, so that the calls for which the shard has come here can run before it leaves for other ones.
-    const isNeeded = territory.successors.has(by) && now - territory.since >= ASK_MS
+    const isNeeded = owned.successors.has(by) && now - owned.since >= ASK_MS
     const isRefused = (this.#refused.get(by)?.until ?? 0) > now
-    if ((isPlanned || isNeeded) && !isRefused) void this.#leave(shard, territory, by, isNeeded)
+    if ((isPlanned || isNeeded) && !isRefused) void this.#leave(shard, owned, by, isNeeded)
   }
 
   /** Handles the news that a program runs the shard from now on. */
   moved(shard: number, to: string): void {
     if (this.#taken.delete(shard) && to !== this.#network.id) this.#update()
-    const heir = this.#heirs.get(shard)
-    if (heir === undefined) return
-    this.#heirs.delete(shard)
-    if (heir === to) {
-      this.#refused.delete(heir)
+    const recipient = this.#recipients.get(shard)
+    if (recipient === undefined) return
+    this.#recipients.delete(shard)
+    if (recipient === to) {
+      this.#refused.delete(recipient)
       return
     }
-    const earlier = this.#refused.get(heir)?.failures ?? 0
-    this.#refused.set(heir, { until: this.#parts.clock.now() + pauseLength(REFUSAL, earlier), failures: earlier + 1 })
+    const earlier = this.#refused.get(recipient)?.failures ?? 0
+    this.#refused.set(recipient, {
+      until: this.#parts.clock.now() + pauseLength(REFUSAL, earlier),
+      failures: earlier + 1,
+    })
   }
 
   /** Takes a shard that another program has asked this one to run. */
@@ -181,29 +184,29 @@ export class Ownership implements OwnerEvents {
    * Asks the programs that have `handler`, and no older version of the definition, to run a shard. Without `handler`, it
    * asks those with a newer version. Returns their ids.
    */
-  #askSuccessors(shard: number, territory: Territory, handler: string | undefined): readonly string[] {
+  #askSuccessors(shard: number, owned: OwnedShard, handler: string | undefined): readonly string[] {
     const { name, version: own } = this.#definition
     const isFit = ({ version, handlers }: Offer): boolean =>
       handler === undefined ? version > own : version >= own && handlers.includes(handler)
-    const successors = [...this.#rivals].filter(([, offer]) => isFit(offer)).map(([id]) => id)
-    if (this.territories[shard] === territory) for (const id of successors) this.#network.offer(name, shard, id)
+    const successors = [...this.#others].filter(([, offer]) => isFit(offer)).map(([id]) => id)
+    if (this.ownedShards[shard] === owned) for (const id of successors) this.#network.offer(name, shard, id)
     return successors
   }
 
   /** Why no program runs the shard: the engine refuses its lock to this program, and there is no other one. */
   failureOf(shard: number): { readonly error: unknown } | undefined {
-    return this.#hasRivals ? undefined : this.#failures.get(shard)
+    return this.#hasOthers ? undefined : this.#failures.get(shard)
   }
 
   /** Whether this program has nothing left to do here: no handler runs, and after `end`, no shard is left. */
   get isDone(): boolean {
-    return this.territories.every((territory) => territory === undefined || (!this.#isEnding && territory.isIdle))
+    return this.ownedShards.every((owned) => owned === undefined || (!this.#isEnding && owned.isIdle))
   }
 
   /** Hands all shards over as soon as there is another program that runs the definition. */
   leave(): void {
     this.#isLeaving = true
-    if (this.#hasRivals) this.end()
+    if (this.#hasOthers) this.end()
   }
 
   /** Hands all shards of this program over to other programs. */
@@ -211,28 +214,27 @@ export class Ownership implements OwnerEvents {
     if (this.#isEnding) return
     this.#isEnding = true
     for (const wait of this.#waits.values()) wait.abort()
-    for (const [shard, territory] of this.territories.entries())
-      if (territory !== undefined) void this.#giveUp(shard, territory)
+    for (const [shard, owned] of this.ownedShards.entries()) if (owned !== undefined) void this.#giveUp(shard, owned)
   }
 
-  async #giveUp(shard: number, territory: Territory): Promise<void> {
-    while (territory.isHeld && !this.#parts.closed.aborted) {
-      await this.#leave(shard, territory, this.#plan[shard]?.find((other) => this.#rivals.has(other)) ?? '', true)
-      if (territory.isHeld) await pause(this.#parts, LEAVE_MS)
+  async #giveUp(shard: number, owned: OwnedShard): Promise<void> {
+    while (owned.isHeld && !this.#parts.closed.aborted) {
+      await this.#leave(shard, owned, this.#plan[shard]?.find((other) => this.#others.has(other)) ?? '', true)
+      if (owned.isHeld) await pause(this.#parts, LEAVE_MS)
     }
   }
 
-  async #leave(shard: number, territory: Territory, to: string, isUrgent: boolean): Promise<void> {
-    if (await territory.leave(to, isUrgent)) this.#open(shard, territory)
+  async #leave(shard: number, owned: OwnedShard, to: string, isUrgent: boolean): Promise<void> {
+    if (await owned.leave(to, isUrgent)) this.#open(shard, owned)
   }
 
-  #open(shard: number, territory: Territory): void {
-    this.#network.owns(this.#definition.name, shard, territory.fence.token)
+  #open(shard: number, owned: OwnedShard): void {
+    this.#network.owns(this.#definition.name, shard, owned.fence.token)
     this.#opened(shard)
   }
 
-  get #hasRivals(): boolean {
-    return this.#rivals.size > 0
+  get #hasOthers(): boolean {
+    return this.#others.size > 0
   }
 
   /** A program that lacks a handler gets a shard only for a call that needs it. Otherwise the shard would soon return. */
@@ -243,12 +245,12 @@ export class Ownership implements OwnerEvents {
   #update(): void {
     if (this.#isEnding || !this.#isBegun) return
     const [shards, { id }] = [this.#shards, this.#network]
-    this.#plan = planOf(shards.keys.length, [id, ...this.#rivals.keys()], this.#near)
+    this.#plan = planOf(shards.keys.length, [id, ...this.#others.keys()], this.#near)
     for (const shard of shards.keys.keys()) {
       const wait = this.#waits.get(shard)
       if (this.#isCandidate(shard)) {
         if (wait === undefined) void this.#own(shard)
-      } else if (this.territories[shard] === undefined) wait?.abort()
+      } else if (this.ownedShards[shard] === undefined) wait?.abort()
     }
     this.#ask()
   }
@@ -263,13 +265,13 @@ export class Ownership implements OwnerEvents {
     const { id } = this.#network
     const { clock, scheduler, closed } = this.#parts
     const missing = [...this.#shards.keys.keys()].filter(
-      (shard) => this.territories[shard] === undefined && (this.#plan[shard]?.[0] === id || this.#taken.has(shard)),
+      (shard) => this.ownedShards[shard] === undefined && (this.#plan[shard]?.[0] === id || this.#taken.has(shard)),
     )
-    if (missing.length === 0 || this.#rivals.size === 0 || this.#isEnding || closed.aborted) return
+    if (missing.length === 0 || this.#others.size === 0 || this.#isEnding || closed.aborted) return
     this.#asking = scheduler.at(clock.now() + ASK_MS, () => {
       this.#asking = undefined
       for (const shard of missing)
-        if (this.territories[shard] === undefined) this.#network.ask(this.#definition.name, shard)
+        if (this.ownedShards[shard] === undefined) this.#network.ask(this.#definition.name, shard)
       this.#ask()
     })
   }
@@ -296,25 +298,25 @@ export class Ownership implements OwnerEvents {
   }
 
   async #hold(shard: number, hold: Hold): Promise<void> {
-    const askSuccessors = (handler?: string): readonly string[] => this.#askSuccessors(shard, territory, handler)
+    const askSuccessors = (handler?: string): readonly string[] => this.#askSuccessors(shard, owned, handler)
     const ports = {
       definition: this.#definition,
       parts: this.#parts,
       unanswered: this.#network.unanswered,
       askSuccessors,
     }
-    const territory: Territory = new Territory(ports, hold)
-    this.territories[shard] = territory
-    this.#open(shard, territory)
+    const owned: OwnedShard = new OwnedShard(ports, hold)
+    this.ownedShards[shard] = owned
+    this.#open(shard, owned)
     this.#failures.delete(shard)
-    if (this.#isEnding) void this.#giveUp(shard, territory)
+    if (this.#isEnding) void this.#giveUp(shard, owned)
     const since = this.#parts.clock.now()
-    const to = await territory.ended
+    const to = await owned.ended
     if (this.#parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
     else if (hold.lost.aborted) this.#ttl = LONGEST_TTL_MS
-    if (to !== '') this.#heirs.set(shard, to)
+    if (to !== '') this.#recipients.set(shard, to)
     await hold.release(to === '' ? {} : { to: this.#parts.codec.encode(to) }).catch(() => {})
-    this.territories[shard] = undefined
+    this.ownedShards[shard] = undefined
     this.#ask()
   }
 

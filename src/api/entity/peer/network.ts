@@ -10,7 +10,7 @@ import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/con
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Request } from '../run/request.ts'
 import { AnsweredCalls } from './answered.ts'
-import { type Offer, OtherProgram, type ProgramInfo, type Sent } from './program.ts'
+import { type JoinInfo, type Offer, OtherProgram, type Sent } from './program.ts'
 import { ReceivedCall, type ReceiverParts } from './received-call.ts'
 import { ANSWER, type CallNames, NO_ORIGIN, readCall, readOrigin, SIGNAL, writeCall, writeOrigin } from './signal.ts'
 
@@ -23,7 +23,7 @@ const LOST_CALLER_MS: Millis = 10_000
 export const PAUSE_LIMIT_MS: Millis = 60_000
 
 /** Receives the calls of other programs for the entities of one definition, and learns who runs them. */
-export interface Resident {
+export interface CallReceiver {
   /** Undefined if this program does not run the definition. */
   readonly ownership: OwnerEvents | undefined
   /** Called when another program runs a shard from now on. `from` ran it before, unless that one is lost or this one. */
@@ -69,7 +69,7 @@ export class EntityNetwork implements PeerHandler {
   readonly directory: Directory = new Directory()
   readonly pauseLimit: Millis = PAUSE_LIMIT_MS
   readonly #parts: NetworkParts & ReceiverParts
-  readonly #residentOf: (definition: string) => Resident | undefined
+  readonly #receiverOf: (definition: string) => CallReceiver | undefined
   readonly #programs = new Map<Peer, OtherProgram>()
   readonly #answered: AnsweredCalls
   readonly #open = new OpenCalls()
@@ -80,7 +80,7 @@ export class EntityNetwork implements PeerHandler {
   constructor(
     parts: NetworkParts,
     definitions: readonly EntityDefinition[],
-    residentOf: (definition: string) => Resident | undefined,
+    receiverOf: (definition: string) => CallReceiver | undefined,
   ) {
     // Give this codec functions for stand-ins, because it then keeps the fields that programs add to errors.
     const errorCodec = new ValueCodec({ standInFor: () => undefined, original: () => undefined })
@@ -89,7 +89,7 @@ export class EntityNetwork implements PeerHandler {
     this.#offers = definitions.map(({ name, version, handlers, queries }) => {
       return { name, version, handlers: [...Object.keys(handlers), ...Object.keys(queries)] }
     })
-    this.#residentOf = residentOf
+    this.#receiverOf = receiverOf
     this.#answered = new AnsweredCalls(parts.clock)
     this.#answered.joined(this.id)
   }
@@ -99,7 +99,7 @@ export class EntityNetwork implements PeerHandler {
    * them.
    */
   join(): void {
-    const info: ProgramInfo = { id: this.id, offers: this.#offers }
+    const info: JoinInfo = { id: this.id, offers: this.#offers }
     try {
       this.#membership = this.#parts.driver.peers.join(ROOM, this.#parts.codec.encode(info), this)
       this.#membership.ready.catch(() => {})
@@ -196,13 +196,13 @@ export class EntityNetwork implements PeerHandler {
   }
 
   joined(peer: Peer): void {
-    const program = new OtherProgram(peer, this.#parts.codec.decode(peer.info) as ProgramInfo)
+    const program = new OtherProgram(peer, this.#parts.codec.decode(peer.info) as JoinInfo)
     // If the program has connected again, drop its former connection, whose loss may not have been noticed yet.
     for (const [former, { id }] of this.#programs) if (id === program.id) this.left(former)
     this.#programs.set(peer, program)
     this.#answered.joined(program.id)
-    for (const offer of program.offers.values()) this.#residentOf(offer.name)?.ownership?.joined(program.id, offer)
-    for (const { name } of this.#offers) this.#residentOf(name)?.ownership?.announce(program)
+    for (const offer of program.offers.values()) this.#receiverOf(offer.name)?.ownership?.joined(program.id, offer)
+    for (const { name } of this.#offers) this.#receiverOf(name)?.ownership?.announce(program)
   }
 
   left(peer: Peer): void {
@@ -211,7 +211,7 @@ export class EntityNetwork implements PeerHandler {
     this.#programs.delete(peer)
     this.#answered.left(program.id)
     this.directory.left(program)
-    for (const name of program.offers.keys()) this.#residentOf(name)?.ownership?.left(program.id)
+    for (const name of program.offers.keys()) this.#receiverOf(name)?.ownership?.left(program.id)
     for (const call of program.takeAllSent()) call.lost()
     if (program.received.size === 0) return
     // The program can no longer cancel its calls, so a handler that never settles would block its entity for ever.
@@ -247,20 +247,20 @@ export class EntityNetwork implements PeerHandler {
     const shards = new Set<number>()
     for (let left = reader.u32(); left > 0; left--) shards.add(reader.u32())
     program.near.set(definition, shards)
-    this.#residentOf(definition)?.ownership?.moveNear(program.id, shards)
+    this.#receiverOf(definition)?.ownership?.moveNear(program.id, shards)
   }
 
   #place(signal: number, program: OtherProgram, reader: ByteReader): void {
     const definition = reader.text()
     const shard = reader.u32()
     if (signal === SIGNAL.owns) this.#change(definition, shard, program, reader.u53())
-    else if (signal === SIGNAL.wants) this.#residentOf(definition)?.ownership?.wanted(shard, program.id)
-    else if (signal === SIGNAL.take) this.#residentOf(definition)?.ownership?.take(shard)
+    else if (signal === SIGNAL.wants) this.#receiverOf(definition)?.ownership?.wanted(shard, program.id)
+    else if (signal === SIGNAL.take) this.#receiverOf(definition)?.ownership?.take(shard)
   }
 
   #change(definition: string, shard: number, program: OtherProgram | undefined, token: number): void {
     const from = this.directory.ownerOf(definition, shard)
-    if (this.directory.owns(definition, shard, program, token)) this.#residentOf(definition)?.moved(shard, from)
+    if (this.directory.owns(definition, shard, program, token)) this.#receiverOf(definition)?.moved(shard, from)
   }
 
   #call(program: OtherProgram, reader: ByteReader): void {
@@ -269,10 +269,10 @@ export class EntityNetwork implements PeerHandler {
     this.#answered.heard(program.id, signal.oldest)
     const call = new ReceivedCall(program, signal, this.#parts)
     program.origin = NO_ORIGIN
-    const resident = this.#residentOf(signal.definition)
+    const receiver = this.#receiverOf(signal.definition)
     program.received.set(signal.number, call)
-    if (resident === undefined) call.moved()
-    else resident.receive(call)
+    if (receiver === undefined) call.moved()
+    else receiver.receive(call)
   }
 
   #answer(program: OtherProgram, reader: ByteReader): void {

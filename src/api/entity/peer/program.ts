@@ -17,7 +17,7 @@ export interface Offer {
 }
 
 /** The bytes with which a program joins the others, decoded. */
-export interface ProgramInfo {
+export interface JoinInfo {
   /** The id of the program. It stays the same when the program loses its connection and joins again. */
   readonly id: string
   readonly offers: readonly Offer[]
@@ -47,7 +47,7 @@ export class OtherProgram extends PeerLink<Sent, Abortable> {
   /** Where the present signal (a message to the other program) begins in the buffer. */
   #start = 0
 
-  constructor(peer: Peer, { id, offers }: ProgramInfo) {
+  constructor(peer: Peer, { id, offers }: JoinInfo) {
     super()
     this.open(peer)
     this.id = id

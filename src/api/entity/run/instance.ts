@@ -45,7 +45,7 @@ const QUARANTINE: Pauses = { firstMs: 1000, longestMs: 60_000 }
 const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 
 /** The place where an entity runs: its shard in this program. */
-export interface Ground {
+export interface EntityShard {
   readonly definition: EntityDefinition
   readonly parts: RunParts & WaitingParts & { readonly driver: CompleteDriver; readonly codec: ValueCodec }
   /** Commits changes under the lock by which this program owns the entity. */
@@ -89,7 +89,7 @@ export class Instance implements Before {
   readonly id: string
   /** The run of the present handler; undefined between runs. */
   run: EntityRun | undefined
-  readonly #ground: Ground
+  readonly #shard: EntityShard
   #stored: StoredEntity | undefined
   /** The entity without its unreadable state, while it is repaired or deleted. Queries never see it. */
   #unread: StoredEntity | undefined
@@ -107,8 +107,8 @@ export class Instance implements Before {
   #isBusy = false
   #quarantine: Quarantine | undefined
 
-  constructor(ground: Ground, id: string) {
-    this.#ground = ground
+  constructor(shard: EntityShard, id: string) {
+    this.#shard = shard
     this.id = id
   }
 
@@ -122,10 +122,10 @@ export class Instance implements Before {
   }
 
   add(request: Request): void {
-    const { handlers, queries, name, version } = this.#ground.definition
+    const { handlers, queries, name, version } = this.#shard.definition
     const isKnown = request.handler === '' || Object.hasOwn(handlers, request.handler)
     if (!isKnown && !Object.hasOwn(queries, request.handler)) {
-      if (this.#ground.yields(request.handler)) request.moved()
+      if (this.#shard.yields(request.handler)) request.moved()
       else request.reject(unknownHandler(name, version, request.handler))
       return
     }
@@ -170,13 +170,13 @@ export class Instance implements Before {
   }
 
   #begin(request: Request, work: () => Served): Served | Promise<void> {
-    const { tracer } = this.#ground.parts
+    const { tracer } = this.#shard.parts
     if (tracer?.isOn !== true) return this.enter(request, work)
     return this.enter(request, () => traceRun(tracer, this.definition.name, request, async () => work()))
   }
 
   enter<Result>(request: Request, work: () => Result): Result {
-    const { contexts, log } = this.#ground.parts
+    const { contexts, log } = this.#shard.parts
     return contexts.run(request.context, work, (reason) => {
       if (this.run?.request === request && this.run.fail(reason)) return
       const { name } = this.definition
@@ -205,12 +205,12 @@ export class Instance implements Before {
   }
 
   #query(request: Request, { record }: StoredEntity): Failure | undefined {
-    const { definition, parts } = this.#ground
+    const { definition, parts } = this.#shard
     try {
       const view = { id: this.id, state: this.#viewOf(record).state }
       const result = callable(definition.queries[request.handler])(view, ...request.input)
       const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec)
-      if (this.#ground.isHeld) pass(request, reply)
+      if (this.#shard.isHeld) pass(request, reply)
       else request.moved()
       return undefined
     } catch (error) {
@@ -221,22 +221,22 @@ export class Instance implements Before {
 
   /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
   async #serve(request: Request): Promise<Failure | undefined> {
-    const { clock, handlers } = this.#ground.parts
-    const { name } = this.#ground.definition
+    const { clock, handlers } = this.#shard.parts
+    const { name } = this.#shard.definition
     let run: EntityRun | undefined
     let began: Millis | undefined
     try {
       const stored = this.#stored ?? (await this.#loaded(request))
-      if (stored === undefined || !this.#ground.takes(request)) {
+      if (stored === undefined || !this.#shard.takes(request)) {
         request.moved()
         return undefined
       }
       // The caller may have given up while the entity was loaded.
       if (request.isOver) return undefined
       if (isCleanup(request.due, stored.record)) return await this.#cleanUp(request)
-      const task = taskOf(request, stored.record, this.definition, this.#ground.parts)
+      const task = taskOf(request, stored.record, this.definition, this.#shard.parts)
       if (task === undefined) return undefined
-      run = new EntityRun(this.#ground.parts, this, request)
+      run = new EntityRun(this.#shard.parts, this, request)
       this.run = run
       if (request.due !== undefined) run.fired(request.due.timer, request.due.isSkipped)
       request.begin(run)
@@ -246,13 +246,13 @@ export class Instance implements Before {
       run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
-      const reply = copyFor(request, result, this.#ground.parts.codec)
+      const reply = copyFor(request, result, this.#shard.parts.codec)
       const next = run.nextState()
-      const emitted = run.hasEffects ? tracedEffects(this.#ground.parts.tracer, await run.effects()) : NO_EFFECTS
+      const emitted = run.hasEffects ? tracedEffects(this.#shard.parts.tracer, await run.effects()) : NO_EFFECTS
       const change = this.#change(run, next, emitted, reply)
       const committed = change && this.#commit(change, request)
       if (emitted.length > 0) this.#emitting = committed?.catch(() => {})
-      const isDone = committed === undefined ? this.#ground.isHeld : await committed
+      const isDone = committed === undefined ? this.#shard.isHeld : await committed
       if (isDone) run.steps?.settle(request.since === undefined)
       if (isDone) pass(request, reply)
       else request.moved()
@@ -260,7 +260,7 @@ export class Instance implements Before {
     } catch (error) {
       if (began !== undefined) handlers?.ended('entity', name, clock.now() - began, true)
       // A handler that fails after the loss of the shard was told to stop, so the next program runs it again.
-      if (began !== undefined && !this.#ground.isHeld) request.moved()
+      if (began !== undefined && !this.#shard.isHeld) request.moved()
       // If the handler itself throws `VERSION_SKEW`, the error is about an entity that it has called.
       else if (began !== undefined) request.reject(error)
       else this.#refuse(request, error)
@@ -277,7 +277,7 @@ export class Instance implements Before {
 
   /** Removes the record that a deletion has left, or waits once more if runs may still repeat their steps. */
   async #cleanUp(request: Request): Promise<undefined> {
-    const calls = this.#ground.unanswered(this.#record.calls.filter(isStep))
+    const calls = this.#shard.unanswered(this.#record.calls.filter(isStep))
     const change = this.#changeTo({ ...this.#record, calls }, NO_EFFECTS, undefined, STEP_KEEP_MS)
     if (await this.#commit(change, request)) request.resolve(undefined)
     else request.moved()
@@ -288,7 +288,7 @@ export class Instance implements Before {
   #refuse(request: Request, error: unknown): void {
     const isSkew = isTroupeError(error, 'VERSION_SKEW')
     const handler = isSkew ? error.details.handler : undefined
-    if (isSkew && this.#ground.yields(typeof handler === 'string' ? handler : undefined)) request.moved()
+    if (isSkew && this.#shard.yields(typeof handler === 'string' ? handler : undefined)) request.moved()
     else request.reject(error)
   }
 
@@ -296,7 +296,7 @@ export class Instance implements Before {
    * Waits for an asynchronous handler. The handler is abandoned if it goes on for long after its caller has given up.
    */
   #settled(result: PromiseLike<unknown>, run: EntityRun): Promise<unknown> {
-    const { clock, scheduler } = this.#ground.parts
+    const { clock, scheduler } = this.#shard.parts
     const abandoned = new Promise<never>((_, reject) => {
       const abandonSoon = (reason: unknown): void => void scheduler.at(clock.now() + GRACE_MS, () => reject(reason))
       run.onAbort = abandonSoon
@@ -325,12 +325,12 @@ export class Instance implements Before {
       if (next !== undefined) this.#view = undefined
       return undefined
     }
-    const calls = withRequest(this.#ground.unanswered(record.calls), run.request, reply, this.#ground.parts)
+    const calls = withRequest(this.#shard.unanswered(record.calls), run.request, reply, this.#shard.parts)
     return this.#changeTo({ version: record.version, state, timers, calls }, emitted, next ? next.view : this.#view)
   }
 
   #changeTo(record: EntityRecord, emitted: readonly TransactionEffect[], view?: View, delay = KEEP_MS): Change {
-    const { definition, parts } = this.#ground
+    const { definition, parts } = this.#shard
     const { effect, bytes } = storing(this.#base, record, { map: definition.map, id: this.id })
     const cleanup = cleanupOf(record, this.id, definition, { codec: parts.codec, delay })
     const others = cleanup === undefined ? emitted : [...emitted, cleanup]
@@ -340,20 +340,20 @@ export class Instance implements Before {
   /** Commits the changes of a run. Returns false if this program does not run the entity any more. */
   async #commit({ effects, bytes, record, view }: Change, request: Request): Promise<boolean> {
     try {
-      const revision = await this.#throughOutage(request, () => this.#ground.commits.commit(this.id, effects))
+      const revision = await this.#throughOutage(request, () => this.#shard.commits.commit(this.id, effects))
       if (revision === undefined) return false
       this.#stored = { revision: isStored(record) ? revision : 0n, bytes, record }
       this.#view = view
       return true
     } catch (error) {
       if (isTroupeError(error, 'FENCED')) {
-        this.#ground.lose()
+        this.#shard.lose()
         return false
       }
       // The record may have been changed, by another program or by this commit.
       if (isTroupeError(error, 'CONFLICT') || (isTroupeError(error) && error.outcome === 'unknown')) this.forget()
       if (!isTroupeError(error) || error.outcome === 'failed') throw error
-      const failure = await failureOf(error, this.name, this.#ground.parts)
+      const failure = await failureOf(error, this.name, this.#shard.parts)
       // A query may have loaded the entity before the commit.
       this.forget()
       if (failure === undefined) return true
@@ -375,15 +375,15 @@ export class Instance implements Before {
         return await work()
       } catch (error) {
         if (!isTroupeError(error, 'NO_QUORUM', 'UNREACHABLE', 'TIMEOUT') || error.outcome !== 'failed') throw error
-        if (!this.#ground.isHeld) return undefined
+        if (!this.#shard.isHeld) return undefined
         if (request.isOver) throw error
       }
-      await pause(this.#ground.parts, AGAIN_MS)
+      await pause(this.#shard.parts, AGAIN_MS)
     }
   }
 
   #load(): Promise<StoredEntity> {
-    const { parts, definition } = this.#ground
+    const { parts, definition } = this.#shard
     const { clock } = parts
     if (this.#quarantine !== undefined && clock.now() < this.#quarantine.until)
       return Promise.reject(this.#quarantine.error)
@@ -398,7 +398,7 @@ export class Instance implements Before {
   /** Decodes what a load has found, and keeps it if the load is still current. */
   #take(found: Found, isCurrent: boolean): StoredEntity {
     try {
-      const { stored, decoded } = loadEntity(found, this.definition, this.id, this.#ground.parts.codec)
+      const { stored, decoded } = loadEntity(found, this.definition, this.id, this.#shard.parts.codec)
       if (!isCurrent) return stored
       this.#loading = undefined
       this.#quarantine = undefined
@@ -416,7 +416,7 @@ export class Instance implements Before {
       const earlier = this.#quarantine?.failures ?? 0
       this.#quarantine = {
         error,
-        until: this.#ground.parts.clock.now() + pauseLength(QUARANTINE, earlier),
+        until: this.#shard.parts.clock.now() + pauseLength(QUARANTINE, earlier),
         failures: earlier + 1,
       }
     }
@@ -424,7 +424,7 @@ export class Instance implements Before {
   }
 
   get definition(): EntityDefinition {
-    return this.#ground.definition
+    return this.#shard.definition
   }
 
   get exists(): boolean {
@@ -436,7 +436,7 @@ export class Instance implements Before {
   }
 
   get isHeld(): boolean {
-    return this.#ground.isHeld
+    return this.#shard.isHeld
   }
 
   copyState(given: GivenObjects): unknown {
@@ -448,7 +448,7 @@ export class Instance implements Before {
 
   frozen(state: unknown): unknown {
     this.#parts ??= new WeakSet()
-    return frozenCopy(state, this.#parts, this.#ground.parts.codec)
+    return frozenCopy(state, this.#parts, this.#shard.parts.codec)
   }
 
   #asView(state: unknown): View {
@@ -469,7 +469,7 @@ export class Instance implements Before {
   }
 
   #decoded(record: EntityRecord): unknown {
-    const { definition, parts } = this.#ground
+    const { definition, parts } = this.#shard
     return readState(definition, { version: record.version, state: this.#encodedState(record) }, parts.codec)
   }
 
@@ -479,12 +479,12 @@ export class Instance implements Before {
 
   /** The stored entity that the present run changes. */
   get #base(): StoredEntity {
-    return this.#unread ?? this.#stored ?? nothingStored(this.#ground.definition)
+    return this.#unread ?? this.#stored ?? nothingStored(this.#shard.definition)
   }
 
   /** Loads the entity to repair or delete it, which needs no readable state. */
   async #loadRaw(): Promise<StoredEntity> {
-    const { parts, definition } = this.#ground
+    const { parts, definition } = this.#shard
     this.#quarantine = undefined
     try {
       return await this.#load()
@@ -507,7 +507,7 @@ export class Instance implements Before {
   }
 
   firstState(): Uint8Array {
-    const { definition, parts } = this.#ground
+    const { definition, parts } = this.#shard
     return parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
   }
 }
