@@ -10,8 +10,7 @@ import type { Arguments, Operation, Results } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
 import { failWith, type Method, methodOf, withEffects, wrapDriver } from './wrap.ts'
 
-/** @param first the first argument of the call, as the application gave it */
-type Translation<Value> = (value: Value, names: Namespace, first: string) => Value
+type Translation<Value, More extends unknown[] = []> = (value: Value, names: Namespace, ...more: More) => Value
 
 /** Adds the namespace to the names in an argument. Undefined for roles without names. */
 const INWARD: { readonly [Role in keyof Arguments]: Translation<Arguments[Role]> | undefined } = {
@@ -43,8 +42,11 @@ const INWARD: { readonly [Role in keyof Arguments]: Translation<Arguments[Role]>
   }),
 }
 
-/** Removes the namespace from the names in a result, and from lists the items of other namespaces. */
-const OUTWARD: { readonly [Role in keyof Results]: Translation<Results[Role]> } = {
+/**
+ * Removes the namespace from the names in a result, and from lists the items of other namespaces. `subject` is the first
+ * argument of the call, as the application gave it.
+ */
+const OUTWARD: { readonly [Role in keyof Results]: Translation<Results[Role], [subject: string]> } = {
   list: (items, names) => ownItems(items, 'name', (name) => names.own(name)),
   lockList: (locks, names) => ownItems(locks, 'name', (name) => names.ownLock(name)),
   scheduleList: (schedules, names) => ownItems(schedules, 'queue', (queue) => names.own(queue)),
@@ -98,21 +100,32 @@ export function namespacedDriver(driver: CompleteDriver, namespace: string): Com
   )
 }
 
+/** Names each argument, because an array of them would triple the cost of a call. No operation has more than four. */
 function translated(operation: Operation, call: Method, names: Namespace): Method {
-  const inward = operation.args.map((role) => INWARD[role] as Translation<unknown> | undefined)
-  const outward = operation.result && (OUTWARD[operation.result] as Translation<unknown>)
-  return (...args) => {
-    const first = args[0] as string
+  const { length } = operation.args
+  const [first = same, second = same, third = same, fourth = same] = operation.args.map(
+    (role) => INWARD[role] as Translation<unknown> | undefined,
+  )
+  const outward = operation.result && (OUTWARD[operation.result] as Translation<unknown, [subject: unknown]>)
+  const inward: Method = (a, b, c, d) => {
+    if (length === 4) return call(first(a, names), second(b, names), third(c, names), fourth(d, names))
+    if (length === 3) return call(first(a, names), second(b, names), third(c, names))
+    return length === 2 ? call(first(a, names), second(b, names)) : call(first(a, names))
+  }
+  return (a, b, c, d) => {
     try {
-      for (let at = 0; at < inward.length; at++) args[at] = inward[at]?.(args[at], names, first) ?? args[at]
+      const result = inward(a, b, c, d)
+      if (outward === undefined) return result
+      if (operation.isSync) return outward(result, names, a)
+      return Promise.resolve(result).then((value) => outward(value, names, a))
     } catch (error) {
       return failWith(operation, error)
     }
-    const result = call(...args)
-    if (outward === undefined) return result
-    if (operation.isSync) return outward(result, names, first)
-    return Promise.resolve(result).then((value) => outward(value, names, first))
   }
+}
+
+function same(value: unknown): unknown {
+  return value
 }
 
 function batchIn(batch: RecordBatch, names: Namespace): RecordBatch {

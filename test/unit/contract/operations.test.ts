@@ -66,6 +66,10 @@ describe('the table of operations', () => {
     expect(ROWS.map(({ name }) => name).sort()).toEqual(DECLARED.map(({ name }) => name).sort())
   })
 
+  test('no operation has more than the four arguments that a namespace passes on', () => {
+    expect(ROWS.filter(({ args }) => args.length > 4)).toEqual([])
+  })
+
   test('the first argument of an operation has a role with a name, unless it is a node', () => {
     const plain = ROWS.filter(({ args }) => args[0] === 'plain').map(({ name }) => name)
     expect(plain).toEqual(DECLARED.filter(({ first }) => first === 'node').map(({ name }) => name))
