@@ -2,7 +2,7 @@
 
 import type { Delivery, ScheduleRule } from '../../contract/contract.ts'
 import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
-import { eventually, only, QueueScene, queueCases, texts } from './scene.ts'
+import { eventually, only, type QueueScene, queueCases, texts } from './scene.ts'
 
 const EVERY_MS = 400
 const NO_ERROR = bytes('')
