@@ -1,21 +1,13 @@
 /** Creates the program of a Troupe: the place where its actors run. */
 
-import type { Random } from '../../base/random.ts'
-import type { Clock, Scheduler } from '../../base/time.ts'
 import { Log } from '../../telemetry/log/log.ts'
-import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
-import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { plainBlueprint } from './process/plain.ts'
-import { type ProcessContext, Program, type ProgramObserver } from './process/program.ts'
+import { type ProcessContext, Program, type ProgramObserver, type ProgramPorts } from './process/program.ts'
 import { ActorReports } from './reports.ts'
 import { IsolatedProcess, type StartThread } from './thread/isolated-process.ts'
 
-export interface ActorPorts {
-  /** The name of the program in the cluster. Default: a random one. */
-  readonly name?: string
-  readonly clock: Clock
-  readonly scheduler: Scheduler
-  readonly random: Random
+export interface ActorPorts
+  extends Pick<ProgramPorts, 'name' | 'clock' | 'scheduler' | 'random' | 'tracer' | 'handlers'> {
   readonly log?: Log | undefined
   /** Receives the events of the program's processes. Default: reports crashes and lost messages to `log`. */
   readonly observer?: ProgramObserver
@@ -26,8 +18,6 @@ export interface ActorPorts {
   readonly trackProcesses?: (() => ProcessContext) | undefined
   /** Starts threads for isolated actors. Default: they run in the program's thread like all others. */
   readonly startThread?: StartThread | undefined
-  readonly tracer?: Tracer | undefined
-  readonly handlers?: HandlerMeters | undefined
 }
 
 export function createProgram(ports: ActorPorts): Program {
@@ -36,18 +26,11 @@ export function createProgram(ports: ActorPorts): Program {
   const { trackProcesses = () => ({ current: undefined }) } = ports
   const reports = observer ?? new ActorReports({ clock, scheduler, log })
   return new Program({
-    name: ports.name,
-    clock,
-    scheduler,
-    random: ports.random,
+    ...ports,
     plain: plainBlueprint,
     observer: reports,
     log,
     trackProcesses,
-    tracer: ports.tracer,
-    handlers: ports.handlers,
-    ...(startThread === undefined
-      ? {}
-      : { isolate: (kind, parent, isolation) => new IsolatedProcess(kind, parent, isolation, startThread) }),
+    isolate: startThread && ((kind, parent, isolation) => new IsolatedProcess(kind, parent, isolation, startThread)),
   })
 }

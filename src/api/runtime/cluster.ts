@@ -21,7 +21,15 @@ import {
   transferLeadership,
 } from './members.ts'
 import { type ChangeMovesOptions, changeMoves, type MovesOptions, planMoves } from './moves.ts'
-import { type Events, type EventsOptions, type NodeReport, NodeSurvey, type NodesOptions } from './nodes.ts'
+import {
+  askEvents,
+  askNodes,
+  type Events,
+  type EventsOptions,
+  type NodeReport,
+  type NodesOptions,
+  setNodesLogLevel,
+} from './nodes.ts'
 import {
   changeRanges,
   type OrderedMap,
@@ -191,13 +199,12 @@ export interface TroupeCluster {
 
 export function clusterCalls(parts: HandleParts, programs: ActorSurvey): TroupeCluster {
   const { driver } = parts
-  const nodes = new NodeSurvey(driver, parts.clock)
   return {
     status: checked('status', (options) => driver.status(options)),
-    nodes: (options = NO_OPTIONS) => nodes.nodes(options),
-    events: (options = NO_OPTIONS) => nodes.events(options),
+    nodes: (options = NO_OPTIONS) => askNodes(parts, options),
+    events: (options = NO_OPTIONS) => askEvents(parts, options),
     setLogLevel: async (module, level, options = NO_OPTIONS) => [
-      ...(await nodes.setLogLevel(module, level, options)),
+      ...(await setNodesLogLevel(parts, module, level, options)),
       ...(await programs.setLogLevel(module, level, options)),
     ],
     removeNode: (node, options = NO_OPTIONS) => removeNode(parts, node, options),

@@ -2,12 +2,12 @@
 
 import { badArgument, checkChoice, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
-import type { Clock, Millis, WallMillis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { LOG_LEVELS, type LogEvent, type LogLevel } from '../../telemetry/log/event.ts'
 import type { NodeAnswers, NodeFacts, NodeQuestion } from '../../telemetry/node/facts.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
+import type { MemberParts } from './members.ts'
 
 /** How long to wait for the answer of a node. After that, the node counts as silent. */
 const PATIENCE_MS: Millis = 2_000
@@ -62,88 +62,85 @@ type Answered<Type extends NodeQuestion['type']> = readonly [node: string, answe
 const NODES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'sampleMs'])
 const EVENTS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'level', 'module', 'after', 'limit'])
 
-export class NodeSurvey {
-  readonly #driver: CompleteDriver
-  readonly #clock: Clock
-
-  constructor(driver: CompleteDriver, clock: Clock) {
-    this.#driver = driver
-    this.#clock = clock
+export async function askNodes(parts: MemberParts, options: NodesOptions): Promise<readonly NodeReport[]> {
+  checkCall('troupe.cluster.nodes', options, NODES_OPTIONS)
+  const { sampleMs = 0, ...call } = options
+  checkInteger('sampleMs', sampleMs, 0, LONGEST_SAMPLE_MS)
+  const reports = new Map<string, NodeReport>()
+  const sent = new Map<string, WallMillis>()
+  const question = (node: string): Extract<NodeQuestion, { readonly type: 'facts' }> => {
+    sent.set(node, parts.clock.wallTime())
+    return { type: 'facts', sampleMs }
   }
+  const answers = await askAll(parts, question, { ...call, extraMs: sampleMs }, (node, answer) => {
+    const { received, answered, ...facts } = answer
+    const ended = parts.clock.wallTime()
+    const began = sent.get(node) ?? ended
+    const clockAheadMs = (received - began + answered - ended) / 2
+    reports.set(node, { node, facts, clockAheadMs, travelMs: Math.max(0, ended - began - (answered - received)) })
+  })
+  return answers.map(([node]) => reports.get(node) ?? { node, facts: undefined, clockAheadMs: 0, travelMs: 0 })
+}
 
-  async nodes(options: NodesOptions): Promise<readonly NodeReport[]> {
-    checkCall('troupe.cluster.nodes', options, NODES_OPTIONS)
-    const { sampleMs = 0, ...call } = options
-    checkInteger('sampleMs', sampleMs, 0, LONGEST_SAMPLE_MS)
-    const reports = new Map<string, NodeReport>()
-    const sent = new Map<string, WallMillis>()
-    const question = (node: string): Extract<NodeQuestion, { readonly type: 'facts' }> => {
-      sent.set(node, this.#clock.wallTime())
-      return { type: 'facts', sampleMs }
-    }
-    const answers = await this.#ask(question, { ...call, extraMs: sampleMs }, (node, answer) => {
-      const { received, answered, ...facts } = answer
-      const ended = this.#clock.wallTime()
-      const began = sent.get(node) ?? ended
-      const clockAheadMs = (received - began + answered - ended) / 2
-      reports.set(node, { node, facts, clockAheadMs, travelMs: Math.max(0, ended - began - (answered - received)) })
-    })
-    return answers.map(([node]) => reports.get(node) ?? { node, facts: undefined, clockAheadMs: 0, travelMs: 0 })
+export async function askEvents(parts: MemberParts, options: EventsOptions): Promise<Events> {
+  refuseUnknownOptions('troupe.cluster.events', options, EVENTS_OPTIONS)
+  const { level, module, after, limit = 200, ...call } = options
+  if (level !== undefined) checkChoice('level', level, LOG_LEVELS)
+  checkInteger('limit', limit, 1, MOST_EVENTS)
+  const positions = readPositions(after)
+  const question = (node: string) =>
+    ({ type: 'events', query: { level, module, limit, after: positions[node] } }) as const
+  const answers = await askAll(parts, question, call)
+  const events = answers.flatMap(([node, found = []]) => found.map((event) => ({ node, ...event })))
+  for (const { node, position } of events) positions[node] = Math.max(position, positions[node] ?? 0)
+  return {
+    events: events.sort((one, other) => one.time - other.time).map(({ position: _position, ...event }) => event),
+    next: Object.entries(positions)
+      .map((each) => each.join('='))
+      .join(','),
+    silent: answers.flatMap(([node, found]) => (found === undefined ? [node] : [])),
   }
+}
 
-  async events(options: EventsOptions): Promise<Events> {
-    refuseUnknownOptions('troupe.cluster.events', options, EVENTS_OPTIONS)
-    const { level, module, after, limit = 200, ...call } = options
-    if (level !== undefined) checkChoice('level', level, LOG_LEVELS)
-    checkInteger('limit', limit, 1, MOST_EVENTS)
-    const positions = readPositions(after)
-    const answers = await this.#ask((node) => {
-      return { type: 'events', query: { level, module, limit, after: positions[node] } }
-    }, call)
-    const events = answers.flatMap(([node, found = []]) => found.map((event) => ({ node, ...event })))
-    for (const { node, position } of events) positions[node] = Math.max(position, positions[node] ?? 0)
-    return {
-      events: events.sort((one, other) => one.time - other.time).map(({ position: _position, ...event }) => event),
-      next: Object.entries(positions)
-        .map((each) => each.join('='))
-        .join(','),
-      silent: answers.flatMap(([node, found]) => (found === undefined ? [node] : [])),
-    }
-  }
+/** Resolves with the nodes that did not answer. */
+export async function setNodesLogLevel(
+  parts: MemberParts,
+  module: string,
+  level: LogLevel,
+  options: CallOptions,
+): Promise<readonly string[]> {
+  checkCall('troupe.cluster.setLogLevel', options, CALL_OPTIONS)
+  if (typeof module !== 'string') throw badArgument('module', "a string, such as 'disk' or '' for all", module)
+  checkChoice('level', level, LOG_LEVELS)
+  const answers = await askAll(parts, () => ({ type: 'level', module, level }), options)
+  return answers.flatMap(([node, answer]) => (answer === undefined ? [node] : []))
+}
 
-  async setLogLevel(module: string, level: LogLevel, options: CallOptions): Promise<readonly string[]> {
-    checkCall('troupe.cluster.setLogLevel', options, CALL_OPTIONS)
-    if (typeof module !== 'string') throw badArgument('module', "a string, such as 'disk' or '' for all", module)
-    checkChoice('level', level, LOG_LEVELS)
-    const answers = await this.#ask(() => ({ type: 'level', module, level }), options)
-    return answers.flatMap(([node, answer]) => (answer === undefined ? [node] : []))
-  }
-
-  /** Asks all members at once. Calls `answered` as soon as a node has answered. */
-  async #ask<Type extends NodeQuestion['type']>(
-    questionFor: (node: string) => Extract<NodeQuestion, { readonly type: Type }>,
-    { extraMs = 0, ...options }: CallOptions & { readonly extraMs?: Millis },
-    answered: (node: string, answer: NodeAnswers[Type]) => void = () => {},
-  ): Promise<readonly Answered<Type>[]> {
-    const { nodes } = this.#driver
-    const { members, answeredBy } = await this.#driver.status(options)
-    // A cluster that has not begun yet has no members.
-    const names = members.length > 0 ? members.map(({ node }) => node) : [answeredBy ?? '']
-    const timeout = Math.min(PATIENCE_MS + extraMs, options.timeout ?? Number.POSITIVE_INFINITY)
-    return Promise.all(
-      names.map(async (node): Promise<Answered<Type>> => {
-        try {
-          const answer = await nodes.ask<Type>(node, questionFor(node), { ...options, timeout })
-          if (answer !== undefined) answered(node, answer)
-          return [node, answer]
-        } catch (error) {
-          options.signal?.throwIfAborted()
-          if (isTroupeError(error, 'CLOSED')) throw error
-          return [node, undefined]
-        }
-      }),
-    )
-  }
+/** Asks all members at once. Calls `answered` as soon as a node has answered. */
+async function askAll<Type extends NodeQuestion['type']>(
+  { driver }: MemberParts,
+  questionFor: (node: string) => Extract<NodeQuestion, { readonly type: Type }>,
+  { extraMs = 0, ...options }: CallOptions & { readonly extraMs?: Millis },
+  answered: (node: string, answer: NodeAnswers[Type]) => void = () => {},
+): Promise<readonly Answered<Type>[]> {
+  const { nodes } = driver
+  const { members, answeredBy } = await driver.status(options)
+  // A cluster that has not begun yet has no members.
+  const names = members.length > 0 ? members.map(({ node }) => node) : [answeredBy ?? '']
+  const timeout = Math.min(PATIENCE_MS + extraMs, options.timeout ?? Number.POSITIVE_INFINITY)
+  return Promise.all(
+    names.map(async (node): Promise<Answered<Type>> => {
+      try {
+        const answer = await nodes.ask<Type>(node, questionFor(node), { ...options, timeout })
+        if (answer !== undefined) answered(node, answer)
+        return [node, answer]
+      } catch (error) {
+        options.signal?.throwIfAborted()
+        if (isTroupeError(error, 'CLOSED')) throw error
+        return [node, undefined]
+      }
+    }),
+  )
 }
 
 /** The position of the newest known event of each node. */

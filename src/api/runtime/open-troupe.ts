@@ -5,10 +5,8 @@ import { ValueCodec } from '../../base/value/codec.ts'
 import { Aborts } from '../../call/aborts.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../../telemetry/trace/traced-work.ts'
-import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import { createProgram } from '../actor/actors.ts'
 import { ActorMeters } from '../actor/inspect/actor-meters.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
@@ -89,9 +87,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly actors: Troupe['actors']
   readonly schedules: Troupe['schedules']
   readonly #groups: CallGroups
-  readonly #driver: CompleteDriver
-  readonly #tracer: Tracer | undefined
-  readonly #handleParts: HandleParts & EntityParts
+  readonly #parts: HandleParts & EntityParts
   readonly #ending: Ending
   readonly #actors: Program
   readonly #programs: ActorPeers
@@ -104,19 +100,17 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
 
   constructor(parts: TroupeParts) {
     const { driver, untraced, tracer } = driverLayers(parts)
-    this.#tracer = tracer
-    this.#driver = driver
     const counting = parts.metrics?.counting
     const aborts = new Aborts<() => void>((told) => told())
-    this.#ending = new Ending({ ...parts, aborts, closing: () => this.#tracer?.flush() }, () => ({
+    this.#ending = new Ending({ ...parts, aborts, closing: () => tracer?.flush() }, () => ({
       driver: untraced,
       actors: this.#actors,
       programs: this.#programs,
     }))
-    this.#handleParts = {
+    this.#parts = {
       handlers: counting && new HandlerMeters(counting.meters),
-      tracer: this.#tracer,
-      driver: this.#driver,
+      tracer,
+      driver,
       scheduler: parts.scheduler,
       random: parts.random,
       codec: new ValueCodec(),
@@ -136,30 +130,27 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       succession: parts.troupes && new Succession(parts.troupes, parts.namespace ?? '', (name) => this.#stopOf(name)),
     }
     this.#health = new HealthChecks({
-      ...this.#handleParts,
-      status: (options) => this.#driver.status(options),
-      ping: async (options) => this.#driver.ping?.(options),
+      ...this.#parts,
+      status: (options) => driver.status(options),
+      ping: async (options) => driver.ping?.(options),
       retire: () => parts.retire?.() ?? false,
     })
-    this.#actors = createProgram({ ...parts, tracer: this.#tracer, handlers: this.#handleParts.handlers })
-    this.#programs = new ActorPeers(this.#actors, () => this.#driver.peers, undefined, parts.room)
-    this.#names = new GlobalNames(this.#programs, this.#driver)
+    this.#actors = createProgram({ ...parts, tracer, handlers: this.#parts.handlers })
+    this.#programs = new ActorPeers(this.#actors, () => driver.peers, undefined, parts.room)
+    this.#names = new GlobalNames(this.#programs, driver)
     const survey = new ActorSurvey(this.#actors, this.#programs, this.#names)
-    this.cluster = clusterCalls(this.#handleParts, survey)
-    this.actors = callable(
-      'actors',
-      actorCalls(this.#handleParts, { programs: this.#programs, names: this.#names, survey }),
-    )
-    this.schedules = callable('schedules', scheduleCalls(this.#handleParts))
+    this.cluster = clusterCalls(this.#parts, survey)
+    this.actors = callable('actors', actorCalls(this.#parts, { programs: this.#programs, names: this.#names, survey }))
+    this.schedules = callable('schedules', scheduleCalls(this.#parts))
     this.#groups = { cluster: this.cluster, actors: this.actors, schedules: this.schedules }
     if (counting !== undefined) {
       const actors = new ActorMeters(this.#actors, counting.meters, parts.clock)
       counting.regularly(() => actors.measure())
     }
-    this.#metrics = new Metrics({ ...parts, source: parts.metrics, measures: this.#driver.measures })
+    this.#metrics = new Metrics({ ...parts, source: parts.metrics, measures: driver.measures })
     if (parts.entities !== undefined && parts.entities.length > 0)
-      this.#entities = new Entities(this.#handleParts, parts.entities)
-    this.signal.addEventListener('abort', () => this.#handleParts.succession?.leave())
+      this.#entities = new Entities(this.#parts, parts.entities)
+    this.signal.addEventListener('abort', () => this.#parts.succession?.leave())
     const { failed } = parts
     if (failed?.aborted === true) this.#ending.end(failed.reason)
     else failed?.addEventListener('abort', () => this.#ending.fail(failed.reason), { once: true })
@@ -172,17 +163,17 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   map(definition: AnyMapDefinition): never {
     checkDefinition('definition', definition, 'map')
     // The declaration of `Troupe` says which handle belongs to which definition.
-    return openMap(definition, this.#handleParts) as never
+    return openMap(definition, this.#parts) as never
   }
 
   queue<Value, Input>(definition: QueueDefinition<Value, Input>): TroupeQueue<Value, Input> {
     checkDefinition('definition', definition, 'queue')
-    return new QueueHandle(definition, this.#handleParts)
+    return new QueueHandle(definition, this.#parts)
   }
 
   topic<Value, Input>(definition: TopicDefinition<Value, Input>): TroupeTopic<Value, Input> {
     checkDefinition('definition', definition, 'topic')
-    return new TopicHandle(definition, this.#handleParts)
+    return new TopicHandle(definition, this.#parts)
   }
 
   entity<Handlers extends EntityHandlers<never>, Queries extends EntityHandlers<never>>(
@@ -204,7 +195,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     use: (transaction: Transaction) => Result | Promise<Result>,
     options: CallOptions & { readonly fence?: Fence } = NO_OPTIONS,
   ): Promise<Result> {
-    return transact(this.#handleParts, { placement, key, use }, options)
+    return transact(this.#parts, { placement, key, use }, options)
   }
 
   tenantTransaction<Result>(
@@ -212,11 +203,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     use: (transaction: TenantTransaction) => Result | Promise<Result>,
     options: CallOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return transactForTenant(this.#handleParts, { tenant, use }, options)
+    return transactForTenant(this.#parts, { tenant, use }, options)
   }
 
   subscribe(pattern: string, options: PatternSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<unknown>> {
-    return subscribePattern(this.#handleParts, pattern, options)
+    return subscribePattern(this.#parts, pattern, options)
   }
 
   async schedule<Value, Input>(
@@ -226,11 +217,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     options: ScheduleOptions<Input>,
   ): Promise<void> {
     checkDefinition('queue', queue, 'queue')
-    return setSchedule(this.#handleParts, queue, { id, time }, options)
+    return setSchedule(this.#parts, queue, { id, time }, options)
   }
 
   lock(name: string, options: ReadWriteLockOptions = NO_OPTIONS): Promise<Lock> {
-    return acquireLock(this.#handleParts, name, options)
+    return acquireLock(this.#parts, name, options)
   }
 
   async withLock<Result>(
@@ -239,19 +230,19 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     options: ReadWriteLockOptions = NO_OPTIONS,
   ): Promise<Result> {
     checkFunction('use', use)
-    return useHeld(acquireLock(this.#handleParts, name, options), use)
+    return useHeld(acquireLock(this.#parts, name, options), use)
   }
 
   semaphore(name: string, permits: number, options: LockOptions = NO_OPTIONS): Promise<Lock> {
-    return acquireSemaphore(this.#handleParts, name, permits, options)
+    return acquireSemaphore(this.#parts, name, permits, options)
   }
 
   campaign(name: string, options: CampaignOptions = NO_OPTIONS): Promise<Office> {
-    return endingQuietly(campaign(this.#handleParts, name, options), this.signal)
+    return endingQuietly(campaign(this.#parts, name, options), this.signal)
   }
 
   observe(name: string, options: ObserveOptions = NO_OPTIONS): AsyncIterable<LockState> {
-    return observe(this.#handleParts, name, options)
+    return observe(this.#parts, name, options)
   }
 
   singleton<Result>(
@@ -259,7 +250,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     task: (office: Office) => Result | Promise<Result>,
     options: CampaignOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return endingQuietly(runReplaceableSingleton(this.#handleParts, name, task, options), this.signal)
+    return endingQuietly(runReplaceableSingleton(this.#parts, name, task, options), this.signal)
   }
 
   async verify(given: Fence | string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
@@ -267,23 +258,23 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     const fence = typeof given === 'string' ? readSequencer(given) : given
     if (fence === undefined) throw badFence(fence)
     checkFence(fence)
-    return this.#driver.locks.verify(fence.name, fence.token, options)
+    return this.#parts.driver.locks.verify(fence.name, fence.token, options)
   }
 
   lease(options: CallOptions & { readonly ttl?: Millis } = NO_OPTIONS): Promise<Lease> {
-    return openLease(this.#handleParts, options)
+    return openLease(this.#parts, options)
   }
 
   latch(name: string, count: number): Latch {
-    return latch(this.#handleParts, name, count)
+    return latch(this.#parts, name, count)
   }
 
   barrier(name: string, count: number): Barrier {
-    return barrier(this.#handleParts, name, count)
+    return barrier(this.#parts, name, count)
   }
 
   once<Result>(name: string, task: () => Result | Promise<Result>, options: CallOptions = NO_OPTIONS): Promise<Result> {
-    return once(this.#handleParts, name, task, options)
+    return once(this.#parts, name, task, options)
   }
 
   async spawn<Known extends Handlers, Input>(
@@ -291,10 +282,10 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     options: SpawnOptions<Input> = NO_OPTIONS,
   ): Promise<ActorRef<Known>> {
     this.signal.throwIfAborted()
-    this.#handleParts.handling?.()
+    this.#parts.handling?.()
     if (!this.#isShared) this.#share()
     const blueprint = blueprintOf(this.#actors, definition as Spawnable | ProcessBody)
-    const replaced = typeof options?.name === 'string' && this.#handleParts.succession?.replace(`actor ${options.name}`)
+    const replaced = typeof options?.name === 'string' && this.#parts.succession?.replace(`actor ${options.name}`)
     if (replaced) await replaced
     return (await spawn(this.#actors, blueprint, options, undefined)) as ActorRef<Known>
   }
@@ -321,14 +312,14 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   ): Promise<Result> {
     checkFunction('work', work)
     refuseUnknownOptions('troupe.trace', options, TRACE_OPTIONS)
-    return traceWork(this.#tracer, name, work, options.headers)
+    return traceWork(this.#parts.tracer, name, work, options.headers)
   }
 
   async outcome(operationId: string, options: CallOptions = NO_OPTIONS): Promise<OperationOutcome> {
     checkCall('troupe.outcome', options, CALL_OPTIONS)
     if (typeof operationId !== 'string')
       throw badArgument('operationId', 'the string in `error.details.operationId`', operationId)
-    return knownOutcome(operationId) ?? this.#driver.outcome(operationId, options)
+    return knownOutcome(operationId) ?? this.#parts.driver.outcome(operationId, options)
   }
 
   async retire(options: RetireOptions = NO_OPTIONS): Promise<void> {
@@ -360,7 +351,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   }
 
   #entitiesOf(): Entities {
-    this.#entities ??= new Entities(this.#handleParts, [])
+    this.#entities ??= new Entities(this.#parts, [])
     return this.#entities
   }
 

@@ -12,7 +12,7 @@ import { EntityNetwork } from '../peer/network.ts'
 import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
 import { StoredEntities } from './collection.ts'
-import { type AnyHandle, type HandleMaker, handleMaker } from './handle.ts'
+import type { AnyHandle } from './handle.ts'
 import { EntityRouter } from './router.ts'
 import { TimerWorker } from './timer-worker.ts'
 
@@ -26,24 +26,18 @@ export interface EntityParts extends MessageParts {
   readonly contexts: AsyncContexts
 }
 
-interface Known {
-  readonly definition: EntityDefinition
-  readonly router: EntityRouter
-  readonly handle: HandleMaker
-}
-
 export class Entities implements Working {
   readonly #parts: EntityParts
   readonly #cronTimes = new CronTimes()
-  readonly #known = new Map<string, Known>()
+  readonly #routers = new Map<string, EntityRouter>()
   readonly #network: EntityNetwork
 
   /** @param definitions the entities that this program runs */
   constructor(parts: EntityParts, definitions: readonly EntityDefinition[]) {
     this.#parts = parts
-    this.#network = new EntityNetwork(parts, definitions, (name) => this.#known.get(name)?.router)
+    this.#network = new EntityNetwork(parts, definitions, (name) => this.#routers.get(name))
     for (const definition of definitions) {
-      const { router } = this.#of(definition)
+      const router = this.#of(definition)
       router.open().catch(() => {})
       // Begin in an empty context: the application may open its Troupe while it serves a request.
       parts.contexts.run(undefined, () => new TimerWorker(definition, router, parts).begin())
@@ -60,7 +54,7 @@ export class Entities implements Working {
   }
 
   collection(definition: EntityDefinition): EntityCollection {
-    return new StoredEntities(definition, this.#parts, this.#of(definition).router)
+    return new StoredEntities(definition, this.#parts, this.#of(definition))
   }
 
   /**
@@ -70,14 +64,14 @@ export class Entities implements Working {
   async drain({ timeout }: { readonly timeout: Millis }): Promise<void> {
     const { clock, closed } = this.#parts
     const end = clock.now() + timeout
-    const routers = [...this.#known.values()].map(({ router }) => router)
+    const routers = [...this.#routers.values()]
     for (const router of routers) router.ownership?.leave()
     while (routers.some(({ isDone }) => !isDone) && clock.now() < end && !closed.aborted)
       await pauseUnlessAborted(this.#parts, DRAIN_STEP_MS, closed)
   }
 
   async close(): Promise<void> {
-    for (const { router } of this.#known.values()) router.close(this.#parts.closed.reason)
+    for (const router of this.#routers.values()) router.close(this.#parts.closed.reason)
   }
 
   /** Leaves the entities of a definition to other programs, and from then on only calls them. */
@@ -87,8 +81,8 @@ export class Entities implements Working {
     this.#network.withdraw(name)
   }
 
-  #of(definition: EntityDefinition): Known {
-    const present = this.#known.get(definition.name)
+  #of(definition: EntityDefinition): EntityRouter {
+    const present = this.#routers.get(definition.name)
     if (present !== undefined) {
       if (present.definition === definition) return present
       throw new TroupeError(
@@ -103,13 +97,12 @@ export class Entities implements Working {
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
     }
     const router = new EntityRouter(definition, parts, this.#network)
-    const known = { definition, router, handle: handleMaker(definition, router) }
-    if (this.#known.size === 0) {
+    if (this.#routers.size === 0) {
       this.#network.join()
       this.#parts.workers.add(this)
     }
-    this.#known.set(definition.name, known)
-    return known
+    this.#routers.set(definition.name, router)
+    return router
   }
 
   #next(cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis): WallMillis | undefined {

@@ -18,7 +18,7 @@ import type { EntityRun } from '../run/run.ts'
 import { callSpan, traceOfCall } from '../run/trace.ts'
 import { Input } from '../state/copy.ts'
 import { EntityCall, NO_SHARD, named, type Route } from './call.ts'
-import type { Caller } from './handle.ts'
+import { type Caller, type HandleMaker, handleMaker } from './handle.ts'
 
 const AGAIN_MS: Millis = 200
 /** How often calls that wait look for the program that runs their entity, unless that program announces itself. */
@@ -27,12 +27,14 @@ const SEEK_MS: Millis = 50
 const TIMER_SEEK_MS: Millis = 5000
 
 export class EntityRouter implements Route, Caller, CallReceiver {
+  readonly definition: EntityDefinition
   readonly entity: string
+  /** Makes the handles whose calls this router takes. */
+  readonly handle: HandleMaker
   readonly parts: OwnershipParts['parts'] & MessageParts
   readonly network: EntityNetwork
   /** The shards that this program runs. Undefined if this program does not run the definition. */
   ownership: Ownership | undefined
-  readonly #definition: EntityDefinition
   readonly #deadlines: Deadlines<EntityCall>
   readonly #shards: Promise<Shards>
   #shardOf: Shards['shardOf'] | undefined
@@ -48,9 +50,10 @@ export class EntityRouter implements Route, Caller, CallReceiver {
 
   constructor(definition: EntityDefinition, parts: EntityRouter['parts'], network: EntityNetwork) {
     this.entity = definition.name
+    this.handle = handleMaker(definition, this)
     this.parts = parts
     this.network = network
-    this.#definition = definition
+    this.definition = definition
     this.#deadlines = new Deadlines(parts, (call) => call.late())
     this.#noInput = new Input([], parts.codec)
     // Read these facets, because that throws if the driver lacks one of them.
@@ -67,7 +70,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   }
 
   call(...[asked, options, run]: Parameters<Caller['call']>): Promise<unknown> {
-    const { queries } = this.#definition
+    const { queries } = this.definition
     const { id, handler, due, order, since } = asked
     if (options.signal?.aborted === true) return Promise.reject(options.signal.reason)
     let input: Input
@@ -164,7 +167,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       this.#resend(shard)
       this.#scheduleSweep()
     }
-    this.ownership = new Ownership({ definition: this.#definition, parts, network, shards: await this.#shards, opened })
+    this.ownership = new Ownership({ definition: this.definition, parts, network, shards: await this.#shards, opened })
     if (this.#hasResigned) this.ownership.end()
     this.ownership.begin()
   }
@@ -199,7 +202,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     const { parts } = this
     for (;;) {
       try {
-        const shards = await parts.driver.transactions.shards(this.#definition.map, { timeout: LONGEST_MS })
+        const shards = await parts.driver.transactions.shards(this.definition.map, { timeout: LONGEST_MS })
         this.#shardOf = (id) => shards.shardOf(id)
         this.#resend(NO_SHARD)
         return shards
@@ -225,7 +228,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
 
   #scheduleSweep(): void {
     const { clock, scheduler } = this.parts
-    this.#sweeping ??= scheduler.at(clock.now() + this.#definition.idle, () => {
+    this.#sweeping ??= scheduler.at(clock.now() + this.definition.idle, () => {
       this.#sweeping = undefined
       const ownedShards = this.ownership?.ownedShards.filter((owned) => owned !== undefined) ?? []
       for (const owned of ownedShards) owned.sweep()

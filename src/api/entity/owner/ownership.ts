@@ -2,7 +2,7 @@
 
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import type { Millis, Timer } from '../../../base/time.ts'
+import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Hold, Shards } from '../../../contract/contract.ts'
@@ -10,7 +10,6 @@ import { isTransient } from '../../data/waiting.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { Offer, OtherProgram } from '../peer/program.ts'
-import { NearShards } from './near-shards.ts'
 import { OwnedShard } from './owned-shard.ts'
 import { planOf } from './plan.ts'
 
@@ -351,5 +350,61 @@ export class Ownership implements OwnerEvents {
     const { code, message: why } = isTroupeError(error) ? error : { code: 'INTERNAL', message: String(error) }
     const message = `this program cannot run entity '${this.#definition.name}', because the engine refuses its lock: ${why}`
     this.#parts.log?.add({ level: 'error', module: 'entities', code, message })
+  }
+}
+
+/**
+ * How often the leaders are checked. A leader counts once it was found by two checks in a row, so that entities do not
+ * follow every election.
+ */
+const CHECK_MS: Millis = 5000
+
+/** Learns which shards the node of this program leads. The entities of these shards run fastest in this program. */
+class NearShards {
+  readonly #shards: Shards
+  readonly #time: TimePorts
+  readonly #closed: AbortSignal
+  readonly #changed: (near: ReadonlySet<number>) => void
+  /** For each shard, whether it was near at the last check. */
+  #found: readonly (boolean | undefined)[]
+  #near: ReadonlySet<number>
+
+  /** @param changed called when `all` has changed */
+  constructor(shards: Shards, time: TimePorts, closed: AbortSignal, changed: (near: ReadonlySet<number>) => void) {
+    this.#shards = shards
+    this.#time = time
+    this.#closed = closed
+    this.#changed = changed
+    this.#found = this.#look()
+    this.#near = new Set([...this.#found.keys()].filter((shard) => this.#found[shard] === true))
+    this.#checkLater()
+  }
+
+  get all(): ReadonlySet<number> {
+    return this.#near
+  }
+
+  #look(): readonly (boolean | undefined)[] {
+    return this.#shards.keys.map((_, shard) => this.#shards.isNear(shard))
+  }
+
+  #checkLater(): void {
+    const { clock, scheduler } = this.#time
+    scheduler.at(clock.now() + CHECK_MS, () => {
+      if (this.#closed.aborted) return
+      this.#check()
+      this.#checkLater()
+    })
+  }
+
+  #check(): void {
+    const [former, found] = [this.#found, this.#look()]
+    this.#found = found
+    const isNear = (shard: number): boolean =>
+      found[shard] === former[shard] && found[shard] !== undefined ? found[shard] : this.#near.has(shard)
+    const near = new Set([...found.keys()].filter(isNear))
+    if (near.size === this.#near.size && [...near].every((shard) => this.#near.has(shard))) return
+    this.#near = near
+    this.#changed(near)
   }
 }
