@@ -1,41 +1,24 @@
 /** Asks for the outcome of a write whose caller got no answer. The answer is final: a late write is cancelled. */
 
 import { badArgument } from '../../base/argument.ts'
-import type { ByteWriter } from '../../base/binary/bytes.ts'
 import type { SessionId } from '../../base/identity.ts'
 import type { CallOptions, OperationOutcome } from '../../contract/contract.ts'
-import {
-  ANONYMOUS,
-  COMMAND,
-  decodeCommandReply,
-  encodeHead,
-  encodeResolve,
-  NO_SESSION,
-  RESOLUTIONS,
-} from '../format/command/command.ts'
-import { OPERATION } from '../format/wire/request.ts'
+import { COMMAND, decodeCommandReply, encodeResolve, NO_SESSION, RESOLUTIONS } from '../format/command/command.ts'
+import { idempotentVerb } from './route/body.ts'
 import { refusal } from './route/failure.ts'
-import { Operation, type Verb } from './route/operation.ts'
+import { Operation } from './route/operation.ts'
 import type { Router } from './route/router.ts'
 
 /**
  * The request for an outcome carries the session and sequence of the write that is asked about, and has none of its
  * own.
  */
-const RESOLVE: Verb<OperationOutcome> = {
-  operation: OPERATION.command,
-  isWrite: false,
-  encode(writer: ByteWriter, operation: Operation<OperationOutcome>): void {
-    encodeHead(writer, COMMAND.resolve, ANONYMOUS)
-    encodeResolve(writer, operation)
-  },
-  decode(bytes: Uint8Array): OperationOutcome {
-    const { status, revision } = decodeCommandReply(bytes)
-    if (status === 'expired') return 'unknown'
-    if (status !== 'ok') throw refusal(status, revision)
-    return RESOLUTIONS[revision] ?? 'unknown'
-  },
-}
+const RESOLVE = idempotentVerb(COMMAND.resolve, encodeResolve, (bytes): OperationOutcome => {
+  const { status, revision } = decodeCommandReply(bytes)
+  if (status === 'expired') return 'unknown'
+  if (status !== 'ok') throw refusal(status, revision)
+  return RESOLUTIONS[revision] ?? 'unknown'
+})
 
 export function askOutcome(router: Router, id: string, options: CallOptions): Promise<OperationOutcome> {
   const asked = readOperationId(id)

@@ -12,7 +12,6 @@ import type { CallOptions, EventualOptions } from '../../../contract/contract.ts
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { requestVerb } from '../route/body.ts'
-import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
@@ -145,8 +144,7 @@ export class Backup {
   }
 
   #ask(shard: number, request: CopyRequest, options: CallOptions): Promise<CopyAnswer> {
-    const value = this.#router.bodies.write((writer: ByteWriter) => writeCopyRequest(writer, request))
-    return this.#router.submit(new Operation(COPY, { shard, value }), options)
+    return this.#router.ask(COPY, shard, options, (writer: ByteWriter) => writeCopyRequest(writer, request))
   }
 }
 

@@ -1,34 +1,25 @@
 /** Restores a backup into a cluster without data. */
 
-import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { ANONYMOUS, COMMAND, type CommandReply, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
+import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/command/command.ts'
 import { encodeRestore, type RestoreStep } from '../../format/command/restore.ts'
-import { OPERATION } from '../../format/wire/request.ts'
 import { listRangedMaps } from '../map/list.ts'
+import { encodeValue, idempotentVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
-import { Operation, SendAgain, type Verb } from '../route/operation.ts'
+import { SendAgain } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { blocksOf, type CheckedBackup, checkBackup, type OpenBackup } from './check.ts'
 import { loadEntries, type RestoredMaps } from './entries.ts'
 import type { BackupHeader } from './format.ts'
 
 /** A step of the restoration. Each may be sent again, so it needs no session. */
-const RESTORE: Verb<CommandReply> = {
-  operation: OPERATION.command,
-  isWrite: false,
-  encode(writer: ByteWriter, { value }: Operation<CommandReply>): void {
-    encodeHead(writer, COMMAND.restore, ANONYMOUS)
-    writer.raw(value)
-  },
-  decode(bytes: Uint8Array): CommandReply {
-    const reply = decodeCommandReply(bytes)
-    if (reply.status === 'overloaded') throw new SendAgain(false)
-    if (reply.status === 'unsupported' || reply.status === 'malformed') throw refusal(reply.status, 0)
-    return reply
-  },
-}
+const RESTORE = idempotentVerb(COMMAND.restore, encodeValue, (bytes): CommandReply => {
+  const reply = decodeCommandReply(bytes)
+  if (reply.status === 'overloaded') throw new SendAgain(false)
+  if (reply.status === 'unsupported' || reply.status === 'malformed') throw refusal(reply.status, 0)
+  return reply
+})
 
 export interface RestoreOptions extends CallOptions {
   /** Whether queues begin paused. */
@@ -157,8 +148,7 @@ export class Restoration {
   }
 
   #step(shard: number, step: RestoreStep, options: CallOptions): Promise<CommandReply> {
-    const value = this.#router.bodies.write((writer) => encodeRestore(writer, step))
-    return this.#router.submit(new Operation(RESTORE, { shard, value }), options)
+    return this.#router.ask(RESTORE, shard, options, (writer) => encodeRestore(writer, step))
   }
 }
 

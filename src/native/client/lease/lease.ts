@@ -2,6 +2,7 @@
 
 import { badArgument } from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
+import { RecentNames } from '../../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Scheduler } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
@@ -49,7 +50,6 @@ import { SessionLease } from './session-lease.ts'
 const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
 const ACQUIRED: Measured = { kind: 'lock', operation: 'acquire' }
 const LET_GO = commandVerb(LEASE_COMMAND.letGo)
-const KNOWN_LIMIT = 1000
 const LEAST_TTL_MS: Millis = 1000
 /** Pause before a place in a lock's queue is asked for again, after an outage or overload. */
 const AGAIN_MS: Millis = 200
@@ -60,7 +60,7 @@ const TRANSIENT = [...PLACE_LOST, 'NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIM
 
 export class NativeLeases implements LeaseFacet {
   readonly #router: Router
-  readonly #known = new Map<string, KnownLock>()
+  readonly #known = new RecentNames<KnownLock>()
   readonly #throttle: Throttle
 
   constructor(router: Router) {
@@ -75,23 +75,14 @@ export class NativeLeases implements LeaseFacet {
   }
 
   async #acquire(name: string, options: AcquireOptions): Promise<Hold> {
-    const known = this.#knownLock(name)
+    const known = this.#known.get(name) ?? new KnownLock()
+    this.#known.set(name, known)
     const before = known.token
     const hold = await this.#acquireInTime(name, options, known)
     if (hold.token <= before)
       this.#router.invariants?.violated('one-owner', `lock '${name}' gave out a token that is not new`)
     if (hold.token > known.token) known.token = hold.token
     return hold
-  }
-
-  /** Returns what this process remembers about a lock. Only the locks that were asked for last are remembered. */
-  #knownLock(name: string): KnownLock {
-    const known = this.#known.get(name) ?? new KnownLock()
-    this.#known.delete(name)
-    this.#known.set(name, known)
-    const [oldest = name] = this.#known.keys()
-    if (this.#known.size > KNOWN_LIMIT) this.#known.delete(oldest)
-    return known
   }
 
   async #acquireInTime(name: string, options: AcquireOptions, known: KnownLock): Promise<Hold> {

@@ -81,13 +81,14 @@ export class SessionLease implements Subscriber {
   ): { readonly lease: SessionLease; readonly granted: Promise<void> } {
     const begun = router.clock.now()
     const lease = new SessionLease(router, randomId(router.random), shard, Math.ceil(ttl))
-    const value = router.bodies.write((writer) => encodeGrant(writer, lease.id, lease.ttl))
-    const granted = router.submit(new Operation(GRANT, { shard, value }), options).then(() => {
-      if (lease.#isEnded) return
-      router.subscribers.add(lease)
-      // The lease lasts from the moment when it was asked for.
-      lease.#keepFrom(begun)
-    })
+    const granted = router
+      .ask(GRANT, shard, options, (writer) => encodeGrant(writer, lease.id, lease.ttl))
+      .then(() => {
+        if (lease.#isEnded) return
+        router.subscribers.add(lease)
+        // The lease lasts from the moment when it was asked for.
+        lease.#keepFrom(begun)
+      })
     return { lease, granted }
   }
 

@@ -22,7 +22,7 @@ import type {
   Written,
 } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
-import { commandVerb } from '../route/body.ts'
+import { commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
@@ -31,7 +31,7 @@ import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
-import { RangedMaps } from './ranged.ts'
+import { CLEAR, RangedMaps } from './ranged.ts'
 import { DELETE, explained, GET, GET_OR_STALE, LOCAL_GET, maxAgeOf, onAll, onLeader, SET } from './record.ts'
 import { PagedScan, scan } from './scan.ts'
 
@@ -137,9 +137,14 @@ export class NativeMaps implements Maps, Watches {
     return { existed: done.status === 'ok', revision: BigInt(done.revision), receipt: done.receipt }
   }
 
-  clear(map: string, options: CallOptions): Promise<number> {
+  async clear(map: string, options: CallOptions): Promise<number> {
     if (isRanged(map)) return this.#ranged.clear(map, options)
-    return clearMap(this.#router, map, options)
+    const shards = await this.#router.whenReady(options)
+    const clear = (shard: number): Promise<Done> =>
+      this.#router.ask(CLEAR, shard, options, (writer) => writer.text(map))
+    const cleared = await inSteps((step) => allEnded(shards.map((shard) => step(clear(shard)))))
+    this.#router.meters?.deleted('map', map)
+    return cleared.reduce((total, { revision }) => total + revision, 0)
   }
 
   list(options: CallOptions): Promise<readonly MapSize[]> {
@@ -178,17 +183,4 @@ function readOf(map: string, key: string, options: KeyReadOptions): Operation<St
 
 function conditionOf({ ifRevision }: WriteOptions): { readonly ifRevision?: bigint } {
   return ifRevision === undefined ? {} : { ifRevision }
-}
-
-const CLEAR = commandVerb(COMMAND.clear)
-
-/** Deletes all keys of a map, and resolves with the number of deleted keys. */
-async function clearMap(router: Router, map: string, options: CallOptions): Promise<number> {
-  const shards = await router.whenReady(options)
-  const value = router.bodies.write((writer) => writer.text(map))
-  const cleared = await inSteps((step) =>
-    allEnded(shards.map((_, shard) => step(router.submit(new Operation(CLEAR, { shard, value }), options)))),
-  )
-  router.meters?.deleted('map', map)
-  return cleared.reduce((total, { revision }) => total + revision, 0)
 }

@@ -11,9 +11,9 @@ import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../format/command/command.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
-import { commandVerb } from '../route/body.ts'
+import { commandVerb, type Done } from '../route/body.ts'
 import { askForChange } from '../route/nodes.ts'
-import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
+import { Moved, Operation, RANGES_READY, READY, type Verb } from '../route/operation.ts'
 import { PAUSES } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
@@ -23,7 +23,7 @@ import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type Pages, type RangePage, readPa
 /** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
 const REVISION_MS: Millis = 1000
 const ALL: KeyRange = { from: '', until: '' }
-const CLEAR = commandVerb(COMMAND.clear)
+export const CLEAR: Verb<Done> = commandVerb(COMMAND.clear)
 
 export class RangedMaps {
   readonly #router: Router
@@ -50,8 +50,7 @@ export class RangedMaps {
   submit<Answer>(operation: Operation<Answer>, options: CallOptions, written?: readonly string[]): Promise<Answer> {
     operation.ordered = written
     const answer = this.#router.submit(operation, options)
-    const isAdmitted = operation.number > 0
-    if (isAdmitted && this.#router.routes.ranges.length === 0) this.#firstRange.askFor(operation, answer)
+    if (operation.isAdmitted && this.#router.routes.ranges.length === 0) this.#firstRange.askFor(operation, answer)
     return answer
   }
 

@@ -386,7 +386,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   readonly queue: string
   readonly consumer: string
   readonly shard: number
-  readonly #place: ConsumerPlace
+  readonly #begins: boolean
   readonly #consumption: Consumption
   readonly #stream: ShardStream
   readonly #messages = new LinkedList<DeliveredMessage>()
@@ -415,7 +415,7 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
     this.consumer = place.consumer
     this.shard = place.shard
     this.credit = place.credit
-    this.#place = place
+    this.#begins = place.begins
     this.#consumption = consumption
     const at = { operation: OPERATION.consume, shard: place.shard }
     this.#stream = new ShardStream(at, parts.router, this)
@@ -453,12 +453,12 @@ class ShardConsumer implements StreamHandler, Holder, CreditHolder, StartReporte
   encode(writer: ByteWriter): void {
     this.#follow()
     this.#expect(1)
-    const { queue, consumer } = this.#place
+    const { queue, consumer } = this
     const now = this.router.clock.now()
     const claimed = Array.from(this.#messages, ({ token, number: id, attempt, begunAt = now }) => {
       return { token, id, attempt, begunMs: Math.round(now - begunAt) }
     })
-    const claims = this.#place.begins ? claimed : undefined
+    const claims = this.#begins ? claimed : undefined
     this.#isClaiming = claimed.length > 0
     writeConsumeRequest(writer, { queue, consumer, consumption: this.#consumption.id, credit: this.credit, claims })
   }

@@ -138,15 +138,14 @@ export class Flows {
     const { router } = this.#ports
     const all: Item[] = []
     for (;;) {
-      const value = router.bodies.write((writer) => encode(writer, name, all.length))
-      const page = decode(await router.submit(new Operation(ASK, { shard, value }), options))
+      const page = decode(await router.ask(ASK, shard, options, (writer) => encode(writer, name, all.length)))
       all.push(...(page?.items ?? []))
       if (all.length >= (page?.count ?? 0)) return all
     }
   }
 }
 
-interface Place {
+export interface Place {
   readonly shard: number
   readonly number: number
 }

@@ -1,16 +1,14 @@
 /** Sends and fetches payloads that are too large for one command, in pieces. */
 
-import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, LARGE_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import { randomId } from '../../../base/random.ts'
 import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { checkLargePayload } from '../../../contract/errors.ts'
-import { ANONYMOUS, ANSWER_HEAD_BYTES, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
+import { ANSWER_HEAD_BYTES, decodeCommandReply } from '../../format/command/command.ts'
 import { encodePieceName, QUEUE_COMMAND, QUEUE_QUERY } from '../../format/command/queue.ts'
-import { OPERATION } from '../../format/wire/request.ts'
-import { ASK } from '../route/body.ts'
+import { ASK, encodeValue, idempotentVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -35,6 +33,7 @@ const SIZES: PieceSizes = { whole: VALUE_LIMIT_BYTES, piece: 120 * 1024 }
 const MOST_SENT = 4
 const MOST_FETCHED = 2
 const NOTHING = new Uint8Array(0)
+const DISCARD = idempotentVerb(QUEUE_COMMAND.discard, encodeValue, () => {})
 
 /** The upload that holds a payload, and the payload's length. */
 export interface LargeName {
@@ -118,16 +117,18 @@ export class LargePayloads {
 
   /** Discards a payload, unless a message refers to it after all. If that fails, the shard drops it later. */
   #discard(upload: number, { queue, shard }: Destination): void {
-    const operation = new Operation(discardVerb(queue, upload), { shard, value: NOTHING })
-    this.#router.submit(operation, {}).catch(() => undefined)
+    const discarded = this.#router.ask(DISCARD, shard, {}, (writer) => {
+      writer.text(queue)
+      writer.u53(upload)
+    })
+    discarded.catch(() => undefined)
   }
 
   async #fetchPiece(upload: number, offset: number, { queue, shard }: Destination): Promise<Uint8Array> {
-    const value = this.#router.bodies.write((writer) => {
+    const answer = await this.#router.ask(ASK, shard, {}, (writer) => {
       writer.u8(QUEUE_QUERY.piece)
       encodePieceName(writer, queue, upload, offset)
     })
-    const answer = await this.#router.submit(new Operation(ASK, { shard, value }), {})
     const { status } = decodeCommandReply(answer)
     if (status !== 'ok' || answer.length === ANSWER_HEAD_BYTES) throw new PieceMissing(upload, offset)
     return answer.subarray(ANSWER_HEAD_BYTES)
@@ -176,39 +177,20 @@ export function largeOf(headers: Readonly<Record<string, string>>): LargeName | 
 
 const LARGE_NAME = /^(\d{1,9})\.(\d{1,16})$/
 
-/** Uploads a piece. It may be sent twice, so it needs no session. */
 function uploadVerb(queue: string, upload: number, offset: number): Verb<void> {
-  return {
-    operation: OPERATION.command,
-    isWrite: false,
-    encode(writer: ByteWriter, operation: Operation<void>): void {
-      encodeHead(writer, QUEUE_COMMAND.upload, ANONYMOUS)
-      encodePieceName(writer, queue, upload, offset)
-      writer.blob(operation.value)
-    },
-    decode(bytes: Uint8Array): void {
-      const { status, revision } = decodeCommandReply(bytes)
-      if (status === 'ok') return
-      if (status !== 'full') throw refusal(status, revision)
-      throw new TroupeError(
-        'OVERLOADED',
-        'a shard is receiving as many payloads above 1 MiB as it accepts at once: send more slowly, and try again',
-      )
-    },
+  const encode: Verb<void>['encode'] = (writer, { value }) => {
+    encodePieceName(writer, queue, upload, offset)
+    writer.blob(value)
   }
-}
-
-function discardVerb(queue: string, upload: number): Verb<void> {
-  return {
-    operation: OPERATION.command,
-    isWrite: false,
-    encode(writer: ByteWriter): void {
-      encodeHead(writer, QUEUE_COMMAND.discard, ANONYMOUS)
-      writer.text(queue)
-      writer.u53(upload)
-    },
-    decode(): void {},
-  }
+  return idempotentVerb(QUEUE_COMMAND.upload, encode, (bytes) => {
+    const { status, revision } = decodeCommandReply(bytes)
+    if (status === 'ok') return
+    if (status !== 'full') throw refusal(status, revision)
+    throw new TroupeError(
+      'OVERLOADED',
+      'a shard is receiving as many payloads above 1 MiB as it accepts at once: send more slowly, and try again',
+    )
+  })
 }
 
 function offsetsOf(bytes: number, step: number): number[] {

@@ -3,7 +3,7 @@
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { decodeHeaders, LARGE_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import { allEnded, inSteps } from '../../../call/steps.ts'
+import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type {
   CallOptions,
   ConsumeOptions,
@@ -46,6 +46,7 @@ import {
   type PeekedMessage,
   QUEUE_COMMAND,
   QUEUE_QUERY,
+  type StatsAnswer,
   WAS_REMOVED,
 } from '../../format/command/queue.ts'
 import { type ConsumersRequest, writeConsumersRequest } from '../../format/wire/delivery.ts'
@@ -56,7 +57,7 @@ import { Operation, type Verb } from '../route/operation.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import { Consumption } from './consumption.ts'
 import { EffectParts, type EffectPorts } from './effects.ts'
-import { Flows } from './flows.ts'
+import { Flows, type Place } from './flows.ts'
 import type { FencedOptions } from './key-order.ts'
 import { LargePayloads, type PieceSizes } from './large.ts'
 import { reportLosses } from './losses.ts'
@@ -82,13 +83,6 @@ const CONSUMERS = requestVerb(OPERATION.consumers, readConsumers)
 const QUEUES: ListQuery<string> = { encode: encodeQueues, decode: decodeQueues, nameOf: (name) => name }
 /** How many messages one command purges or redrives at most. */
 const SLICE = 5000
-
-type Submit = (operation: Operation<Done>) => Promise<Done>
-
-interface Place {
-  readonly shard: number
-  readonly number: number
-}
 
 interface Slices {
   readonly shard: number
@@ -193,12 +187,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   }
 
   async stats(queue: string, options: CallOptions): Promise<QueueStats> {
-    const query = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
-    const [answers, consumers] = await Promise.all([
-      this.#everywhere(ASK, query, options),
-      this.#consumers({ queue }, options),
-    ])
-    const all = answers.map(decodeStats)
+    const [all, consumers] = await Promise.all([this.#stats(queue, options), this.#consumers({ queue }, options)])
     return sumOf(all, consumers, this.#router.clock.wallTime())
   }
 
@@ -292,10 +281,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   }
 
   async purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
-    const query = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
-    const answers = await this.#everywhere(ASK, query, options)
-    const slices = answers.map((answer, shard) => {
-      const { waiting, delayed, leased, dead } = decodeStats(answer)
+    const slices = (await this.#stats(queue, options)).map(({ waiting, delayed, leased, dead }, shard) => {
       const living = what === 'dead' ? 0 : waiting + delayed + leased
       const count = living + (what === 'waiting' ? 0 : dead)
       return { shard, count, encode: (writer: ByteWriter, most: number) => encodePurge(writer, queue, what, most) }
@@ -325,8 +311,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
     return inSteps(async (step) => {
       let count = 0
       for (let shard = 0; shard < groups.length && count < limit; shard++) {
-        const submit: Submit = (operation) => step(this.#router.submit(operation, options))
-        count += await this.#sliceBySlice(REDRIVE, { shard, count: limit - count, encode }, submit)
+        count += await this.#sliceBySlice(REDRIVE, { shard, count: limit - count, encode }, step, options)
       }
       return count
     })
@@ -354,13 +339,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
       encodeMessageId(writer, queue, number)
       writer.u53(Math.round((letter.diedAt ?? 0) * 1000))
     }
-    if (to === undefined) {
-      const { status } = await router.submit(
-        new Operation(FORGET, { shard, value: router.bodies.write(encode) }),
-        options,
-      )
-      return status === 'ok'
-    }
+    if (to === undefined) return (await router.ask(FORGET, shard, options, encode)).status === 'ok'
     // A payload that is stored in pieces belongs to its shard, so its message cannot be moved.
     if (letter.headers[LARGE_HEADER] !== undefined) return false
     const send = await this.#effects.sendPart(to, movedMessage(letter), shard, options)
@@ -386,8 +365,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   async #onMessage(verb: Verb<Done>, queue: string, id: string, options: CallOptions): Promise<boolean> {
     const { shard, number } = await this.#place(id, options)
-    const value = this.#router.bodies.write((writer) => encodeMessageId(writer, queue, number))
-    const { status } = await this.#router.submit(new Operation(verb, { shard, value }), options)
+    const { status } = await this.#router.ask(verb, shard, options, (writer) => encodeMessageId(writer, queue, number))
     return status === 'ok'
   }
 
@@ -397,16 +375,14 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   }
 
   #askInspect(queue: string, { shard, number }: Place, options: CallOptions): Promise<Uint8Array> {
-    const value = this.#router.bodies.write((writer) => encodeInspect(writer, queue, number))
-    return this.#router.submit(new Operation(ASK, { shard, value }), options)
+    return this.#router.ask(ASK, shard, options, (writer) => encodeInspect(writer, queue, number))
   }
 
   /** Runs a command slice by slice, in all shards in parallel. Returns how many messages it has changed. */
   async #inSlices(verb: Verb<Done>, slices: readonly Slices[], options: CallOptions): Promise<number> {
-    const counts = await inSteps((step) => {
-      const submit: Submit = (operation) => step(this.#router.submit(operation, options))
-      return allEnded(slices.map((slice) => this.#sliceBySlice(verb, slice, submit)))
-    })
+    const counts = await inSteps((step) =>
+      allEnded(slices.map((slice) => this.#sliceBySlice(verb, slice, step, options))),
+    )
     return counts.reduce((total, count) => total + count, 0)
   }
 
@@ -414,16 +390,21 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
    * Repeats a command until it has changed `count` messages or finds no more. A single command for all messages would
    * block the shard.
    */
-  async #sliceBySlice(verb: Verb<Done>, { shard, count, encode }: Slices, submit: Submit): Promise<number> {
+  async #sliceBySlice(verb: Verb<Done>, slices: Slices, step: Step, options: CallOptions): Promise<number> {
+    const { shard, count, encode } = slices
     let total = 0
     while (total < count) {
       const most = Math.min(count - total, SLICE)
-      const value = this.#router.bodies.write((writer) => encode(writer, most))
-      const { revision } = await submit(new Operation(verb, { shard, value }))
+      const { revision } = await step(this.#router.ask(verb, shard, options, (writer) => encode(writer, most)))
       total += revision
       if (revision < most) break
     }
     return total
+  }
+
+  async #stats(queue: string, options: CallOptions): Promise<readonly StatsAnswer[]> {
+    const query = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.stats, queue))
+    return (await this.#everywhere(ASK, query, options)).map(decodeStats)
   }
 
   async #consumers(request: ConsumersRequest, options: CallOptions): Promise<readonly ConsumerStatus[]> {

@@ -21,7 +21,7 @@ import {
   scheduleKey,
 } from '../../format/command/schedule.ts'
 import { encodePage } from '../../format/command/topic.ts'
-import { ASK, commandVerb, type Done } from '../route/body.ts'
+import { ASK, commandVerb, type Done, type Encode } from '../route/body.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
@@ -67,9 +67,9 @@ export class NativeSchedules implements Schedules {
     }
     // The queue's messages have moved to other shards since the schedule was set.
     await inSteps(async (step) => {
-      const pause = before.isPaused ? [this.#submit(PAUSE, pausing(schedule, true), shard, options)] : []
+      const pause = before.isPaused ? [this.#router.ask(PAUSE, shard, options, pausing(schedule, true))] : []
       await allEnded([set, ...pause].map(step))
-      await step(this.#submit(REMOVE, naming(schedule), other, options))
+      await step(this.#router.ask(REMOVE, other, options, naming(schedule)))
     })
   }
 
@@ -114,23 +114,18 @@ export class NativeSchedules implements Schedules {
     await this.#router.whenReady(options)
     const shards = new Set([this.#router.shardOf(queue, id), this.#router.shardOf(queue, '')])
     const answers = await inSteps((step) =>
-      allEnded([...shards].map((shard) => step(this.#submit(verb, encode, shard, options)))),
+      allEnded([...shards].map((shard) => step(this.#router.ask(verb, shard, options, encode)))),
     )
     return answers.some(({ status }) => status === 'ok')
   }
 
   async #look(name: ScheduleName, shard: number, options: CallOptions): Promise<StoredSchedule | undefined> {
-    const value = this.#router.bodies.write((writer) => {
+    const answer = await this.#router.ask(ASK, shard, options, (writer) => {
       writer.u8(SCHEDULE_QUERY.schedule)
       encodeScheduleName(writer, name.queue, name.id)
     })
-    const answer = await this.#router.submit(new Operation(ASK, { shard, value }), options)
     const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
     return reader.remaining === 0 ? undefined : decodeScheduleStatuses(reader, 1)[0]
-  }
-
-  #submit(verb: Verb<Done>, encode: Encode, shard: number, options: CallOptions): Promise<Done> {
-    return this.#router.submit(new Operation(verb, { shard, value: this.#router.bodies.write(encode) }), options)
   }
 }
 
@@ -144,8 +139,6 @@ function decodePage(answer: Uint8Array): { readonly hasMore: boolean; readonly s
   const hasMore = reader.u8() === 1
   return { hasMore, schedules: decodeScheduleStatuses(reader, reader.u32()) }
 }
-
-type Encode = (writer: ByteWriter) => void
 
 function naming({ queue, id }: ScheduleName): Encode {
   return (writer) => encodeScheduleName(writer, queue, id)

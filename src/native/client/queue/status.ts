@@ -15,7 +15,6 @@ import { type HeldFacts, type HeldPage, writeConsumersRequest } from '../../form
 import { OPERATION } from '../../format/wire/request.ts'
 import { readJson, requestVerb } from '../route/body.ts'
 import { type ListQuery, readList } from '../route/lists.ts'
-import { Operation } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
 const OVERVIEW: ListQuery<OverviewAnswer> = {
@@ -99,8 +98,7 @@ export async function askHeld(
   held: HeldPage,
   options: CallOptions,
 ): Promise<readonly Held[]> {
-  const value = router.bodies.write((writer) => writeConsumersRequest(writer, { queue, held }))
-  const found = await router.submit(new Operation(HELD, { shard, value }), options)
+  const found = await router.ask(HELD, shard, options, (writer) => writeConsumersRequest(writer, { queue, held }))
   const now = router.clock.wallTime()
   return found.map(({ id, attempt, consumer, begunMs }) => ({
     number: id,

@@ -9,6 +9,7 @@ import { COMMAND_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import {
+  ANONYMOUS,
   COMMAND,
   COMMAND_HEAD_BYTES,
   type CommandReply,
@@ -26,6 +27,8 @@ const BUFFER_BYTES = 65_536
 const LEAST_ROOM = 8192
 /** The usual room for the fields beside a payload, such as its key and headers. */
 const FIELD_BYTES = 1024
+
+export type Encode = (writer: ByteWriter) => void
 
 export class Bodies {
   readonly #writer = new ByteWriter(BUFFER_BYTES)
@@ -54,7 +57,7 @@ export class Bodies {
     return this.#writer.bytes.subarray(this.#start, this.#writer.length)
   }
 
-  write(encode: (writer: ByteWriter) => void): Uint8Array {
+  write(encode: Encode): Uint8Array {
     encode(this.begin())
     return this.end()
   }
@@ -154,6 +157,19 @@ function decodeDone(bytes: Uint8Array, { shard, receipt }: Operation<Done>): Don
   const { status, revision } = decodeCommandReply(bytes)
   if (!isCommitted(bytes[0] ?? 0)) throw refusal(status, revision)
   return { status, revision, shard, receipt }
+}
+
+/** Makes the verb of a command that may be executed twice, and so needs no session. */
+export function idempotentVerb<Answer>(
+  kind: number,
+  encodeBody: Verb<Answer>['encode'],
+  decode: Verb<Answer>['decode'],
+): Verb<Answer> {
+  const encode: Verb<Answer>['encode'] = (writer, operation) => {
+    encodeHead(writer, kind, ANONYMOUS)
+    encodeBody(writer, operation)
+  }
+  return { operation: OPERATION.command, isWrite: false, encode, decode }
 }
 
 /** Sends the operation's value as a query. Returns a view of the answer, with its status. */

@@ -3,7 +3,6 @@
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { ASK } from './body.ts'
-import { Operation } from './operation.ts'
 import type { Router } from './router.ts'
 
 /** The most items in a page. */
@@ -32,8 +31,7 @@ export async function readList<Item>(
     for (;;) {
       const last = items.at(-1)
       const after = last === undefined ? '' : nameOf(last)
-      const value = router.bodies.write((writer) => encode(writer, after, PAGE_LIMIT))
-      const page = decode(await router.submit(new Operation(ASK, { shard, value }), options))
+      const page = decode(await router.ask(ASK, shard, options, (writer) => encode(writer, after, PAGE_LIMIT)))
       for (const item of page) items.push(item)
       if (page.length < PAGE_LIMIT) return items
     }
@@ -51,8 +49,8 @@ export async function readPages(
 ): Promise<void> {
   for (const shard of await router.whenReady(options)) {
     for (let after: string | undefined = first; after !== undefined; ) {
-      encode(router.bodies.begin(), after, PAGE_LIMIT)
-      after = read(await router.submit(new Operation(ASK, { shard, value: router.bodies.end() }), options))
+      const from: string = after
+      after = read(await router.ask(ASK, shard, options, (writer) => encode(writer, from, PAGE_LIMIT)))
     }
   }
 }

@@ -16,13 +16,13 @@ import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { NO_SHARD, REPLY, type Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../format/wire/topology.ts'
 import { Admission } from './admission.ts'
-import { Bodies } from './body.ts'
+import { Bodies, type Encode } from './body.ts'
 import { Bundler } from './bundle.ts'
 import type { Deputy } from './deputy.ts'
 import { closedError, closeError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
 import type { Link, LinkHandler } from './link.ts'
 import { type Connect, Links } from './links.ts'
-import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
+import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, type Verb, wait } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import { PAUSES, RetryTimer } from './retry-timer.ts'
 import { Sessions } from './sessions.ts'
@@ -172,6 +172,11 @@ export class Router implements LinkHandler, RetryPorts {
       operation.reject = reject
       this.admit(operation, options)
     })
+  }
+
+  /** Submits an operation for a shard, whose value `encode` writes. */
+  ask<Answer>(verb: Verb<Answer>, shard: number, options: CallOptions, encode: Encode): Promise<Answer> {
+    return this.submit(new Operation(verb, { shard, value: this.bodies.write(encode) }), options)
   }
 
   /** Like `submit(operation, options).then(convert)`, with one promise instead of two. */

@@ -1,14 +1,15 @@
 /** Tells every shard the rules of a queue or topic before anything is sent that relies on them. */
 
+import { RecentNames } from '../../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { replacedRules } from '../../../contract/errors.ts'
-import { fieldsOf } from '../../format/command/differing.ts'
+import { fieldsOf } from '../../format/command/command.ts'
 import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
-import type { Bodies, Done } from './body.ts'
+import type { Done, Encode } from './body.ts'
 import { overloadedError } from './failure.ts'
 import { Operation, type Verb } from './operation.ts'
 import { ENDLESS, type Router } from './router.ts'
@@ -35,10 +36,6 @@ interface Known {
 
 type Said = Pick<Known, 'rules' | 'body' | 'signature' | 'earlier'>
 
-/**
- * For how many queues and topics the rules are remembered. Beyond that, the oldest are sent again when they are used.
- */
-const NAMES_LIMIT = 10_000
 /** Earlier rules that are remembered for each name. Older definitions are sent again when they are used. */
 const EARLIER_LIMIT = 16
 /** The most calls that may wait for rules. The same limit applies to the calls that are under way. */
@@ -69,7 +66,8 @@ export interface RuleKind {
 export class RuleBook {
   readonly #router: Router
   readonly #kind: RuleKind
-  readonly #known = new Map<string, Known>()
+  /** The rules of a name that was forgotten here are sent again when they are used. */
+  readonly #known = new RecentNames<Known>()
   /** The number of calls that wait to be sent, with their bodies in memory. */
   #waiting = 0
 
@@ -118,12 +116,7 @@ export class RuleBook {
    *
    * @param encode writes the body of the command that sets the rules
    */
-  async publish(
-    name: string,
-    rules: object,
-    encode: Parameters<Bodies['write']>[0],
-    options: CallOptions,
-  ): Promise<void> {
+  async publish(name: string, rules: object, encode: Encode, options: CallOptions): Promise<void> {
     if (this.#waiting >= WAITING_LIMIT)
       throw overloadedError(`${WAITING_LIMIT} calls that wait for the options of their queue`)
     const entry = this.#entryOf(name, rules, encode)
@@ -143,7 +136,7 @@ export class RuleBook {
     }
   }
 
-  #entryOf(name: string, rules: object, encode: Parameters<Bodies['write']>[0]): Known {
+  #entryOf(name: string, rules: object, encode: Encode): Known {
     if (this.#router.clock.now() >= (this.#known.get(name)?.staleAt ?? Number.POSITIVE_INFINITY)) this.renew(name)
     const known = this.#known.get(name)
     if (known?.rules === rules) return known
@@ -167,12 +160,7 @@ export class RuleBook {
     }
     const entry: Known = { rules, body, signature, earlier, ...isNews }
     entry.done = this.#publish(name, entry, verb)
-    this.#known.delete(name)
     this.#known.set(name, entry)
-    for (const oldest of this.#known.keys()) {
-      if (this.#known.size <= NAMES_LIMIT) break
-      this.#known.delete(oldest)
-    }
     entry.done.then(
       () => {
         entry.isDone = true

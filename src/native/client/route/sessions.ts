@@ -5,24 +5,20 @@
 
 import type { Random } from '../../../base/random.ts'
 import type { Clock } from '../../../base/time.ts'
-import { ANONYMOUS, COMMAND, encodeEndSession, encodeHead, sequenceAt } from '../../format/command/command.ts'
+import { COMMAND, encodeEndSession, sequenceAt } from '../../format/command/command.ts'
 import { CORRECTED_LEVEL, type Level } from '../../format/command/level.ts'
-import { OPERATION } from '../../format/wire/request.ts'
+import { idempotentVerb } from './body.ts'
 import type { Link } from './link.ts'
-import { Operation, type Verb } from './operation.ts'
+import { Operation } from './operation.ts'
 import { Session } from './session.ts'
 import type { ShardRoute } from './shard-route.ts'
 
 /** Ends the session that the operation carries. */
-const END_SESSION: Verb<undefined> = {
-  operation: OPERATION.command,
-  isWrite: false,
-  encode(writer, { session }): void {
-    encodeHead(writer, COMMAND.endSession, ANONYMOUS)
-    encodeEndSession(writer, session)
-  },
-  decode: () => undefined,
-}
+const END_SESSION = idempotentVerb(
+  COMMAND.endSession,
+  (writer, { session }) => encodeEndSession(writer, session),
+  () => undefined,
+)
 
 export class Sessions {
   readonly #clock: Clock

@@ -315,9 +315,8 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
   /** Sends a command to the group until that succeeds, or the lease is over and with it the membership. */
   async #insist(verb: Verb<Done>, lease: SessionLease, encode: (writer: ByteWriter) => void): Promise<void> {
     while (!lease.isOver) {
-      const value = this.#parts.router.bodies.write(encode)
       try {
-        await this.#parts.router.submit(new Operation(verb, { shard: lease.shard, value }), { timeout: GRACE_MS })
+        await this.#parts.router.ask(verb, lease.shard, { timeout: GRACE_MS }, encode)
         return
       } catch (error) {
         if (!isTroupeError(error, ...TRANSIENT)) throw error

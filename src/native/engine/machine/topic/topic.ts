@@ -8,8 +8,7 @@ import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { TopicRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { differing } from '../../../format/command/differing.ts'
+import { differing, expectEnd, STATUS } from '../../../format/command/command.ts'
 import { CORRECTED_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
 import {
   decodeTopicSettings,

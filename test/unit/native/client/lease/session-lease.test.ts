@@ -7,7 +7,7 @@ import { NativeLeases } from '../../../../../src/native/client/lease/lease.ts'
 import { SessionLease } from '../../../../../src/native/client/lease/session-lease.ts'
 import { Bodies } from '../../../../../src/native/client/route/body.ts'
 import type { Operation } from '../../../../../src/native/client/route/operation.ts'
-import type { Router } from '../../../../../src/native/client/route/router.ts'
+import { Router } from '../../../../../src/native/client/route/router.ts'
 import { VirtualTime } from '../world.ts'
 
 /** A router whose shard answers each call after `delay`, if that is within the call's timeout, with `exists`. */
@@ -18,7 +18,10 @@ function routerOf(time: VirtualTime, delay: Millis, exists = true): Router {
       else time.at(time.now() + timeout, () => reject(new Error('too late')))
     })
   const ports = { bodies: new Bodies(), clock: time, scheduler: time, random: new SeededRandom(1) }
-  return { ...ports, submit, subscribers: new Set(), whenReady: async () => {}, shardOf: () => 0 } as unknown as Router
+  const parts = { ...ports, submit, subscribers: new Set(), whenReady: async () => {}, shardOf: () => 0 }
+  const ask = (...call: Parameters<Router['ask']>): Promise<unknown> => Router.prototype.ask.apply(router, call)
+  const router = { ...parts, ask } as unknown as Router
+  return router
 }
 
 describe('a session lease', () => {
