@@ -40,7 +40,8 @@ export class Aborts<Waiting> {
   }
 }
 
-const LISTENERS = new Aborts<() => void>((listener) => listener())
+/** The functions that wait for signals. Hot paths use this instead of `onAbort`, which creates a function. */
+export const LISTENERS: Aborts<() => void> = new Aborts((listener) => listener())
 
 /** Calls `listener` when a signal aborts that has not aborted yet. Returns the function that ends the listening. */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
@@ -66,8 +67,11 @@ export class JoinedSignal {
   readonly #controller = new AbortController()
   readonly #leave: (() => void)[] = []
 
-  constructor(aborts: Aborts<() => void>, sources: readonly (AbortSignal | undefined)[]) {
-    for (const source of sources) if (source !== undefined) this.#follow(aborts, source)
+  constructor(sources: readonly (AbortSignal | undefined)[]) {
+    for (const source of sources) {
+      if (source?.aborted === true) this.abort(source.reason)
+      else if (source !== undefined) this.#leave.push(onAbort(source, () => this.abort(source.reason)))
+    }
   }
 
   get signal(): AbortSignal {
@@ -81,15 +85,5 @@ export class JoinedSignal {
   /** Stops following the sources. After that, only `abort` aborts this signal. */
   release(): void {
     for (const leave of this.#leave.splice(0)) leave()
-  }
-
-  #follow(aborts: Aborts<() => void>, source: AbortSignal): void {
-    const aborted = (): void => this.abort(source.reason)
-    if (source.aborted) {
-      aborted()
-      return
-    }
-    aborts.add(aborted, source)
-    this.#leave.push(() => aborts.remove(aborted, source))
   }
 }

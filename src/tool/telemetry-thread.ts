@@ -5,7 +5,6 @@ import { formatAddress } from '../api/runtime/address.ts'
 import { required } from '../base/assert.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
-import { Aborts } from '../call/aborts.ts'
 import { CredentialFiles } from '../platform/network/credentials.ts'
 import { realPorts } from '../platform/system/ports.ts'
 import { keyOf } from '../platform/telemetry/http-key.ts'
@@ -35,7 +34,7 @@ const warn = warnOf('http')
 const PROBE_MS: Millis = 10_000
 
 const data = workerData as TelemetryData
-const ports: ServerPorts = { ...realPorts(), aborts: new Aborts((told) => told()) }
+const ports: ServerPorts = realPorts()
 const { clock } = ports
 // Log nothing about these files here, because the engine and the application do so.
 const credentials = await CredentialFiles.load(data, { add: () => {} })

@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events'
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
-import { Aborts, JoinedSignal } from '../../call/aborts.ts'
+import { JoinedSignal } from '../../call/aborts.ts'
 import { atDeadline } from '../../call/deadlines.ts'
 import { type PendingCall, PendingCalls } from '../../call/pending-calls.ts'
 import type { CallOptions } from '../../contract/contract.ts'
@@ -20,7 +20,6 @@ export class Calls {
   readonly #watched = new PendingCalls<Watched>(BACKGROUND_TIME, (call, isLate) =>
     call.end(isLate ? new TroupeError('TIMEOUT', call.late) : call.signal?.reason),
   )
-  readonly #aborts = new Aborts<() => void>((aborted) => aborted())
   readonly #closing = new AbortController()
 
   constructor() {
@@ -91,7 +90,7 @@ export class Calls {
   follow(signal: AbortSignal | undefined): JoinedSignal {
     signal?.throwIfAborted()
     this.throwIfClosed()
-    const joined = new JoinedSignal(this.#aborts, [signal, this.#closing.signal])
+    const joined = new JoinedSignal([signal, this.#closing.signal])
     // One call can make many requests at once, such as one for each topic.
     setMaxListeners(0, joined.signal)
     return joined

@@ -2,15 +2,10 @@
 
 import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../base/time.ts'
-import { type Aborts, JoinedSignal } from '../../call/aborts.ts'
+import { JoinedSignal } from '../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../call/deadlines.ts'
 import { orAborted, pause, pauseUnlessAborted } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-
-export interface WaitingParts extends TimePorts {
-  /** Adds one listener to an abort signal, however many calls wait for the signal: Node warns of a leak beyond ten. */
-  readonly aborts: Aborts<() => void>
-}
 
 /** The signal and the deadline of a call, which can end it early. */
 export interface CallEnd {
@@ -26,7 +21,7 @@ const PASSING = ['NO_QUORUM', 'UNREACHABLE', 'OVERLOADED', 'TIMEOUT'] as const
 export const AGAIN_MS: Millis = 200
 
 export function endOfCall(
-  { clock }: Pick<WaitingParts, 'clock'>,
+  { clock }: Pick<TimePorts, 'clock'>,
   { signal, timeout }: CallOptions,
 ): CallEnd & { readonly deadline: Millis } {
   return { signal, deadline: clock.now() + (timeout ?? DEFAULT_TIMEOUT_MS) }
@@ -42,7 +37,7 @@ export async function within<Result>(
   promised: PromiseLike<Result>,
   what: string,
   { signal, deadline, outcome = 'failed' }: CallEnd,
-  parts: WaitingParts,
+  parts: TimePorts,
 ): Promise<Result> {
   let timer: Timer | undefined
   const over = new Promise<never>((_, reject) => {
@@ -61,7 +56,7 @@ export async function within<Result>(
 export async function afterwards<Value, Options extends CallOptions, Result>(
   { promised, what }: { readonly promised: PromiseLike<Value>; readonly what: string },
   options: Options,
-  parts: WaitingParts,
+  parts: TimePorts,
   use: (value: Value, options: Options) => Promise<Result>,
 ): Promise<Result> {
   const end = endOfCall(parts, options)
@@ -74,7 +69,7 @@ export async function afterwards<Value, Options extends CallOptions, Result>(
  * `call` receives the remaining time. Without a `timeout` it is repeated without end.
  */
 export async function retryOutages<Result>(
-  parts: WaitingParts,
+  parts: TimePorts,
   { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
   call: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
@@ -97,12 +92,12 @@ export function isTransient(error: unknown): boolean {
 
 /** Settles as `promised` does, but resolves with undefined after `duration`, or when `signal` aborts. */
 export async function waitAtMost<Result>(
-  parts: WaitingParts,
+  parts: TimePorts,
   duration: Millis,
   promised: Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result | undefined> {
-  const over = new JoinedSignal(parts.aborts, [signal])
+  const over = new JoinedSignal([signal])
   try {
     return await Promise.race([promised, pauseUnlessAborted(parts, duration, over.signal).then(() => undefined)])
   } finally {

@@ -2,14 +2,13 @@
 
 import type { BytePool } from '../../base/binary/byte-pool.ts'
 import type { Random } from '../../base/random.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { Succession } from '../data/succession.ts'
-import type { WaitingParts } from '../data/waiting.ts'
 import type { WorkerTroubles } from './worker-troubles.ts'
 
 /** A message that did not fit the schema of this process. */
@@ -25,7 +24,7 @@ export interface Working {
   close(): Promise<void>
 }
 
-export interface MessageParts extends WaitingParts {
+export interface MessageParts extends TimePorts {
   readonly driver: CompleteDriver
   readonly codec: ValueCodec
   /** The memory for payloads that are passed straight to the driver. Undefined if the driver may keep them. */

@@ -3,8 +3,8 @@
 import { badArgument, checkDuration, LONGEST_MS, refuseUnknownOptions } from '../../base/argument.ts'
 import { pauseLength } from '../../base/backoff.ts'
 import type { Random } from '../../base/random.ts'
-import type { Millis } from '../../base/time.ts'
-import { endOfCall, isPromise, type WaitingParts, within } from '../data/waiting.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
+import { endOfCall, isPromise, within } from '../data/waiting.ts'
 
 /**
  * A retry policy: a function that decides what follows a failed attempt. It returns the milliseconds until the next
@@ -96,7 +96,7 @@ export async function decide(
   policyOf: RetryPolicy,
   error: unknown,
   attempt: number,
-  parts: WaitingParts & { readonly random: Random },
+  parts: TimePorts & { readonly random: Random },
 ): Promise<Millis | 'reject'> {
   try {
     const answer: unknown = policyOf(error, attempt, parts.random)

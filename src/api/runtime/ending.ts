@@ -3,7 +3,6 @@
 import { LONGEST_MS } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
-import type { Aborts } from '../../call/aborts.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Program } from '../actor/process/program.ts'
 import { stopActors } from '../actor/process/stop.ts'
@@ -19,7 +18,6 @@ interface Running {
 }
 
 export interface EndingPorts extends TimePorts {
-  readonly aborts: Aborts<() => void>
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
   readonly drain?: ((timeout: Millis) => Promise<void>) | undefined
   /** Ends the engine and the threads that were started together with the driver. Called when the driver has closed. */

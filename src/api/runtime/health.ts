@@ -2,11 +2,10 @@
 
 import { checkDuration, refuseUnknownOptions } from '../../base/argument.ts'
 import { isTroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus } from '../../contract/contract.ts'
 import { isServing } from '../../contract/model/status.ts'
-import type { WaitingParts } from '../data/waiting.ts'
 import type { WorkerTroubles } from '../message/worker-troubles.ts'
 
 /** The result of `troupe.health`. */
@@ -47,7 +46,7 @@ const PATIENCE_MS: Millis = 2_000
 /** How long after a request for the health load balancers count as present. They ask much more often than this. */
 export const PROBED_MS: Millis = 60_000
 
-export interface HealthPorts extends WaitingParts {
+export interface HealthPorts extends TimePorts {
   /** Aborts when the Troupe begins to close. */
   readonly ending: AbortSignal
   readonly status: (options: CallOptions) => Promise<ClusterStatus>

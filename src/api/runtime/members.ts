@@ -4,13 +4,13 @@ import { badArgument, invalidArgument, refuseUnknownOptions } from '../../base/a
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { isNodeId } from '../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../base/limit.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { LeaderChange, MemberChange, MemberProgress } from '../../contract/model/member.ts'
 import { CALL_OPTIONS, checkCall } from '../data/call.ts'
-import { retryOutages, type WaitingParts } from '../data/waiting.ts'
+import { retryOutages } from '../data/waiting.ts'
 
 export interface RemoveNodeOptions extends CallOptions {
   /** Whether the cluster may have fewer than three copies of its data afterwards. Default: false. */
@@ -39,7 +39,7 @@ export type Leadership =
 /** How long a transfer may take. Later, something keeps the node from leading, and the caller should know. */
 const TRANSFER_MS: Millis = 30_000
 
-export interface MemberParts extends WaitingParts {
+export interface MemberParts extends TimePorts {
   readonly driver: CompleteDriver
 }
 

@@ -2,7 +2,6 @@ import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/arg
 import { BytePool } from '../../base/binary/byte-pool.ts'
 import { DEFAULT_DRAIN_MS, type Millis } from '../../base/time.ts'
 import { ValueCodec } from '../../base/value/codec.ts'
-import { Aborts } from '../../call/aborts.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
 import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
@@ -101,8 +100,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   constructor(parts: TroupeParts) {
     const { driver, untraced, tracer } = driverLayers(parts)
     const counting = parts.metrics?.counting
-    const aborts = new Aborts<() => void>((told) => told())
-    this.#ending = new Ending({ ...parts, aborts, closing: () => tracer?.flush() }, () => ({
+    this.#ending = new Ending({ ...parts, closing: () => tracer?.flush() }, () => ({
       driver: untraced,
       actors: this.#actors,
       programs: this.#programs,
@@ -116,7 +114,6 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       codec: new ValueCodec(),
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       clock: parts.clock,
-      aborts,
       updates: new UpdateQueues(),
       writes: new WriteLines(),
       ending: this.signal,

@@ -111,8 +111,8 @@ async function run(ports: ApiPorts, given: HttpRequest, found: Found): Promise<H
 /** Returns a signal that ends streams and long polls when their token expires or is revoked. */
 function endingWithToken(ports: ApiPorts, request: HttpRequest, { until }: Identity): AbortSignal {
   if (request.lasting.aborted) return request.lasting
-  const { clock, scheduler, aborts } = ports.services().ports
-  const ending = new JoinedSignal(aborts, [request.lasting])
+  const { clock, scheduler } = ports.services().ports
+  const ending = new JoinedSignal([request.lasting])
   const checkLater = (): Timer => {
     const left = until === undefined ? TOKEN_CHECK_MS : until - clock.wallTime()
     return scheduler.at(clock.now() + Math.min(TOKEN_CHECK_MS, Math.max(1, left)), () => {

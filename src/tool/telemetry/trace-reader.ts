@@ -1,7 +1,6 @@
 /** Reads the traces that the HTTP servers of a cluster keep, for a process without an HTTP server of its own. */
 
 import { TroupeError } from '../../base/error.ts'
-import { Aborts } from '../../call/aborts.ts'
 import { CredentialFiles, type CredentialSettings } from '../../platform/network/credentials.ts'
 import { realPorts } from '../../platform/system/ports.ts'
 import type { TelemetryData } from '../../platform/telemetry/message.ts'
@@ -20,7 +19,7 @@ export async function openTraceReader(
   options: Pick<TelemetryData, 'connect' | 'cluster' | keyof CredentialSettings>,
 ): Promise<TraceReader> {
   const credentials = await CredentialFiles.load(options, { add: () => {} })
-  const ports: ServerPorts = { ...realPorts(), aborts: new Aborts((told) => told()) }
+  const ports: ServerPorts = realPorts()
   const { troupe, room } = connectTo({ ...options, meters: [] }, credentials, ports)
   const store = new TraceStore()
   const refuse = (): never => {

@@ -3,7 +3,6 @@
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import { type Clock, detached, type Millis, type Scheduler } from '../../../base/time.ts'
-import { Aborts } from '../../../call/aborts.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../../telemetry/metric/handler-meters.ts'
@@ -88,7 +87,6 @@ export class Program implements Home {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly deadlines: Deadlines<Call>
-  readonly aborts: Aborts<() => void> = new Aborts((aborted) => aborted())
   /** Whether anybody wants spans, as it was when this turn of the event loop began for processes. */
   #isTraced = false
   #context: ProcessContext = { current: undefined }

@@ -1,6 +1,7 @@
 import { badArgument, checkDurationOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { UNSTORABLE } from '../../../base/value/simple-value.ts'
+import { LISTENERS } from '../../../call/aborts.ts'
 import { nextStep } from '../../../telemetry/trace/headers.ts'
 import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import { checkSignal } from '../../data/call.ts'
@@ -138,7 +139,7 @@ class Reference implements ActorRef, Sender {
 
   /** Ends the call after its timeout, or when its signal aborts. Returns false if the call has ended already. */
   #limit(call: Call, { signal, timeout = DEFAULT_TIMEOUT_MS }: ActorCallOptions): boolean {
-    const { deadlines, aborts } = this.target.world
+    const { deadlines } = this.target.world
     if (timeout !== Number.POSITIVE_INFINITY) call.waitIn(deadlines, timeout)
     if (signal === undefined) return true
     if (signal.aborted) {
@@ -146,8 +147,8 @@ class Reference implements ActorRef, Sender {
       return false
     }
     const abort = (): void => call.fail(signal.reason)
-    call.onSettled(() => aborts.remove(abort, signal))
-    aborts.add(abort, signal)
+    call.onSettled(() => LISTENERS.remove(abort, signal))
+    LISTENERS.add(abort, signal)
     return true
   }
 }

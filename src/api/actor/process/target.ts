@@ -2,7 +2,6 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Clock, Scheduler } from '../../../base/time.ts'
-import type { Aborts } from '../../../call/aborts.ts'
 import type { Deadlines } from '../../../call/deadlines.ts'
 import type { Tracer } from '../../../telemetry/trace/tracer.ts'
 import type { Call } from './call.ts'
@@ -15,8 +14,6 @@ export interface World {
   readonly clock: Clock
   readonly scheduler: Scheduler
   readonly deadlines: Deadlines<Call>
-  /** Ends calls whose callers have aborted. */
-  readonly aborts: Aborts<() => void>
   /** The tracer, if anybody wants spans. */
   readonly tracer: Tracer | undefined
   /** The process whose code runs right now, if it is known. */

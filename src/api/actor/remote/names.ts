@@ -69,7 +69,7 @@ export class GlobalNames {
   ): Promise<Result> {
     checkCall(what, options, CALL_OPTIONS)
     const { world } = this.#programs
-    const ending = new JoinedSignal(world.aborts, [options.signal])
+    const ending = new JoinedSignal([options.signal])
     try {
       const done = this.#programs.join().then(() => work(ending.signal))
       return await within(done, `\`${what}\``, endOfCall(world, options), world)

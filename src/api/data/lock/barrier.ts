@@ -180,8 +180,8 @@ async function until<Value>(
   holds: (value: Value | undefined) => boolean,
   { signal, timeout }: CallOptions,
 ): Promise<void> {
-  const { clock, aborts } = parts
-  const ending = new JoinedSignal(aborts, [signal])
+  const { clock } = parts
+  const ending = new JoinedSignal([signal])
   const late = (): void =>
     ending.abort(new TroupeError('TIMEOUT', `the latch or barrier '${key}' did not open in time: allow more time`))
   const timer = timeout === undefined ? undefined : atDeadline(parts, clock.now() + timeout, late)

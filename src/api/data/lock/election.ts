@@ -3,7 +3,7 @@
 import { checkFunction } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type { CallOptions, Hold } from '../../../contract/contract.ts'
@@ -12,7 +12,7 @@ import { checkBound } from '../key.ts'
 import type { HandleParts } from '../map/map-handle.ts'
 import { orderlyEnd } from '../stream.ts'
 import type { Succession } from '../succession.ts'
-import { type WaitingParts, within } from '../waiting.ts'
+import { within } from '../waiting.ts'
 import {
   acquire,
   HeldLock,
@@ -96,7 +96,7 @@ export function observe(
  * so its result is ignored.
  */
 async function runSingleton<Result>(
-  parts: LockParts & WaitingParts,
+  parts: LockParts & TimePorts,
   name: string,
   task: (office: Office) => Result | Promise<Result>,
   options: CampaignOptions,
@@ -105,7 +105,7 @@ async function runSingleton<Result>(
   const { signal } = options
   for (;;) {
     const hold = await elected(parts, name, options)
-    const either = new JoinedSignal(parts.aborts, [hold.lost, signal])
+    const either = new JoinedSignal([hold.lost, signal])
     const office = new HeldOffice(hold, parts, either.signal)
     const served = serve(office, task).finally(() => either.release())
     try {
@@ -123,7 +123,7 @@ async function runSingleton<Result>(
  * Troupe ends, because its caller expects no other error.
  */
 export async function runReplaceableSingleton<Result>(
-  parts: LockParts & WaitingParts & { readonly succession?: Succession | undefined; readonly ending: AbortSignal },
+  parts: LockParts & TimePorts & { readonly succession?: Succession | undefined; readonly ending: AbortSignal },
   name: string,
   task: (office: Office) => Result | Promise<Result>,
   options: CampaignOptions,
@@ -132,7 +132,7 @@ export async function runReplaceableSingleton<Result>(
   if (succession === undefined) return runSingleton(parts, name, task, options)
   checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
   const replaced = new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`)
-  const either = new JoinedSignal(parts.aborts, [options.signal])
+  const either = new JoinedSignal([options.signal])
   const ended = succession.add(`singleton ${name}`, () => either.abort(replaced))
   try {
     return await runSingleton(parts, name, task, { ...options, signal: either.signal })

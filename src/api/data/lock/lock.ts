@@ -2,7 +2,7 @@
 
 import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../base/argument.ts'
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import type { CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
@@ -11,7 +11,7 @@ import { checkBound, checkKey, checkValue } from '../key.ts'
 import type { MapDefinition } from '../map/map.ts'
 import { checkStrongMap } from '../name.ts'
 import { unreadable, whenValid } from '../schema.ts'
-import { afterwards, type WaitingParts } from '../waiting.ts'
+import { afterwards } from '../waiting.ts'
 
 /** Options of a lock. */
 export interface LockOptions extends CallOptions {
@@ -194,7 +194,7 @@ export async function useHeld<Held extends AsyncDisposable, Result>(
 }
 
 export async function openLease(
-  parts: LockParts & WaitingParts,
+  parts: LockParts & TimePorts,
   options: CallOptions & { readonly ttl?: Millis },
 ): Promise<Lease> {
   checkCall('troupe.lease', options, LEASE_OPTIONS)
@@ -274,7 +274,7 @@ function checkTtl(ttl: Millis): void {
 const SEQUENCER = /^([1-9]\d{0,15})\.([!-~]{1,16384})$/
 
 /** Writes a fence as `token.name` in printable ASCII. */
-export function sequencerOf({ name, token }: Fence): string {
+function sequencerOf({ name, token }: Fence): string {
   return `${token}.${encodeURIComponent(name)}`
 }
 

@@ -12,7 +12,7 @@ import {
 import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type {
@@ -32,7 +32,7 @@ import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, NO_OPTIONS, plainF
 import { checkKeyOf, checkValue, rangeOf } from '../key.ts'
 import { type StandardSchema, unreadable, validate, whenValid } from '../schema.ts'
 import { orderlyEnd } from '../stream.ts'
-import { type CallEnd, endOfCall, isPromise, type WaitingParts, within } from '../waiting.ts'
+import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
 import type {
   GetOptions,
   MapChange,
@@ -76,7 +76,7 @@ const NEVER: CallEnd = Object.freeze({})
 const SLOT_MS: Millis = 1000
 
 /** The parts that all handles of one Troupe share. */
-export interface HandleParts extends WaitingParts {
+export interface HandleParts extends TimePorts {
   readonly driver: CompleteDriver
   readonly codec: ValueCodec
   /** The memory for values that are passed straight to the driver. Undefined if the driver may keep them. */

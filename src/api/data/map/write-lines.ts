@@ -4,8 +4,9 @@
  */
 
 import { TroupeError } from '../../../base/error.ts'
+import type { TimePorts } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { afterwards, type WaitingParts } from '../waiting.ts'
+import { afterwards } from '../waiting.ts'
 
 /** The key that stands for all keys of a map. */
 export const ALL_KEYS = ''
@@ -32,7 +33,7 @@ export class WriteLines {
   /** Calls `send` after the earlier writes. Later writes wait until then; after a write of all keys, until its end. */
   async enter<Value, Options extends CallOptions, Result>(
     { map, key, value, options }: LinedWrite<Value, Options>,
-    parts: WaitingParts,
+    parts: TimePorts,
     send: (value: Value, options: Options) => Promise<Result>,
   ): Promise<Result> {
     const before = this.#before(map, key)

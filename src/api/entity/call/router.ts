@@ -3,6 +3,7 @@
 import { LONGEST_MS } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { LISTENERS } from '../../../call/aborts.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Shards } from '../../../contract/contract.ts'
@@ -87,7 +88,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     const context = isQuery ? PRESENT : due === undefined ? contexts.capture() : undefined
     const call = new EntityCall(this, { id, handler, input, due, order, trace, since, context, isQuery }, options, run)
     this.#deadlines.add(call, call.timeout, call.madeAt)
-    if (call.signal !== undefined && call.aborted !== undefined) this.parts.aborts.add(call.aborted, call.signal)
+    if (call.signal !== undefined && call.aborted !== undefined) LISTENERS.add(call.aborted, call.signal)
     this.send(call)
     if (isQuery && !call.isOver) call.context = contexts.capture()
     return span === undefined ? call.result : span.follow(call.result)
@@ -147,7 +148,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     if (waiting?.delete(call) === true && waiting.size === 0) this.#waiting.delete(place)
     this.#deadlines.remove(call)
     if (call.number > 0) this.network.ended(call)
-    if (call.signal !== undefined && call.aborted !== undefined) this.parts.aborts.remove(call.aborted, call.signal)
+    if (call.signal !== undefined && call.aborted !== undefined) LISTENERS.remove(call.aborted, call.signal)
   }
 
   runOf(id: string): EntityRun | undefined {

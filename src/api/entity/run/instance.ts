@@ -3,13 +3,13 @@
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { Ring } from '../../../base/collection/ring.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
-import { AGAIN_MS, isPromise, retryOutages, type WaitingParts } from '../../data/waiting.ts'
+import { AGAIN_MS, isPromise, retryOutages } from '../../data/waiting.ts'
 import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
@@ -47,7 +47,7 @@ const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 /** The place where an entity runs: its shard in this program. */
 export interface EntityShard {
   readonly definition: EntityDefinition
-  readonly parts: RunParts & WaitingParts & { readonly driver: CompleteDriver; readonly codec: ValueCodec }
+  readonly parts: RunParts & TimePorts & { readonly driver: CompleteDriver; readonly codec: ValueCodec }
   /** Commits changes under the lock by which this program owns the entity. */
   readonly commits: GroupCommit
   /** Whether this program certainly still has the lock, so that no other one runs the entity. */
@@ -520,7 +520,7 @@ export class Instance implements Before {
 async function failureOf(
   error: TroupeError,
   name: string,
-  parts: WaitingParts & { readonly driver: CompleteDriver },
+  parts: TimePorts & { readonly driver: CompleteDriver },
 ): Promise<TroupeError | undefined> {
   const { operationId } = error.details
   if (typeof operationId !== 'string') return error

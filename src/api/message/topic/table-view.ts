@@ -1,12 +1,13 @@
 /** Keeps the newest value of each key of a topic in memory. */
 
 import { TroupeError } from '../../../base/error.ts'
+import type { TimePorts } from '../../../base/time.ts'
 import type { CallOptions, NamedTopic } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { retryOutages, type WaitingParts, within } from '../../data/waiting.ts'
+import { retryOutages, within } from '../../data/waiting.ts'
 import type { TableView, TopicBatch, TroupeTopic } from '../topic.ts'
 
-interface TableSource extends WaitingParts {
+interface TableSource extends TimePorts {
   readonly driver: CompleteDriver
   readonly name: NamedTopic
 }

@@ -131,7 +131,7 @@ export class NativeLeases implements LeaseFacet {
   }
 
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
-    const follow = (source: AbortSignal | undefined): JoinedSignal => new JoinedSignal(this.#router.aborts, [source])
+    const follow = (source: AbortSignal | undefined): JoinedSignal => new JoinedSignal([source])
     const states = (end: AbortSignal): AsyncGenerator<LockStatus> => this.#states(name, { ...ENDLESS, signal: end })
     return { [Symbol.asyncIterator]: () => new EndableIterator({ follow }, signal, states) }
   }
@@ -191,7 +191,7 @@ export class NativeLeases implements LeaseFacet {
     if (first !== undefined) return first
     const { clock } = this.#router
     const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    const end = new JoinedSignal(this.#router.aborts, [lease.lost, options.signal])
+    const end = new JoinedSignal([lease.lost, options.signal])
     const giveUp = (): void => end.abort(timeoutOf(asked.lock))
     const timing = atDeadline(this.#router, deadline, () => this.#throttle.pass(giveUp))
     try {

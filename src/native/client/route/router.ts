@@ -6,7 +6,6 @@ import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Millis, Scheduler, TimePorts } from '../../../base/time.ts'
-import { Aborts } from '../../../call/aborts.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
@@ -73,8 +72,6 @@ export class Router implements LinkHandler, RetryPorts {
   readonly random: Random
   readonly bodies: Bodies = new Bodies()
   readonly subscribers: Set<Subscriber> = new Set()
-  /** Abort listeners of calls that wait for something other than an operation. */
-  readonly aborts: Aborts<() => void> = new Aborts((aborted) => aborted())
   /** The link to a node that collects spans. */
   collector: Link | undefined
   /** Whether a node has said if it collects spans. */

@@ -184,7 +184,7 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
     const shard = router.shardOf(GROUP_MAP, key)
     const lease = await SessionLease.grant(router, shard, MEMBER_TTL_MS, { timeout: MEMBER_TTL_MS })
     this.#lease = lease
-    const ending = new JoinedSignal(router.aborts, [this.#over.signal, lease.lost])
+    const ending = new JoinedSignal([this.#over.signal, lease.lost])
     const { signal } = ending
     let changes: AsyncIterator<Change> | undefined
     try {

@@ -3,7 +3,6 @@
 import { waitAtMost } from '../../../api/data/waiting.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
-import type { Aborts } from '../../../call/aborts.ts'
 import type { HttpAnswer } from './exchange.ts'
 import { failureOf } from './failure.ts'
 
@@ -12,9 +11,7 @@ import { failureOf } from './failure.ts'
  */
 const SILENCE_MS: Millis = 3_000
 
-export interface StreamPorts extends TimePorts {
-  readonly aborts: Aborts<() => void>
-}
+export interface StreamPorts extends TimePorts {}
 
 export function streamAnswer(events: AsyncIterable<unknown>, ports: StreamPorts): HttpAnswer {
   return {

@@ -1,9 +1,9 @@
 /** The parts of the HTTP server that its routes use. They exist as soon as the node can answer requests. */
 
-import { retryOutages, type WaitingParts } from '../../../api/data/waiting.ts'
+import { retryOutages } from '../../../api/data/waiting.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { type Random, randomId } from '../../../base/random.ts'
-import type { Clock } from '../../../base/time.ts'
+import type { Clock, TimePorts } from '../../../base/time.ts'
 import type { Points } from '../../../telemetry/metric/series.ts'
 import type { TraceStore } from '../../../telemetry/trace/store.ts'
 import type { HealthAnswer } from '../schema/answer.ts'
@@ -15,7 +15,7 @@ import { RecordPublisher } from './publisher.ts'
 import { traceAnswers } from './trace-pages.ts'
 import { Traces } from './traces.ts'
 
-export interface ServerPorts extends WaitingParts {
+export interface ServerPorts extends TimePorts {
   readonly random: Random
 }
 

@@ -6,7 +6,6 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { Aborts } from '../../../../src/call/aborts.ts'
 import { mapStream } from '../../../../src/call/map-stream.ts'
 import type { Delivered, Delivery, Queues } from '../../../../src/contract/contract.ts'
 import { openWith } from './open-with.ts'
@@ -92,8 +91,7 @@ test('if the answer to an acknowledgement is lost and the lease then ends, the w
   const ends = { committed: 'is done', 'not-committed': 'LEASE_LOST', unknown: 'OUTCOME_UNKNOWN' } as const
   for (const [outcome, end] of Object.entries(ends)) {
     const asked = { ...driver, outcome: async () => outcome as keyof typeof ends }
-    const aborts = new Aborts<() => void>((told) => told())
-    const parts = { driver: asked, clock: time, scheduler: time, aborts } as unknown as MessageParts
+    const parts = { driver: asked, clock: time, scheduler: time } as unknown as MessageParts
     const settled = settleReliably(parts, { lost: lost.signal }, () => Promise.reject(doubt))
     expect(
       await settled.then(

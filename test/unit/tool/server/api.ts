@@ -6,7 +6,6 @@ import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Clock, Scheduler } from '../../../../src/base/time.ts'
-import { Aborts } from '../../../../src/call/aborts.ts'
 import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
@@ -87,7 +86,7 @@ export class TestApi {
     const clock = time ?? new RealClock()
     this.clock = clock
     const random = new SeededRandom(seed)
-    this.#ports = { clock, scheduler: time ?? new RealScheduler(clock), random, aborts: new Aborts((told) => told()) }
+    this.#ports = { clock, scheduler: time ?? new RealScheduler(clock), random }
     this.troupe = createTroupe({ driver, ...this.#ports })
     this.within = (namespace) => createTroupe({ driver, ...this.#ports, namespace })
     this.#room = createTroupe({ driver, ...this.#ports, room: ROOM })

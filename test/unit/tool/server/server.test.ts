@@ -8,7 +8,6 @@ import { defineQueue } from '../../../../src/api/message/queue.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { Aborts } from '../../../../src/call/aborts.ts'
 import { TraceStore } from '../../../../src/telemetry/trace/store.ts'
 import { makeToken } from '../../../../src/tool/server/access/token.ts'
 import { failureAnswer } from '../../../../src/tool/server/http/failure.ts'
@@ -243,7 +242,6 @@ test('if a watch fails while its HTTP client reads slowly, the stream ends witho
   const { body } = streamAnswer(failingAfter('first'), {
     clock: time,
     scheduler: time,
-    aborts: new Aborts((told) => told()),
   })
   const lines = (body as AsyncIterable<string>)[Symbol.asyncIterator]()
   await lines.next()
@@ -275,7 +273,6 @@ test('the HTTP API starts even if its node does not answer the first requests of
     clock: time,
     scheduler: time,
     random: new SeededRandom(1),
-    aborts: new Aborts<() => void>((told) => told()),
   }
   const opened = openServices(ports, {
     troupe,

@@ -9,7 +9,6 @@ import { WriteLines } from '../../../../../src/api/data/map/write-lines.ts'
 import type { StandardSchema } from '../../../../../src/api/data/schema.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'
-import { Aborts } from '../../../../../src/call/aborts.ts'
 import type { KeyValueFacet } from '../../../../../src/contract/contract.ts'
 import { completeDriver } from '../../../../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../../../../src/contract/middleware/namespaced.ts'
@@ -19,7 +18,6 @@ import { openWorld } from '../../message/world.ts'
 
 const codec = new ValueCodec()
 const ending = new AbortController().signal
-const aborts = new Aborts<() => void>((told) => told())
 const clock = { now: () => 0, wallTime: () => 0 }
 const counted = defineMap<number>('counted')
 
@@ -43,7 +41,6 @@ function handleOf<Value, Input>(
     pool: undefined,
     clock,
     scheduler: new EventQueue(),
-    aborts,
     updates: new UpdateQueues(),
     writes: new WriteLines(),
     ending,
@@ -240,7 +237,6 @@ describe('update', () => {
       codec,
       pool: undefined,
       scheduler: new EventQueue(),
-      aborts,
       updates: new UpdateQueues(),
       writes: new WriteLines(),
       ending,

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { Aborts } from '../../../../../src/call/aborts.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
 import type { SettleBody } from '../../../../../src/tool/server/schema/body.ts'
 import { queueNamed } from '../../../../../src/tool/server/service/dataset.ts'
@@ -64,7 +63,7 @@ describe('messages that a client receives', () => {
   function receive(limit: number) {
     const { troupe, time, pass } = openWorld()
     const random = new SeededRandom(1)
-    const ports = { clock: time, scheduler: time, random, aborts: new Aborts<() => void>((told) => told()) }
+    const ports = { clock: time, scheduler: time, random }
     const { signal } = new AbortController()
     const how = { wait: 100, limit, lease: 1_000, consumer: 'http', signal, lasting: signal }
     const queue = troupe.queue(jobs)
