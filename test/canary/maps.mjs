@@ -111,7 +111,7 @@ export const MAPS = [
   },
   {
     name: 'let a deletion overtake a write that waits for its schema',
-    file: 'api/data/map/write-lines.js',
+    file: 'api/data/map/write-queue.js',
     find: 'return this.#last.size === 0 || this.#before(map, key).length === 0;',
     replace: 'return true || this.#before(map, key).length === 0;',
     differ: true,

@@ -8,11 +8,11 @@ import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
-import type { Succession } from '../data/succession.ts'
-import type { WorkerTroubles } from './worker-troubles.ts'
+import type { HotReload } from '../data/hot-reload.ts'
+import type { WorkerProblems } from './worker-problems.ts'
 
 /** A message that did not fit the schema of this process. */
-export interface Misfit {
+export interface SchemaMismatch {
   /** When the message first failed to fit the schema. */
   readonly since: Millis
   readonly attempt: number
@@ -35,15 +35,15 @@ export interface MessageParts extends TimePorts {
   /** The workers that have not ended. The Troupe drains and closes them together with itself. */
   readonly workers: Set<Working>
   /** The messages that do not fit a schema of this process, by queue and id. */
-  readonly misfits: Map<string, Misfit>
-  readonly troubles: WorkerTroubles
+  readonly mismatches: Map<string, SchemaMismatch>
+  readonly problems: WorkerProblems
   readonly handlers?: HandlerMeters | undefined
   /** Makes spans. Undefined if this program cannot make any. */
   readonly tracer?: Tracer | undefined
   /** Called before a worker begins. */
   readonly handling?: (() => void) | undefined
   /** Undefined if no other Troupe of this process can share the node. */
-  readonly succession?: Succession | undefined
+  readonly hotReload?: HotReload | undefined
   /** Reports problems that no call can report. */
   readonly log?: Log | undefined
 }

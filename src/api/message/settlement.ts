@@ -63,7 +63,7 @@ export async function settleReliably(
 function denialRetryOf(parts: MessageParts): DenialRetry {
   const report = ({ code, message }: TroupeError): void => {
     const reason = `${code}: a worker may not settle a message, and tries again: ${message}`
-    parts.troubles.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
+    parts.problems.note(ANY_QUEUE, reason, parts.clock.now() + 5 * AGAIN_MS)
   }
   return new DenialRetry(parts, { limitMs: DENIAL_MS, pauseMs: AGAIN_MS, report }).admitted()
 }

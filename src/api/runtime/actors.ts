@@ -98,7 +98,7 @@ export interface TroupeActors {
 }
 
 export function actorCalls(
-  { ending, closed, succession }: MessageParts & { readonly closed: AbortSignal },
+  { ending, closed, hotReload }: MessageParts & { readonly closed: AbortSignal },
   {
     programs,
     names,
@@ -124,7 +124,7 @@ export function actorCalls(
     },
     async register(name, actor, options = NO_OPTIONS) {
       ending.throwIfAborted()
-      const replaced = succession?.replace(`registered ${name}`)
+      const replaced = hotReload?.replace(`registered ${name}`)
       if (replaced) await replaced
       return names.register(name, actor, options)
     },

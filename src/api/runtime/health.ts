@@ -6,7 +6,7 @@ import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus } from '../../contract/contract.ts'
 import { isServing } from '../../contract/model/status.ts'
-import type { WorkerTroubles } from '../message/worker-troubles.ts'
+import type { WorkerProblems } from '../message/worker-problems.ts'
 
 /** The result of `troupe.health`. */
 export interface Health {
@@ -51,7 +51,7 @@ export interface HealthPorts extends TimePorts {
   readonly ending: AbortSignal
   readonly status: (options: CallOptions) => Promise<ClusterStatus>
   readonly ping: (options: CallOptions) => Promise<void>
-  readonly troubles: WorkerTroubles
+  readonly problems: WorkerProblems
   /** Lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
   retire(): boolean
 }
@@ -66,14 +66,14 @@ export class HealthChecks {
   }
 
   async ask(options: CallOptions): Promise<Health> {
-    const { clock, ending, status, ping, troubles } = this.#ports
+    const { clock, ending, status, ping, problems: workerProblems } = this.#ports
     this.#askedAt = clock.now()
     if (this.#isRetired || ending.aborted) {
       return { isReady: false, isWritable: false, reasons: ['CLOSED: this program is about to end.'] }
     }
     const call = { timeout: PATIENCE_MS, ...options }
     const [cluster, engines] = await Promise.allSettled([status(call), ping(call)])
-    const { ended, denied } = troubles.present()
+    const { ended, denied } = workerProblems.present()
     const failures = [cluster, engines].flatMap((answer) =>
       answer.status === 'rejected' ? reasonOf(answer.reason) : [],
     )

@@ -17,6 +17,7 @@ import { GlobalNames } from '../actor/remote/names.ts'
 import { ActorPeers } from '../actor/remote/peers.ts'
 import { ActorSurvey } from '../actor/remote/survey.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
+import { type HandlerName, HotReload } from '../data/hot-reload.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
 import {
   type CampaignOptions,
@@ -41,10 +42,9 @@ import {
 import type { HandleParts } from '../data/map/map-handle.ts'
 import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
 import { UpdateQueues } from '../data/map/update-queue.ts'
-import { WriteLines } from '../data/map/write-lines.ts'
+import { WriteQueues } from '../data/map/write-queue.ts'
 import { checkDefinition } from '../data/name.ts'
 import { endingQuietly } from '../data/stream.ts'
-import { type HandlerName, Succession } from '../data/succession.ts'
 import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
@@ -56,7 +56,7 @@ import { type ScheduleOptions, type ScheduleTime, setSchedule } from '../message
 import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
-import { WorkerTroubles } from '../message/worker-troubles.ts'
+import { WorkerProblems } from '../message/worker-problems.ts'
 import { actorCalls } from './actors.ts'
 import { clusterCalls } from './cluster.ts'
 import { type CallGroups, callable, type DeprecatedCalls, defineAliases } from './deprecated.ts'
@@ -115,16 +115,16 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       clock: parts.clock,
       updates: new UpdateQueues(),
-      writes: new WriteLines(),
+      writes: new WriteQueues(),
       ending: this.signal,
       closed: this.#ending.closed,
       workers: this.#ending.workers,
-      misfits: new Map(),
-      troubles: new WorkerTroubles(parts.clock),
+      mismatches: new Map(),
+      problems: new WorkerProblems(parts.clock),
       log: parts.log,
       handling: parts.handling,
       contexts: parts.contexts ?? NO_CONTEXTS,
-      succession: parts.troupes && new Succession(parts.troupes, parts.namespace ?? '', (name) => this.#stopOf(name)),
+      hotReload: parts.troupes && new HotReload(parts.troupes, parts.namespace ?? '', (name) => this.#stopOf(name)),
     }
     this.#health = new HealthChecks({
       ...this.#parts,
@@ -147,7 +147,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#metrics = new Metrics({ ...parts, source: parts.metrics, measures: driver.measures })
     if (parts.entities !== undefined && parts.entities.length > 0)
       this.#entities = new Entities(this.#parts, parts.entities)
-    this.signal.addEventListener('abort', () => this.#parts.succession?.leave())
+    this.signal.addEventListener('abort', () => this.#parts.hotReload?.leave())
     const { failed } = parts
     if (failed?.aborted === true) this.#ending.end(failed.reason)
     else failed?.addEventListener('abort', () => this.#ending.fail(failed.reason), { once: true })
@@ -282,7 +282,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#parts.handling?.()
     if (!this.#isShared) this.#share()
     const blueprint = blueprintOf(this.#actors, definition as Spawnable | ProcessBody)
-    const replaced = typeof options?.name === 'string' && this.#parts.succession?.replace(`actor ${options.name}`)
+    const replaced = typeof options?.name === 'string' && this.#parts.hotReload?.replace(`actor ${options.name}`)
     if (replaced) await replaced
     return (await spawn(this.#actors, blueprint, options, undefined)) as ActorRef<Known>
   }

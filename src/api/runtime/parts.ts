@@ -4,7 +4,7 @@ import type { FacetDriver } from '../../contract/contract.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { TracerPorts } from '../../telemetry/trace/tracer.ts'
 import type { ActorPorts } from '../actor/actors.ts'
-import type { Predecessor } from '../data/succession.ts'
+import type { Predecessor } from '../data/hot-reload.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
 import type { AsyncContexts } from '../entity/run/context.ts'
 import type { MetricSource } from './metrics.ts'
@@ -16,7 +16,7 @@ export interface TroupeParts extends TimePorts {
   /** The namespace of the program; see `namespacedDriver`. Default: none. */
   readonly namespace?: string
   readonly entities?: readonly EntityDefinition[]
-  /** The open Troupes of this process on the same node, whose handlers this one replaces; see `Succession`. */
+  /** The open Troupes of this process on the same node, whose handlers this one replaces; see `HotReload`. */
   readonly troupes?: Set<Predecessor> | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
   readonly drain?: (timeout: Millis) => Promise<void>

@@ -8,10 +8,10 @@ import { JoinedSignal } from '../../../call/aborts.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type { CallOptions, Hold } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
+import type { HotReload } from '../hot-reload.ts'
 import { checkBound } from '../key.ts'
 import type { HandleParts } from '../map/map-handle.ts'
 import { orderlyEnd } from '../stream.ts'
-import type { Succession } from '../succession.ts'
 import { within } from '../waiting.ts'
 import {
   acquire,
@@ -123,17 +123,17 @@ async function runSingleton<Result>(
  * Troupe ends, because its caller expects no other error.
  */
 export async function runReplaceableSingleton<Result>(
-  parts: LockParts & TimePorts & { readonly succession?: Succession | undefined; readonly ending: AbortSignal },
+  parts: LockParts & TimePorts & { readonly hotReload?: HotReload | undefined; readonly ending: AbortSignal },
   name: string,
   task: (office: Office) => Result | Promise<Result>,
   options: CampaignOptions,
 ): Promise<Result> {
-  const { succession, ending } = parts
-  if (succession === undefined) return runSingleton(parts, name, task, options)
+  const { hotReload, ending } = parts
+  if (hotReload === undefined) return runSingleton(parts, name, task, options)
   checkCall('troupe.campaign', options, CAMPAIGN_OPTIONS)
   const replaced = new TroupeError('CLOSED', `a reloaded module has replaced the task of '${name}'`)
   const either = new JoinedSignal([options.signal])
-  const ended = succession.add(`singleton ${name}`, () => either.abort(replaced))
+  const ended = hotReload.add(`singleton ${name}`, () => either.abort(replaced))
   try {
     return await runSingleton(parts, name, task, { ...options, signal: either.signal })
   } catch (error) {

@@ -57,7 +57,7 @@ import {
   writeWithAck,
 } from './map-options.ts'
 import type { UpdateQueues, UpdateSlot } from './update-queue.ts'
-import { ALL_KEYS, type WriteLines } from './write-lines.ts'
+import { ALL_KEYS, type WriteQueues } from './write-queue.ts'
 
 const GET_OPTIONS: ReadonlySet<string> = new Set([...READ_OPTIONS, 'receipt'])
 const SCAN_OPTIONS: ReadonlySet<string> = new Set([
@@ -89,7 +89,7 @@ export interface HandleParts extends TimePorts {
    */
   readonly closed: AbortSignal
   readonly updates: Pick<UpdateQueues, 'enter' | 'guesses'>
-  readonly writes: WriteLines
+  readonly writes: WriteQueues
   /** Whether an update begins with the value that this program wrote last, instead of reading the key. */
   readonly isGuessing?: boolean
 }

@@ -129,17 +129,17 @@ export const HASH_PLACEMENT = '+hash'
 const PATIENCE_MS: Millis = 2000
 
 /** A map with keys, by its full name. */
-export interface Twin {
+export interface ListedMap {
   readonly name: string
   readonly kind: MapKind
 }
 
 export interface MapLister extends MapOpener {
-  maps(options: CallOptions): Promise<readonly Twin[]>
+  maps(options: CallOptions): Promise<readonly ListedMap[]>
 }
 
 /** Returns the maps with keys that have this name and a placement or another kind; none if the plain map has keys. */
-export async function twinsOf(lister: MapLister, name: string, given: CallOptions): Promise<readonly Twin[]> {
+export async function mapsNamed(lister: MapLister, name: string, given: CallOptions): Promise<readonly ListedMap[]> {
   const options = { ...given, timeout: Math.min(PATIENCE_MS, given.timeout ?? PATIENCE_MS) }
   const plain = lister.map(defineMap(name)) as TroupeMap<unknown>
   for await (const _ of plain.scan({ ...options, limit: 1, read: 'local', onMissing: () => {} })) return []

@@ -41,7 +41,7 @@ export class Entities implements Working {
       router.open().catch(() => {})
       // Begin in an empty context: the application may open its Troupe while it serves a request.
       parts.contexts.run(undefined, () => new TimerWorker(definition, router, parts).begin())
-      const ended = parts.succession?.add(`entity ${definition.name}`, () => {
+      const ended = parts.hotReload?.add(`entity ${definition.name}`, () => {
         ended?.()
         return this.#resign(definition.name, router)
       })

@@ -123,9 +123,9 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
       (records) => batchOf(records, reader.read(records)),
       orderlyEnd(this.#parts.ending),
     )
-    const { succession } = this.#parts
+    const { hotReload } = this.#parts
     const name = `group ${options.group} ${this.#definition.name}` as const
-    const loops = options.group === undefined || succession === undefined ? batches : succession.loops(name, batches)
+    const loops = options.group === undefined || hotReload === undefined ? batches : hotReload.loops(name, batches)
     if (!autoCommit) return loops
     return { [Symbol.asyncIterator]: () => new CommittingIterator(loops[Symbol.asyncIterator](), this.#parts) }
   }

@@ -74,7 +74,7 @@ export class MessageReader<Value, Input> {
 
   #messageOf(delivered: Delivery, value: Value): QueueMessage<Value> {
     const { id, key, headers, attempt, sentAt } = delivered
-    if (this.#parts.misfits.size > 0) this.#parts.misfits.delete(this.#keyOf(delivered))
+    if (this.#parts.mismatches.size > 0) this.#parts.mismatches.delete(this.#keyOf(delivered))
     return youngCopy({ id, key, value, headers, attempt, sentAt })
   }
 
@@ -89,7 +89,7 @@ export class MessageReader<Value, Input> {
    */
   async #refuse(delivered: Delivery, error: unknown): Promise<void> {
     const now = this.#parts.clock.now()
-    const known = this.#parts.misfits.get(this.#keyOf(delivered))
+    const known = this.#parts.mismatches.get(this.#keyOf(delivered))
     // A new attempt means that another process was able to read the message, so this counts as a first mismatch.
     const since = known?.attempt === delivered.attempt ? known.since : now
     const record = encodeFailure(error)
@@ -98,7 +98,7 @@ export class MessageReader<Value, Input> {
       this.#remember(delivered, since)
       return
     }
-    this.#parts.misfits.delete(this.#keyOf(delivered))
+    this.#parts.mismatches.delete(this.#keyOf(delivered))
     try {
       await settleReliably(this.#parts, delivered, () => delivered.reject('validation', record, {}))
       this.#rejected(error, delivered)
@@ -108,7 +108,7 @@ export class MessageReader<Value, Input> {
   }
 
   /**
-   * The key of a message in `misfits`. All workers and loops of a process share these entries, so that a new loop knows
+   * The key of a message in `mismatches`. All workers and loops of a process share these entries, so that a new loop knows
    * since when a message has not fitted the schema.
    */
   #keyOf({ id }: Delivery): string {
@@ -116,10 +116,10 @@ export class MessageReader<Value, Input> {
   }
 
   #remember(delivered: Delivery, since: Millis): void {
-    const { misfits } = this.#parts
-    misfits.set(this.#keyOf(delivered), { since, attempt: delivered.attempt })
-    if (misfits.size <= KNOWN_LIMIT) return
-    const [oldest] = misfits.keys()
-    if (oldest !== undefined) misfits.delete(oldest)
+    const { mismatches } = this.#parts
+    mismatches.set(this.#keyOf(delivered), { since, attempt: delivered.attempt })
+    if (mismatches.size <= KNOWN_LIMIT) return
+    const [oldest] = mismatches.keys()
+    if (oldest !== undefined) mismatches.delete(oldest)
   }
 }

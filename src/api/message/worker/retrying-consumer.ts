@@ -56,7 +56,7 @@ export class RetryingConsumer implements PolledIterator<Delivery> {
     }
     try {
       const result = await this.#denials.recover(failure, consumeAgain, signal)
-      if (result.done !== true) this.#parts.troubles.clear(this.#queue)
+      if (result.done !== true) this.#parts.problems.clear(this.#queue)
       return result
     } catch (error) {
       if (signal.aborted && error === signal.reason) return { done: true, value: undefined }
@@ -65,9 +65,9 @@ export class RetryingConsumer implements PolledIterator<Delivery> {
   }
 
   #report({ code, message: cause }: TroupeError, isNew: boolean): void {
-    const { clock, troubles, log } = this.#parts
+    const { clock, problems, log } = this.#parts
     const message = `a worker may not read queue '${this.#queue}', and tries again: ${cause}`
-    troubles.note(this.#queue, `${code}: ${message}`, clock.now() + SHOWN_MS)
+    problems.note(this.#queue, `${code}: ${message}`, clock.now() + SHOWN_MS)
     if (isNew) log?.add({ level: 'warn', module: `queue:${this.#queue}`, code, message })
   }
 }

@@ -118,7 +118,7 @@ export class QueueWorker<Value, Input> implements Worker {
     this.#prefetch = prefetch
     this.#reader = new MessageReader(definition, parts, (error, delivered) => this.#reportFailure(error, delivered))
     this.#deliveries = this.#consume()
-    parts.troubles.clear(definition.name)
+    parts.problems.clear(definition.name)
     this.ended = this.#read()
     this.ended.catch((error: unknown) => {
       this.#hasFailed = true
@@ -130,7 +130,7 @@ export class QueueWorker<Value, Input> implements Worker {
       return
     }
     parts.workers.add(this)
-    const ended = parts.succession?.add(`queue ${definition.name}`, () => this.drain())
+    const ended = parts.hotReload?.add(`queue ${definition.name}`, () => this.drain())
     if (ended !== undefined) this.#ending.signal.addEventListener('abort', ended)
     // The Troupe drains and closes its workers itself. If the worker closed when `troupe.signal` aborts, it would cut
     // off its own drain.
@@ -166,7 +166,7 @@ export class QueueWorker<Value, Input> implements Worker {
   }
 
   close(): Promise<void> {
-    if (this.#hasFailed) this.#parts.troubles.clear(this.#definition.name)
+    if (this.#hasFailed) this.#parts.problems.clear(this.#definition.name)
     return this.#close()
   }
 
@@ -233,7 +233,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const queue = this.#definition.name
     const text = `the worker of queue '${queue}' has ended, and takes no more messages: ${message}`
     this.#parts.log?.add({ level: 'error', module: `queue:${queue}`, code, message: text })
-    this.#parts.troubles.note(queue, `${code}: ${text}`)
+    this.#parts.problems.note(queue, `${code}: ${text}`)
   }
 
   #take(delivered: Delivery): void {

@@ -1,6 +1,6 @@
 /** Finds the map that a name on the command line means: `events` can be short for `events@+range`. */
 
-import { HASH_PLACEMENT, type Twin, twinsOf } from '../../../api/data/map/map-kind.ts'
+import { HASH_PLACEMENT, type ListedMap, mapsNamed } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { unknownName } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'
@@ -32,13 +32,13 @@ export async function fullMapName(
   if (placement?.startsWith('+') === true && !isRanged(given))
     throw line.wrong(unknownName('there is no sharding', placement, SHARDINGS))
   if (placement !== undefined || (line.text('kind') ?? 'strong') !== 'strong') return given
-  const twins = (await twinsNamed(client, line, terminal, name)).filter(
+  const namesakes = (await twinsNamed(client, line, terminal, name)).filter(
     ({ kind }) => kind === 'strong' || !line.has('kind'),
   )
-  const [first, second] = twins
+  const [first, second] = namesakes
   if (first === undefined) return name
   if (second === undefined && first.kind === 'strong' && !isChanged) return first.name
-  const meant = twins.map((twin) => (twin.kind === 'strong' ? twin.name : `${twin.name} --kind ${twin.kind}`))
+  const meant = namesakes.map((twin) => (twin.kind === 'strong' ? twin.name : `${twin.name} --kind ${twin.kind}`))
   throw line.wrong(
     `the map ${name} has no keys: write ${meant.join(' or ')} if you mean that map, or ${name}@${HASH_PLACEMENT} for the empty one`,
   )
@@ -56,9 +56,9 @@ async function twinsNamed(
   line: CommandLine,
   terminal: Terminal,
   name: string,
-): Promise<readonly Twin[]> {
+): Promise<readonly ListedMap[]> {
   try {
-    return await twinsOf(
+    return await mapsNamed(
       { ...openerOf(client), maps: (options) => client.cluster.maps(options) },
       name,
       callOptions(line),

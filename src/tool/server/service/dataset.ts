@@ -9,7 +9,7 @@ import {
   MAP_KINDS,
   type MapKind,
   mapOfKind,
-  twinsOf,
+  mapsNamed,
 } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
@@ -54,11 +54,11 @@ export function mapOf(troupe: Troupe, { map, kind = 'strong' }: GivenMap): KindM
 export async function refuseShortName(troupe: Troupe, { query: { map, kind }, options, may }: MapCall): Promise<void> {
   if (kind !== undefined || map.includes('@')) return
   // Take the name as it is while the cluster cannot list its maps.
-  const twins = await twinsOf(troupe, map, options).catch((error: unknown) => {
+  const namesakes = await mapsNamed(troupe, map, options).catch((error: unknown) => {
     if (!isTroupeError(error)) throw error
     return []
   })
-  const meant = twins
+  const meant = namesakes
     .filter(({ name }) => may('read', 'map', name))
     .map((twin) => (twin.kind === 'strong' ? `map=${twin.name}` : `kind=${twin.kind}`))
   if (meant.length === 0) return

@@ -5,7 +5,7 @@ import type { MapDefinition, TroupeMap } from '../../../../../src/api/data/map/m
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { MapHandle } from '../../../../../src/api/data/map/map-handle.ts'
 import { UpdateQueues } from '../../../../../src/api/data/map/update-queue.ts'
-import { WriteLines } from '../../../../../src/api/data/map/write-lines.ts'
+import { WriteQueues } from '../../../../../src/api/data/map/write-queue.ts'
 import type { StandardSchema } from '../../../../../src/api/data/schema.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'
@@ -42,7 +42,7 @@ function handleOf<Value, Input>(
     clock,
     scheduler: new EventQueue(),
     updates: new UpdateQueues(),
-    writes: new WriteLines(),
+    writes: new WriteQueues(),
     ending,
     closed: ending,
   })
@@ -238,7 +238,7 @@ describe('update', () => {
       pool: undefined,
       scheduler: new EventQueue(),
       updates: new UpdateQueues(),
-      writes: new WriteLines(),
+      writes: new WriteQueues(),
       ending,
       closed: ending,
     }

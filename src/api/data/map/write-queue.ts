@@ -12,7 +12,7 @@ import { afterwards } from '../waiting.ts'
 export const ALL_KEYS = ''
 const WAITING_LIMIT = 65_536
 
-export interface LinedWrite<Value, Options> {
+export interface QueuedWrite<Value, Options> {
   readonly map: string
   readonly key: string
   /** A promise while the schema checks the value. */
@@ -20,7 +20,7 @@ export interface LinedWrite<Value, Options> {
   readonly options: Options
 }
 
-export class WriteLines {
+export class WriteQueues {
   /** For each key with waiting writes, a promise that resolves once the last of them has left. */
   readonly #last = new Map<string, Promise<unknown>>()
   #waiting = 0
@@ -32,7 +32,7 @@ export class WriteLines {
 
   /** Calls `send` after the earlier writes. Later writes wait until then; after a write of all keys, until its end. */
   async enter<Value, Options extends CallOptions, Result>(
-    { map, key, value, options }: LinedWrite<Value, Options>,
+    { map, key, value, options }: QueuedWrite<Value, Options>,
     parts: TimePorts,
     send: (value: Value, options: Options) => Promise<Result>,
   ): Promise<Result> {

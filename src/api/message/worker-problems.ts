@@ -2,18 +2,18 @@
 
 import type { Clock, Millis } from '../../base/time.ts'
 
-/** The most queues whose trouble is kept. */
+/** The most queues whose problem is kept. */
 const MOST_QUEUES = 100
 
-interface Trouble {
+interface Problem {
   readonly reason: string
   /** When a denial counts as over unless it recurs. Undefined for a worker that has ended. */
   readonly until: Millis | undefined
 }
 
-export class WorkerTroubles {
+export class WorkerProblems {
   readonly #clock: Clock
-  readonly #byQueue = new Map<string, Trouble>()
+  readonly #byQueue = new Map<string, Problem>()
 
   constructor(clock: Clock) {
     this.#clock = clock

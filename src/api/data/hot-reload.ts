@@ -18,7 +18,7 @@ export interface Predecessor {
 
 type Stop = () => unknown
 
-export class Succession implements Predecessor {
+export class HotReload implements Predecessor {
   readonly namespace: string
   readonly #troupes: Set<Predecessor>
   readonly #find: (name: HandlerName) => Stop | undefined
