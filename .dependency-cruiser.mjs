@@ -5,7 +5,7 @@ const LAYERS = {
   src: ['base', 'telemetry', 'call', 'contract', 'api native', 'testing', 'platform', 'adapter', 'tool'],
   'src/api': ['data', 'message', 'link', 'actor entity', 'runtime'],
   'src/native': ['format', 'client engine'],
-  'src/native/engine': ['records', 'protocol', 'machine', 'host', 'cluster'],
+  'src/native/engine': ['records', 'protocol', 'machine', 'wire', 'host', 'cluster'],
 }
 
 /** The only folders that may import Node's modules: all others run in the simulation, on its clock, disk and network. */
