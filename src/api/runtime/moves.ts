@@ -79,7 +79,7 @@ export async function changeMoves(parts: MemberParts, options: ChangeMovesOption
     throw invalidArgument(
       'troupe.cluster.changeMoves needs `action`, `bytesPerSecond` or `concurrency`: pass one of them',
     )
-  const { signal, timeout = CHANGE_MS, ...change } = options
+  const { signal: _signal, timeout = CHANGE_MS, ...change } = options
   const late = 'the change of the moves has not ended within the `timeout`, but it may go on: see `troupe plan`'
   await untilDone(
     parts,

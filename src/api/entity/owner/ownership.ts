@@ -52,7 +52,7 @@ export interface OwnershipParts {
   readonly network: EntityNetwork
   readonly shards: Shards
   /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
-  opened(shard: number): void
+  readonly opened: (shard: number) => void
 }
 
 export class Ownership implements OwnerEvents {

@@ -59,7 +59,7 @@ test('the prototype of a Troupe has all 63 members of version 0.2.0', () => {
 })
 
 test.each(MOVED)('`troupe.%s` passes its arguments to `troupe.%s.%s`, and returns the result', (name, group, call) => {
-  const spy = vi.fn(() => 'the result')
+  const spy = vi.fn<(...given: unknown[]) => string>(() => 'the result')
   Reflect.set(troupe[group], call, spy)
   const given = call === 'list' ? [{ timeout: 1 }] : ['one', 'two', { timeout: 1 }]
   expect(Reflect.apply(troupe[name], troupe, given)).toBe('the result')
