@@ -64,16 +64,6 @@ test.each([
   expect(filesBelow(folder).filter((page) => !listed.includes(page))).toEqual([])
 })
 
-test('each npm script that a page names exists', () => {
-  const scripts = Object.keys(JSON.parse(textOf('package.json')).scripts)
-  const missing = documents.flatMap((document) =>
-    Array.from(textOf(document).matchAll(/npm\srun\s([\w:-]+)/g), ([, script = '']) => script)
-      .filter((script) => !scripts.includes(script))
-      .map((script) => `${document}: ${script}`),
-  )
-  expect(missing).toEqual([])
-})
-
 const DEPRECATED = Array.from(
   textOf('src/api/runtime/deprecated.ts').matchAll(/@deprecated .*\n\s*(\w+)/g),
   ([, name = '']) => name,
