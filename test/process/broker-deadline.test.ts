@@ -1,8 +1,10 @@
 import { setImmediate } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import { expect, test } from 'vitest'
+import { Calls } from '../../src/adapter/shared/calls.ts'
 import { Consumers } from '../../src/adapter/shared/queue/consumers.ts'
 import { BACKGROUND_TIME } from '../../src/adapter/shared/time.ts'
+import { orAborted } from '../../src/call/pause.ts'
 import { PendingCalls } from '../../src/call/pending-calls.ts'
 
 test("a broker's reply that has arrived while the event loop was blocked counts, although its call is overdue", async () => {
@@ -19,6 +21,17 @@ test("a broker's reply that has arrived while the event loop was blocked counts,
   })
   port1.close()
   expect(first).toBe('reply')
+})
+
+test('a call with a signal of its own also gets the reply that has arrived while the event loop was blocked', async () => {
+  const { port1, port2 } = new MessageChannel()
+  await setImmediate()
+  const reply = new Promise((resolve) => port1.once('message', resolve))
+  const dueAt = performance.now() + 1
+  const call = new Calls().run({ timeout: 1 }, (signal) => orAborted(reply, signal), 'late')
+  port2.postMessage('reply')
+  while (performance.now() < dueAt + 5);
+  await expect(call.finally(() => port1.close())).resolves.toBe('reply')
 })
 
 test('the lease of a message ends before input is read, which may deliver the message again', async () => {

@@ -27,12 +27,8 @@ export class NatsCatalog<Named extends Wanted, Stream extends object> {
     const known = this.#known.get(name)
     // Programs often define a queue again with each use. The stream must learn only rules that are new.
     if (known !== undefined && (rules === undefined || !this.#rules.isNew(name, rules))) return known
-    return this.#client.until(deadline, (signal) =>
-      orAborted(
-        this.#known.refresh(name, () => this.#search(wanted)),
-        signal,
-      ),
-    )
+    const search = (): Promise<Stream> => this.#search(wanted)
+    return this.#client.until(deadline, (signal) => orAborted(this.#known.refresh(name, search), signal))
   }
 
   /** Forgets a stream, so that the next `find` of its name looks at the stream again. */

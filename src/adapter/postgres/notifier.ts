@@ -45,7 +45,7 @@ export class PostgresNotifier {
     this.#database = database
   }
 
-  /** Calls a loop, and gives it a wakeup that wakes the loop when the topic changes. */
+  /** Runs a loop that is woken whenever the topic changes. */
   async during<Result>(topic: string, loop: (wakeup: Wakeup) => Promise<Result>): Promise<Result> {
     const wakeup = this.add(topic)
     try {

@@ -3,10 +3,11 @@
 import type { ConnectionOptions } from 'node:tls'
 import { badArgument, checkChoice, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
+import { pause } from '../../call/pause.ts'
 import type { CallOptions, Connection, Facets } from '../../contract/contract.ts'
+import { REAL_TIME } from '../shared/time.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
-import { clean } from './cleaner.ts'
-import { Database, type PostgresClient } from './database.ts'
+import { Database, type PostgresClient, type Statement } from './database.ts'
 import { AS_ENCODED, asJson } from './encoding.ts'
 import { PostgresFlows } from './flows.ts'
 import { PostgresLeases } from './leases.ts'
@@ -75,6 +76,8 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresOptions>([
 ])
 const CONNECT_MS: Millis = 5000
 const HOUR_MS: Millis = 3_600_000
+const CLEAN_MS: Millis = 1000
+const CLEAN: Statement = { text: 'SELECT @.end_leases(), @.compact(@.clock() - $1), @.forget_old()', isWrite: false }
 
 /**
  * Returns a driver that keeps everything in a PostgreSQL database (13 or later). It needs the package `pg`.
@@ -107,7 +110,7 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
   const maps = new PostgresMaps(database, notifier, own, starts)
   const leases = new PostgresLeases(database, maps)
   const locks = new PostgresLocks(database, notifier, leases)
-  let cleaning: Promise<void> | undefined
+  let isCleaning = false
   const defined = new DefinedQueues(database)
   const parts: QueueParts = { database, notifier, defined, own }
   const queues = new PostgresQueues(parts)
@@ -130,7 +133,8 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
       database.call({ timeout: CONNECT_MS, ...call }, async (signal) => {
         await checkSettings(database, signal)
         await prepareSchema(database, codec ?? 'troupe', signal)
-        cleaning ??= clean(database, notifier, historyMs)
+        if (!isCleaning) void clean(database, notifier, historyMs)
+        isCleaning = true
         void schedules.run()
       }),
     ping: (call) => database.call(call, (signal) => checkWritable(database, signal)),
@@ -138,6 +142,20 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
       await Promise.all([queues.close(), leases.close()])
       await database.close()
     },
+  }
+}
+
+/** Ends the leases of programs that are gone, and deletes old changes, for everybody. Runs until the driver closes. */
+async function clean(database: Database, notifier: PostgresNotifier, historyMs: Millis): Promise<void> {
+  const { closing } = database.calls
+  while (!closing.aborted) {
+    try {
+      await pause(REAL_TIME, CLEAN_MS, closing)
+      await database.attempt(CLEAN, [Math.ceil(historyMs)], closing)
+      await notifier.findOthers()
+    } catch {
+      // Ignore a failure, because the next round does the work.
+    }
   }
 }
 

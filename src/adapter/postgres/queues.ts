@@ -189,8 +189,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   }
 
   /**
-   * Asks for messages until the server answers. An attempt runs to its end even if the consumer ends, and one more
-   * follows a failed one: otherwise nobody would know which messages the statement has taken.
+   * Asks for messages until the server answers. The end of the consumer aborts no attempt, and allows one more: otherwise
+   * nobody would know which messages the statement has taken.
    */
   async #ask(room: number, token: bigint, signal: AbortSignal): Promise<TakenRow[]> {
     const { database } = this.#parts

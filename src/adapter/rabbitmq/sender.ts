@@ -18,7 +18,7 @@ import { requestError } from './refusal.ts'
  * queue is not created again within about 30 ms.
  */
 const DELETION_MS: Millis = 100
-/** A creation is repeated if its connection has ended, which is the only error that is none of the driver contract. */
+/** A refusal ends a creation. Any other error means that the connection has ended. */
 const RETRY: RetryPolicy = { firstMs: 100, longestMs: 100, isTransient: (error) => !isTroupeError(error) }
 
 /** Finds the address of queues or partitions, and creates those that are missing. */

@@ -134,9 +134,11 @@ class RabbitmqSubscription {
   }
 
   #take(limit: number): RecordBatch | undefined {
-    for (const reader of [...this.#readers]) {
+    for (let left = this.#readers.length; left > 0; left--) {
+      const reader = this.#readers.shift()
+      if (reader === undefined) break
       // Put this partition last, so that the next batch comes from another one if that has records.
-      this.#readers.push(...this.#readers.splice(0, 1))
+      this.#readers.push(reader)
       const records = reader.take(limit)
       if (records.length > 0) return this.#batch(reader.partition, records)
     }

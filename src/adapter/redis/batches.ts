@@ -5,7 +5,6 @@
 
 import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
-import { onAbort } from '../../call/aborts.ts'
 import { type Batch, Batcher } from '../../call/batch.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { Backlog } from '../shared/backlog.ts'
@@ -57,7 +56,7 @@ export class RedisBatches {
       late: () => new TroupeError('TIMEOUT', LATE),
       unclear,
     })
-    onAbort(calls.closing, () => this.#batcher.close(calls.closing.reason))
+    calls.closing.addEventListener('abort', () => this.#batcher.close(calls.closing.reason))
   }
 
   /** Runs a script with these arguments. The script answers with a list that has an item for each call. */

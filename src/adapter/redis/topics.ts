@@ -111,7 +111,7 @@ export class RedisTopics implements Topics {
     return (await link.script(TOPIC_SCRIPTS[name], names.topic(topic), given, options)).reply
   }
 
-  /** Returns the place where Redis keeps the state of a consumer group. */
+  /** Returns the store in which Redis keeps the state of a consumer group. */
   groupOf(topic: string, group: string): TextStore {
     const { link, names } = this.#parts
     const storedOf = (text: string): StoredText => ({ text, revision: text })

@@ -13,7 +13,7 @@ export class Backlog {
     this.#engine = engine
   }
 
-  /** Adds the bytes of a message, which `remove` must take away again. Throws `OVERLOADED` if too much is waiting already. */
+  /** Adds the bytes of a message until `remove` is called. Throws `OVERLOADED` if too much is waiting already. */
   add(length: number): void {
     if (this.#bytes > 0 && this.#bytes + length > MOST_BYTES) {
       const message = `messages of ${this.#bytes} bytes wait for ${this.#engine}: send more slowly, and await each \`send\``

@@ -1,17 +1,19 @@
 /** Provides the real clock, timers and randomness for all adapters. Fake timers of a test do not affect them. */
 
+import { randomInt } from 'node:crypto'
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { LONGEST_TIMER_MS, type Millis, type TimePorts, type Timer } from '../../base/time.ts'
 import type { RetryPorts } from '../../call/retry.ts'
 import { RealClock, RealScheduler } from '../../platform/system/clock.ts'
 
+const DRAWS = 2 ** 32
 const clock = new RealClock()
 
 /** Timers that keep the process alive, for waits on behalf of a call or a loop of the application. */
 export const REAL_TIME: RetryPorts = {
   clock,
   scheduler: { at, defer: (task) => void setImmediate(task) },
-  random: { next: () => Math.random() },
+  random: { next: () => randomInt(DRAWS) / DRAWS },
 }
 
 /** Timers that let the process end. Lists of deadlines need them, because their timer outlives their calls. */

@@ -1,5 +1,6 @@
 /** Prints the warnings of adapters. */
 
+import process from 'node:process'
 import { DENIAL_MS, DenialRetry } from '../../call/denial.ts'
 import { replacedRules } from '../../contract/errors.ts'
 import { REAL_TIME } from './time.ts'

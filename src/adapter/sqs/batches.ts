@@ -13,7 +13,6 @@ import type {
 } from '@aws-sdk/client-sqs'
 import { Backoff } from '../../base/backoff.ts'
 import { TroupeError } from '../../base/error.ts'
-import { onAbort } from '../../call/aborts.ts'
 import { type Batch, type BatchedCall, Batcher } from '../../call/batch.ts'
 import { pause } from '../../call/pause.ts'
 import { outcomeUnknown } from '../shared/errors.ts'
@@ -82,7 +81,7 @@ class SqsBatches<Body extends object, Answer> extends Batcher<Entry<Body>, Answe
       late: () => new TroupeError('TIMEOUT', LATE),
       unclear,
     })
-    onAbort(calls.closing, () => this.close(calls.closing.reason))
+    calls.closing.addEventListener('abort', () => this.close(calls.closing.reason))
   }
 }
 

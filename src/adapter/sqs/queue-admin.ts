@@ -18,7 +18,7 @@ const COUNTS = {
 type Counts = Record<keyof typeof COUNTS, number>
 
 /** The addresses of a queue and of its dead letters, as far as they exist. */
-interface Place {
+interface QueueUrls {
   readonly live: string | undefined
   readonly dead: string | undefined
 }
@@ -40,11 +40,11 @@ export class SqsQueueAdmin implements QueueAdmin {
       const names = new Set<string>()
       for (let token: string | undefined, isFirst = true; isFirst || token !== undefined; isFirst = false) {
         const request = { MaxResults: PAGE, ...(token !== undefined && { NextToken: token }) }
-        const { QueueUrls = [], NextToken } = await this.#client.send(
+        const { QueueUrls: urls = [], NextToken } = await this.#client.send(
           (sqs, end) => sqs.listQueues(request, end),
           signal,
         )
-        for (const url of QueueUrls) names.add(troupeName(url.slice(url.lastIndexOf('/') + 1)))
+        for (const url of urls) names.add(troupeName(url.slice(url.lastIndexOf('/') + 1)))
         token = NextToken
       }
       return [...names].sort().map((name) => ({ name }))
@@ -53,8 +53,8 @@ export class SqsQueueAdmin implements QueueAdmin {
 
   stats(queue: string, options: CallOptions): Promise<QueueStats> {
     return this.#client.run(options, async (signal) => {
-      const place = await this.#placeOf(queue, signal)
-      const [live, dead] = await Promise.all([this.#count(place.live, signal), this.#count(place.dead, signal)])
+      const urls = await this.#urlsOf(queue, signal)
+      const [live, dead] = await Promise.all([this.#count(urls.live, signal), this.#count(urls.dead, signal)])
       return {
         ...live,
         dead: sum(dead),
@@ -72,7 +72,7 @@ export class SqsQueueAdmin implements QueueAdmin {
 
   purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
     return this.#client.run(options, async (signal) => {
-      const { live, dead } = await this.#placeOf(queue, signal)
+      const { live, dead } = await this.#urlsOf(queue, signal)
       const urls = [what === 'dead' ? undefined : live, what === 'waiting' ? undefined : dead]
       const purged = urls.map((url) =>
         this.#countThen(url, signal, (QueueUrl) =>
@@ -86,7 +86,7 @@ export class SqsQueueAdmin implements QueueAdmin {
   delete(queue: string, options: CallOptions): Promise<number> {
     return this.#client.run(options, async (signal) => {
       checkUnused(`queue '${queue}'`, { consumers: this.#consumers.statusOf(queue).length })
-      const { live, dead } = await this.#placeOf(queue, signal)
+      const { live, dead } = await this.#urlsOf(queue, signal)
       let deleted = 0
       for (const url of [live, dead]) {
         deleted += await this.#countThen(url, signal, (QueueUrl) =>
@@ -116,7 +116,7 @@ export class SqsQueueAdmin implements QueueAdmin {
     return { waiting: waiting ?? 0, delayed: delayed ?? 0, leased: leased ?? 0 }
   }
 
-  async #placeOf(queue: string, signal: AbortSignal): Promise<Place> {
+  async #urlsOf(queue: string, signal: AbortSignal): Promise<QueueUrls> {
     for (const isFifo of [true, false]) {
       const name = sqsName(queue, isFifo)
       const live = await this.#catalog.urlOf(name, signal)

@@ -21,8 +21,9 @@ function start(rules: Partial<BatchRules<string, string>> = {}) {
       late: () => new TroupeError('TIMEOUT', 'late'),
       unclear: (cause) => new TroupeError('OUTCOME_UNKNOWN', 'unclear', { cause }),
       async send(batch) {
+        const items = batch.openCalls().map(({ item }) => item)
         batches.push(batch)
-        sent.push(`${batch.name}: ${batch.openCalls().map(({ item }) => item)}`)
+        sent.push(`${batch.name}: ${items.join()}`)
         await new Promise<void>((resolve) => answers.push(resolve))
         for (const call of batch.openCalls()) call.resolve(call.item.toUpperCase())
       },

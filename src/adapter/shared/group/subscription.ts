@@ -7,6 +7,7 @@ import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import type { Calls } from '../calls.ts'
 import type { OpenFeeds } from '../feeds.ts'
+import { REAL_TIME } from '../time.ts'
 import { GroupMember, type GroupOptions } from './member.ts'
 import type { Start } from './state.ts'
 
@@ -56,7 +57,7 @@ export class GroupSubscription {
     this.#member = new GroupMember({
       ...parts,
       group,
-      wallTime: () => Date.now(),
+      wallTime: () => REAL_TIME.clock.wallTime(),
       keepMs: options.expires,
       gained: (partition, from) => this.#gain(partition, from),
       lost: (partition) => this.#lose(partition),

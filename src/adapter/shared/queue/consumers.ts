@@ -3,7 +3,6 @@
 import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { onAbort } from '../../../call/aborts.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import type { Feed } from '../../../call/feed.ts'
 import type { ConsumeOptions, ConsumerStatus, Delivery } from '../../../contract/contract.ts'
@@ -115,9 +114,10 @@ class BrokerConsumer implements MessageFeed, DeliveryOwner {
     const { room } = this
     if (room > 0) return Promise.resolve(room)
     return new Promise((resolve, reject) => {
-      const leave = onAbort(signal, () => reject(signal.reason))
+      const ended = (): void => reject(signal.reason)
+      signal.addEventListener('abort', ended, { once: true })
       this.#waiting.push((free) => {
-        leave()
+        signal.removeEventListener('abort', ended)
         resolve(free)
       })
     })

@@ -31,7 +31,7 @@ export type MessageOutcome<Supported extends Optional = Optional> =
   | { readonly type: 'extend'; readonly lease: Millis }
   | OptionalOutcomes[Supported]
 
-/** Tells a broker the outcomes of a consumer's messages. The delivery refuses those of a message that is settled already. */
+/** Tells a broker the outcomes of a consumer's messages. It never gets a message that is settled already. */
 export interface Settler<Message extends HeldMessage = HeldMessage, Supported extends Optional = Optional> {
   readonly supports: readonly Supported[]
   settle(message: Message, outcome: MessageOutcome<Supported>, options: CallOptions): Promise<void>
