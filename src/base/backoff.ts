@@ -13,7 +13,8 @@ export interface Pauses {
 
 /** The length of a pause that follows so many earlier pauses, without jitter. */
 export function pauseLength({ firstMs, longestMs, growth = 2 }: Pauses, earlier: number): Millis {
-  return Math.min(longestMs, firstMs * growth ** earlier)
+  // After many failures the power is Infinity, and 0 times that is NaN.
+  return firstMs === 0 ? 0 : Math.min(longestMs, firstMs * growth ** earlier)
 }
 
 /** A random time from half of `length` to all of it. */

@@ -40,7 +40,12 @@ export class Aborts<Waiting> {
   }
 }
 
-/** The functions that wait for signals. Hot paths use this instead of `onAbort`, which creates a function. */
+/**
+ * The functions that wait for signals. Hot paths use this instead of `onAbort`, which creates a function.
+ *
+ * A module may keep this state, because each entry belongs to one signal and ends with it. Nodes in one process share
+ * an entry only if they share the signal.
+ */
 export const LISTENERS: Aborts<() => void> = new Aborts((listener) => listener())
 
 /** Calls `listener` when a signal aborts that has not aborted yet. Returns the function that ends the listening. */

@@ -9,6 +9,10 @@ test('pauses double up to the longest, however many attempts fail', () => {
   expect(pauseLength({ ...PAUSES, growth: 1.5 }, 2)).toBe(22.5)
 })
 
+test('pauses that begin with 0 stay 0, however many attempts fail', () => {
+  expect(pauseLength({ ...PAUSES, firstMs: 0 }, 5000)).toBe(0)
+})
+
 test('the jitter shortens a pause by at most half, and a success makes the next pause short', () => {
   const backoff = new Backoff(PAUSES, { next: () => 0 })
   expect([backoff.next(), backoff.next(), backoff.next()]).toEqual([5, 10, 20])

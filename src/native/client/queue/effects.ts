@@ -25,9 +25,7 @@ export interface EffectPorts {
   readonly router: Router
   readonly rules: QueueRuleBook
   readonly sender: Sender
-  /**
-   * Waits until the topic's rules are known, or for a pattern the shards. Rejects if an offset in `from` is invalid.
-   */
+  /** Waits until all shards know the topic's rules. */
   prepareTopic(topic: NamedTopic, options: CallOptions): Promise<void>
 }
 
