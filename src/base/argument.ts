@@ -183,3 +183,10 @@ function editDistance(from: string, to: string): number {
   }
   return above[to.length] ?? 0
 }
+
+/** Leaves out the members that are undefined, such as options that nobody gave. It is too slow for hot paths. */
+export function defined<Options extends object>(options: Options): Defined<Options> {
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<Options>
+}
+
+type Defined<Options> = { [Name in keyof Options]?: Exclude<Options[Name], undefined> }

@@ -238,3 +238,8 @@ export function isTroupeError<Code extends ErrorCode = ErrorCode>(
   if (typeof error !== 'object' || error === null || !('name' in error) || error.name !== 'TroupeError') return false
   return codes.length === 0 || ('code' in error && codes.some((code) => code === error.code))
 }
+
+/** The message of anything that was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error)
+}

@@ -38,3 +38,19 @@ export function orAborted<Result>(promised: Promise<Result>, signal: AbortSignal
     void promised.then(resolve, reject).then(leave)
   })
 }
+
+/**
+ * Runs a task after `firstMs`, and then again after each pause that it returns. Returns the function that ends this.
+ * The task gets a signal that aborts then.
+ */
+export function repeat(ports: TimePorts, firstMs: Millis, task: (ended: AbortSignal) => Promise<Millis>): () => void {
+  const end = new AbortController()
+  const run = async (): Promise<void> => {
+    for (let length = firstMs; ; length = await task(end.signal)) {
+      await pauseUnlessAborted(ports, length, end.signal)
+      if (end.signal.aborted) return
+    }
+  }
+  void run()
+  return () => end.abort()
+}

@@ -107,7 +107,7 @@ export class FirstContact {
     if (down.length > 0 && down.every(({ address }) => address !== ''))
       return down.map(({ node, address }) => `${node} at ${address}`)
     const { join, connect, cluster = '' } = this.#settings
-    const credentials = await CredentialFiles.load(this.#settings, { add: () => {} })
+    const credentials = await CredentialFiles.load(this.#settings)
     const silent = [...join, ...connect].map(formatAddress).map((address) =>
       connectChannel(address, { credentials, cluster }).then(
         ({ channel }) => channel.close(),

@@ -15,7 +15,7 @@ import {
 import type { TroupeParts } from '../api/runtime/parts.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import type { TroupeWith } from '../api/runtime/troupe-with.ts'
-import { isTroupeError, TroupeError } from '../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../base/error.ts'
 import type { FacetDriver } from '../contract/contract.ts'
 import { type CombinedDriver, combineDrivers, type Drivers } from '../contract/middleware/combined.ts'
 import { nativeDriver } from '../native/client/native.ts'
@@ -31,8 +31,7 @@ import { bugMessage } from './engine/message.ts'
 import { householdOf } from './engine/sharing.ts'
 import { FirstContact } from './first-contact.ts'
 import { LocalNode } from './local-node.ts'
-import { ProcessLog } from './log/process-log.ts'
-import { reporter } from './log/reporter.ts'
+import { ProcessLog, reporter } from './log/process-log.ts'
 import { CredentialFiles, credentialsIn } from './network/credentials.ts'
 import { secretOf } from './network/secret-file.ts'
 import { type Connected, connectChannel } from './network/tcp-channel.ts'
@@ -231,8 +230,7 @@ function warnOfNotes(log: ProcessLog): (error: unknown) => void {
   const message =
     'cannot note which messages handlers work on, so a message that kills this process does not count as failed'
   return (error) => {
-    const why = error instanceof Error ? error.message : String(error)
-    log.add({ level: 'warn', module: 'disk', code: 'DISK_FAILED', message: `${message}: ${why}` })
+    log.add({ level: 'warn', module: 'disk', code: 'DISK_FAILED', message: `${message}: ${messageOf(error)}` })
   }
 }
 

@@ -20,8 +20,7 @@ import { type Client, connectThrough, connectTo } from './telemetry/client.ts'
 import { LAST_EXPORT_MS } from './telemetry/collector.ts'
 import { ConsoleFiles } from './telemetry/console-files.ts'
 import { HttpServer } from './telemetry/http-server.ts'
-import { logExport } from './telemetry/log-export.ts'
-import { MetricExport } from './telemetry/metric-export.ts'
+import { exportMetrics, logExport } from './telemetry/otlp-export.ts'
 import { recordSeries } from './telemetry/series-recorder.ts'
 import { signer } from './telemetry/signer.ts'
 import { TraceExport } from './telemetry/trace-export.ts'
@@ -37,7 +36,7 @@ const data = workerData as TelemetryData
 const ports: ServerPorts = realPorts()
 const { clock } = ports
 // Log nothing about these files here, because the engine and the application do so.
-const credentials = await CredentialFiles.load(data, { add: () => {} })
+const credentials = await CredentialFiles.load(data)
 const files = new ConsoleFiles(import.meta.url)
 const memory = allocateMeters()
 const meters = new Meters(memory)
@@ -58,7 +57,7 @@ const startedAt = clock.wallTime() - process.uptime() * 1000
 let health: HealthAnswer = { state: 'starting' }
 let services: Services | undefined
 let connected: Client | undefined
-let metricExport: MetricExport | undefined
+let endMetricExport: (() => Promise<void>) | undefined
 let stopWatching: () => void = () => {}
 
 let tokens = signer(data.key)
@@ -137,8 +136,11 @@ async function listen(): Promise<HttpServer | undefined> {
 
 async function serve(client: Client): Promise<void> {
   connected = client
-  if (data.otlp !== undefined) metricExport = exportMetrics(data.otlp, client.metrics)
-  const { series, stop } = recordSeries(client.metrics, ports)
+  const { metrics } = client
+  const lose = (exports: number): void => lostExports.add(exports)
+  if (data.otlp !== undefined)
+    endMetricExport = exportMetrics(data.otlp, { ...exporting, metrics, startedAt, warn: warnOf('metrics'), lose })
+  const { series, stop } = recordSeries(metrics, ports)
   const stopReviews = watchWorkers(client.troupe, { ...ports, warn: warnOf('queue') })
   stopWatching = () => {
     stop()
@@ -161,21 +163,11 @@ function presentHealth(): HealthAnswer {
   return { state: 'starting', loaded: (read + executed) / 2, reason: `this node has ${work} % of its log` }
 }
 
-function exportMetrics(otlp: string, metrics: Client['metrics']): MetricExport {
-  return new MetricExport(otlp, {
-    ...exporting,
-    metrics,
-    startedAt,
-    warn: warnOf('metrics'),
-    lost: (exports) => lostExports.add(exports),
-  })
-}
-
 async function close(): Promise<void> {
   stopWatching()
   isClosing = true
   credentials.close()
-  await Promise.all([server?.close(), traces.close(), metricExport?.close(), events?.close(LAST_EXPORT_MS)])
+  await Promise.all([server?.close(), traces.close(), endMetricExport?.(), events?.close(LAST_EXPORT_MS)])
   await Promise.all([connected?.troupe.close(), connected?.room.close()])
   parent.close()
 }

@@ -23,7 +23,7 @@ export async function serveAlone({ way, port }: DeputyData): Promise<void> {
     serveBeside(port, async () => passDoor(liveOwner(way.directory)?.invitation?.key ?? ''))
     return
   }
-  const credentials = await CredentialFiles.load(way, { add: () => {} })
+  const credentials = await CredentialFiles.load(way)
   const { connect: seeds, cluster = '' } = way
   const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel
   serve(port, { connect, seeds, direct: true })

@@ -1,6 +1,7 @@
 /** A deputy, as the program's thread sees it. It starts when it is first needed. */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { messageOf } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Delegation, Deputy, Renewals } from '../../native/client/route/deputy.ts'
 import type { Log } from '../../telemetry/log/log.ts'
@@ -47,8 +48,7 @@ export class ThreadDeputy implements Deputy {
     const ready = new Promise<void>((resolve) => void port.once('message', resolve).once('close', resolve))
     this.#start(far).catch((error: unknown) => {
       port.close()
-      const why = error instanceof Error ? error.message : String(error)
-      const message = `this program loses its entities if it blocks its event loop, because a thread has failed: ${why}`
+      const message = `this program loses its entities if it blocks its event loop, because a thread has failed: ${messageOf(error)}`
       this.#log.add({ level: 'warn', module: 'entities', code: 'UNSUPPORTED', message })
     })
     this.#started = { port, ready }

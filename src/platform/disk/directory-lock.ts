@@ -22,7 +22,7 @@ import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
 import { isNativeError } from 'node:util/types'
 import { threadId } from 'node:worker_threads'
-import { TroupeError } from '../../base/error.ts'
+import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { directoryUnusable, diskFailed } from './disk-error.ts'
 
@@ -136,10 +136,9 @@ export class DirectoryLock {
       claim(directory, mine, abandoned)
     } catch (error) {
       if (error instanceof TroupeError || hasCode(error, 'ENOSPC', 'EDQUOT')) throw diskFailed(NAME, error)
-      const reason = error instanceof Error ? error.message : String(error)
       throw new TroupeError(
         'DIRECTORY_UNUSABLE',
-        `the data directory ${directory} cannot be locked: ${reason}. Check its permissions, and that its file system has hard links.`,
+        `the data directory ${directory} cannot be locked: ${messageOf(error)}. Check its permissions, and that its file system has hard links.`,
         { details: { directory }, cause: error },
       )
     } finally {

@@ -1,7 +1,7 @@
 /** Turns errors of the operating system into errors that name the file or directory. */
 
 import { isNativeError } from 'node:util/types'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 
 /** The codes for a full disk, or an exhausted quota. */
 const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT'])
@@ -11,7 +11,7 @@ export function diskFailed(file: string, error: unknown): TroupeError {
   if (isNativeError(error) && 'code' in error && FULL.has(error.code)) return diskFull(file, error)
   return new TroupeError(
     'DISK_FAILED',
-    `the disk operation on ${file} failed: ${reasonOf(error)}. Check the disk, then start the node again.`,
+    `the disk operation on ${file} failed: ${messageOf(error)}. Check the disk, then start the node again.`,
     { details: { file }, cause: error },
   )
 }
@@ -28,12 +28,8 @@ function diskFull(file: string, error: Error): TroupeError {
 export function directoryUnusable(directory: string, error: unknown): TroupeError {
   return new TroupeError(
     'DIRECTORY_UNUSABLE',
-    `the data directory ${directory} cannot be used: ${reasonOf(error)}. Correct \`dataDir\` or the directory's ` +
+    `the data directory ${directory} cannot be used: ${messageOf(error)}. Correct \`dataDir\` or the directory's ` +
       'permissions.',
     { details: { directory }, cause: error },
   )
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -2,6 +2,7 @@
 
 import {
   accessSync,
+  close,
   closeSync,
   constants,
   fstatSync,
@@ -31,7 +32,6 @@ import { type Abandoned, DirectoryLock, type Invitation, isLockFile } from './di
 import { directoryUnusable, diskFailed } from './disk-error.ts'
 import { Fetches } from './fetches.ts'
 import { makeDirectory } from './make-directory.ts'
-import { removeFile } from './remove-file.ts'
 import { type SyncPlace, Syncs } from './syncs.ts'
 
 export interface DiskOptions {
@@ -355,5 +355,32 @@ class DirectoryFile implements DiskFile {
     } catch (error) {
       throw diskFailed(this.#name, error)
     }
+  }
+}
+
+/** The size from which freeing a file takes noticeable time. This is an estimate: 64 MiB take about 10 ms. */
+const LARGE_BYTES = 4 * 1024 * 1024
+
+/**
+ * Deletes a file without waiting until the file system has freed its blocks.
+ *
+ * The name is gone when this returns. A large file keeps its blocks until another thread has closed it. Windows may keep
+ * the name of an open file, so there the caller waits.
+ */
+export function removeFile(path: string): void {
+  const descriptor = process.platform === 'win32' ? undefined : openIfLarge(path)
+  try {
+    unlinkSync(path)
+  } finally {
+    if (descriptor !== undefined) close(descriptor, () => {})
+  }
+}
+
+/** Returns undefined for a file that cannot be opened, because it may still be possible to delete it. */
+function openIfLarge(path: string): number | undefined {
+  try {
+    return statSync(path).size >= LARGE_BYTES ? openSync(path, 'r') : undefined
+  } catch {
+    return undefined
   }
 }

@@ -1,7 +1,7 @@
 /** The messages between the application's thread and the engine's thread, besides the frames of channels. */
 
 import type { MessagePort } from 'node:worker_threads'
-import { type ErrorCode, isTroupeError, TroupeError } from '../../base/error.ts'
+import { type ErrorCode, isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { LevelTable } from '../../telemetry/log/levels.ts'
@@ -35,7 +35,7 @@ export interface PlainError {
 
 /** The message for an error that only a bug can cause. */
 export function bugMessage(error: unknown): string {
-  return `the engine failed: ${error instanceof Error ? error.message : String(error)}. Please report this bug`
+  return `the engine failed: ${messageOf(error)}. Please report this bug`
 }
 
 export function plainError(error: unknown): PlainError {

@@ -1,7 +1,10 @@
 /** The log of this process: its events go to the application's logger, or to stderr. */
 
+import { setTimeout } from 'node:timers'
 import type { LogFormat } from '../../api/runtime/option-table.ts'
 import type { Settings } from '../../api/runtime/options.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Nodes } from '../../contract/contract.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import { LogLevels } from '../../telemetry/log/levels.ts'
 import { Log, type Outlet } from '../../telemetry/log/log.ts'
@@ -46,4 +49,26 @@ function printJson(event: LogEvent): void {
 export function jsonLine(event: LogEvent): string {
   const { time, level, message } = event
   return JSON.stringify({ time: new Date(time).toISOString(), level, message, ...logFields(event) })
+}
+
+/** How long events are gathered before they are sent together. */
+const PAUSE_MS: Millis = 200
+/** How many events are sent within one pause. Further ones are only in the program's own log. */
+const MOST_EVENTS = 100
+const PATIENCE_MS: Millis = 2_000
+
+/** Sends the events of a program without a node to the cluster, so that people find them in one place. */
+export function reporter(nodes: Nodes): Outlet {
+  let events: LogEvent[] = []
+  return (event) => {
+    if (events.length === 0) {
+      setTimeout(() => {
+        const report = { type: 'report', events } as const
+        events = []
+        // Ignore the error: if no node answers, the events are only in the program's own log.
+        nodes.ask('', report, { timeout: PATIENCE_MS }).catch(() => undefined)
+      }, PAUSE_MS).unref()
+    }
+    if (events.length < MOST_EVENTS) events.push(event)
+  }
 }

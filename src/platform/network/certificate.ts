@@ -5,7 +5,7 @@ import { readFile } from 'node:fs/promises'
 import { isIP, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { shown } from '../../base/argument.ts'
-import { TroupeError } from '../../base/error.ts'
+import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { nameOf, type Party } from '../../native/format/wire/handshake.ts'
 import type { CertificateFacts } from '../../telemetry/node/facts.ts'
@@ -156,10 +156,13 @@ async function read(files: TlsFiles, option: keyof TlsFiles): Promise<string> {
   try {
     return await readFile(files[option], 'utf8')
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
-    throw new TroupeError('INVALID_ARGUMENT', `\`${option}\` must be a file that this process can read: ${reason}`, {
-      cause,
-    })
+    throw new TroupeError(
+      'INVALID_ARGUMENT',
+      `\`${option}\` must be a file that this process can read: ${messageOf(cause)}`,
+      {
+        cause,
+      },
+    )
   }
 }
 

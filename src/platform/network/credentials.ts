@@ -61,7 +61,7 @@ export class CredentialFiles implements Credentials {
   }
 
   /** Reads the files, and again whenever they change, until `close`. Rejects with `INVALID_ARGUMENT`. */
-  static async load(settings: CredentialSettings, log: Pick<Log, 'add'>): Promise<CredentialFiles> {
+  static async load(settings: CredentialSettings, log: Pick<Log, 'add'> = { add: () => {} }): Promise<CredentialFiles> {
     const [secrets, certificates] = await Promise.all([readSecrets(settings), readTls(settings)])
     return new CredentialFiles(settings, { secrets, certificates }, log)
   }

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { TLSSocket } from 'node:tls'
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../base/binary/frame.ts'
-import { type ErrorDetails, TroupeError } from '../../base/error.ts'
+import { type ErrorDetails, messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import {
   type Agreement,
@@ -190,5 +190,5 @@ function ignore(): void {}
  */
 function reasonOf(error: Error): string {
   if (!(error instanceof AggregateError)) return error.message
-  return error.errors.map((each: unknown) => (each instanceof Error ? each.message : String(each))).join(', ')
+  return error.errors.map(messageOf).join(', ')
 }

@@ -1,6 +1,6 @@
 /** Listens at an address. The name `localhost` stands for both loopback addresses. */
 
-import { createServer, type Server, type Socket } from 'node:net'
+import type { Server } from 'node:net'
 import { parseAddress } from '../../api/runtime/address.ts'
 import { TroupeError } from '../../base/error.ts'
 
@@ -46,30 +46,6 @@ export async function bindServers<Kind extends Server>(
   }
   if (servers.length === 0) throw unbindable(address, option, new Error('this machine has neither 127.0.0.1 nor ::1'))
   return { port: bound, servers }
-}
-
-/** Accepts the connections of nodes and clients. */
-export class Listener {
-  readonly port: number
-  readonly #servers: readonly Server[]
-
-  private constructor({ port, servers }: Bound<Server>) {
-    this.port = port
-    this.#servers = servers
-  }
-
-  /** Starts to listen. Rejects with `ADDRESS_IN_USE` or `ADDRESS_INVALID`. */
-  static async bind(address: string): Promise<Listener> {
-    return new Listener(await bindServers(address, 'listen', () => createServer({ noDelay: true })))
-  }
-
-  onConnection(handler: (socket: Socket) => void): void {
-    for (const server of this.#servers) server.on('connection', handler)
-  }
-
-  close(): void {
-    for (const server of this.#servers) server.close()
-  }
 }
 
 function listen(server: Server, host: string, port: number): Promise<void> {

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { LEAST_SECRET_BYTES } from '../../api/runtime/option-value.ts'
 import type { Settings } from '../../api/runtime/options.ts'
-import { TroupeError } from '../../base/error.ts'
+import { messageOf, TroupeError } from '../../base/error.ts'
 import { decodeText, markedEncoding } from '../../base/value/encoding.ts'
 
 const MOST_SECRETS = 2
@@ -50,8 +50,11 @@ function checked(secrets: readonly Uint8Array[], path: string): readonly Uint8Ar
 
 function unreadable(cause: unknown): never {
   if (cause instanceof TroupeError) throw cause
-  const reason = cause instanceof Error ? cause.message : String(cause)
-  throw new TroupeError('INVALID_ARGUMENT', `\`secretFile\` must be a file that this process can read: ${reason}`, {
-    cause,
-  })
+  throw new TroupeError(
+    'INVALID_ARGUMENT',
+    `\`secretFile\` must be a file that this process can read: ${messageOf(cause)}`,
+    {
+      cause,
+    },
+  )
 }

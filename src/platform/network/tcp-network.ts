@@ -1,6 +1,7 @@
 /** The TCP network of a node: one socket for peers and clients, and one lasting connection to each peer. */
 
 import type { Socket } from 'node:net'
+import { createServer, type Server } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
 import { formatAddress, parseAddress } from '../../api/runtime/address.ts'
@@ -19,8 +20,7 @@ import { type Change, type Credentials, NO_CREDENTIALS } from './credentials.ts'
 import type { Dialer } from './dialer.ts'
 import { Dialers } from './dialers.ts'
 import { type HandshakeResult, hangUp, type Identify, systemCrypto } from './handshake.ts'
-import { Listener } from './listener.ts'
-import { type NetworkCounters, newCounters } from './network-counters.ts'
+import { type Bound, bindServers } from './listener.ts'
 import { NETWORK_LIMITS, type NetworkLimits } from './network-limits.ts'
 import { Reception } from './reception.ts'
 import { TcpChannel, type TcpChannelSettings } from './tcp-channel.ts'
@@ -85,7 +85,7 @@ export class TcpNetwork implements Network {
   readonly #options: TcpNetworkOptions
   readonly #credentials: Credentials
   readonly #limits: NetworkLimits
-  readonly #listener: Listener | undefined
+  readonly #listener: Bound<Server> | undefined
   readonly #peers = new Map<NodeId, PeerConnection>()
   readonly #dialers: Dialers
   /** The time since which each address has refused this node as a duplicate. */
@@ -101,7 +101,7 @@ export class TcpNetwork implements Network {
   #silenceTimer: NodeJS.Timeout | undefined
   #closed = false
 
-  private constructor(options: TcpNetworkOptions, listener: Listener | undefined) {
+  private constructor(options: TcpNetworkOptions, listener: Bound<Server> | undefined) {
     this.#options = options
     this.#credentials = options.credentials ?? NO_CREDENTIALS
     this.#credentials.onChange((change) => this.#renew(change))
@@ -125,12 +125,13 @@ export class TcpNetwork implements Network {
       tls: this.#credentials.tls,
       limits: this.#limits,
     })
-    listener?.onConnection((socket) => this.#answer(socket))
+    for (const server of listener?.servers ?? []) server.on('connection', (socket) => this.#answer(socket))
   }
 
   /** Starts to listen. Rejects with `ADDRESS_IN_USE` or `ADDRESS_INVALID`. Connections are served after `start`. */
   static async bind(options: TcpNetworkOptions): Promise<TcpNetwork> {
-    return new TcpNetwork(options, options.listen === undefined ? undefined : await Listener.bind(options.listen))
+    if (options.listen === undefined) return new TcpNetwork(options, undefined)
+    return new TcpNetwork(options, await bindServers(options.listen, 'listen', () => createServer({ noDelay: true })))
   }
 
   /** The `host:port` at which others reach this node; undefined when it does not listen. */
@@ -196,7 +197,7 @@ export class TcpNetwork implements Network {
   close(): void {
     this.#closed = true
     clearInterval(this.#silenceTimer)
-    this.#listener?.close()
+    for (const server of this.#listener?.servers ?? []) server.close()
     this.#dialers.close()
     this.#reception.close()
     for (const [node, { channel }] of this.#peers) {
@@ -459,5 +460,44 @@ export class TcpNetwork implements Network {
         new TroupeError('UNREACHABLE', 'the node has stopped answering: check whether it hangs, or the network'),
       )
     }
+  }
+}
+
+/** A node counts its connections and network errors. The counters begin at 0 when the node starts. */
+export interface NetworkCounters {
+  /** The number of established connections to peers. */
+  connected: number
+  disconnected: number
+  clients: number
+  /** The number of handshakes that either side refused. */
+  refused: number
+  /**
+   * The number of connections that were closed because of invalid data, sent by something other than Troupe or damaged
+   * in transit.
+   */
+  malformed: number
+  /**
+   * The number of connections that were closed without an answer, because there were too many or the node was not
+   * ready.
+   */
+  dropped: number
+  /** The number of connections to peers that were closed because nothing came back. */
+  silent: number
+  dialFailures: number
+  /** The number of frames that were refused because the peer's byte budget was used up. */
+  overBudget: number
+}
+
+function newCounters(): NetworkCounters {
+  return {
+    connected: 0,
+    disconnected: 0,
+    clients: 0,
+    refused: 0,
+    malformed: 0,
+    dropped: 0,
+    silent: 0,
+    dialFailures: 0,
+    overBudget: 0,
   }
 }

@@ -4,7 +4,7 @@ import { constants } from 'node:crypto'
 import { isIP, type Socket } from 'node:net'
 import { connect, createSecureContext, createServer, type SecureContext, type Server, type TLSSocket } from 'node:tls'
 import type { Address } from '../../api/runtime/address.ts'
-import { TroupeError } from '../../base/error.ts'
+import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Certificates } from './certificate.ts'
 import { HANDSHAKE_LIMITS, isTls } from './handshake.ts'
 
@@ -117,10 +117,9 @@ function contextOf(certificates: Certificates): SecureContext {
   try {
     return createSecureContext(optionsOf(certificates))
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
     throw new TroupeError(
       'INVALID_ARGUMENT',
-      `\`tlsCertificate\` must be a certificate that OpenSSL accepts, but OpenSSL reports: ${reason}`,
+      `\`tlsCertificate\` must be a certificate that OpenSSL accepts, but OpenSSL reports: ${messageOf(cause)}`,
       { cause },
     )
   }

@@ -5,6 +5,7 @@ import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Settings } from '../../api/runtime/options.ts'
+import { messageOf } from '../../base/error.ts'
 import { secretOf } from '../network/secret-file.ts'
 
 /** The text that separates this use of the secret from all others. */
@@ -27,9 +28,8 @@ export function httpKey(
   try {
     return readKey(path) ?? createKey(path)
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
     warn(
-      `cannot keep the key of the HTTP API in ${path}, so its tokens end with this process: ${reason}. ` +
+      `cannot keep the key of the HTTP API in ${path}, so its tokens end with this process: ${messageOf(error)}. ` +
         'Set `secret` (or TROUPE_SECRET), from which all nodes derive the key.',
     )
     return randomBytes(KEY_BYTES)

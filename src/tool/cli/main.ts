@@ -5,9 +5,8 @@
 import { fileURLToPath } from 'node:url'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { VERSION } from '../../platform/system/version.ts'
-import type { TraceReader } from '../telemetry/trace-reader.ts'
 import { secretIn } from './client/client-command.ts'
-import type { BackupClient, ClientSettings, NodeClient } from './line/clients.ts'
+import type { ClientSettings } from './line/clients.ts'
 import type { ClientOptions, Terminal } from './line/command.ts'
 import { run } from './run.ts'
 import { ignoreStreamErrors, print, printError, write } from './terminal/output.ts'
@@ -37,9 +36,13 @@ const terminal: Terminal = {
   input: () => process.stdin,
   interruption,
   connect,
-  connectNode,
-  openTraces,
-  openBackups,
+  // These clients are loaded on demand, like `open`.
+  connectNode: async (address, options) =>
+    (await import('./line/clients.ts')).openNodeClient(clientSettings([address], options)),
+  openTraces: async (addresses, options) =>
+    (await import('../telemetry/trace-reader.ts')).openTraceReader(clientSettings(addresses, options)),
+  openBackups: async (addresses, options) =>
+    (await import('./line/clients.ts')).openBackupClient(clientSettings(addresses, options)),
   // Ask for the width each time, because the user can resize the terminal.
   get width(): number {
     return process.stdout.columns ?? PLAIN_WIDTH
@@ -67,23 +70,8 @@ async function connect(addresses: readonly string[], options: ClientOptions = {}
   return open({ ...options, connect: addresses })
 }
 
-async function connectNode(address: string, options: ClientOptions = {}): Promise<NodeClient> {
-  const { openNodeClient } = await import('./line/clients.ts')
-  return openNodeClient(clientSettings([address], options))
-}
-
-async function openTraces(connect: readonly string[], options: ClientOptions = {}): Promise<TraceReader> {
-  const { openTraceReader } = await import('../telemetry/trace-reader.ts')
-  return openTraceReader(clientSettings(connect, options))
-}
-
-async function openBackups(connect: readonly string[], options: ClientOptions = {}): Promise<BackupClient> {
-  const { openBackupClient } = await import('./line/clients.ts')
-  return openBackupClient(clientSettings(connect, options))
-}
-
 /** The settings of a client that is not made by `open`. */
-function clientSettings(connect: readonly string[], options: ClientOptions): ClientSettings {
+function clientSettings(connect: readonly string[], options: ClientOptions = {}): ClientSettings {
   const { TROUPE_TLS_CERTIFICATE, TROUPE_TLS_KEY, TROUPE_TLS_AUTHORITY, TROUPE_CLUSTER } = process.env
   return {
     connect,

@@ -1,11 +1,20 @@
 /** Sends telemetry to a collector by HTTP. */
 
-import type { Millis } from '../../base/time.ts'
+import type { Environment } from '../../api/runtime/options.ts'
+import type { Random } from '../../base/random.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
 import type { Outcome } from '../../telemetry/export/export-queue.ts'
 
 export interface Collector {
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
+}
+
+/** The ports of each exporter. */
+export interface ExporterPorts extends TimePorts {
+  readonly random: Random
+  readonly environment: Environment
+  warn(message: string, code: string): void
 }
 
 /**

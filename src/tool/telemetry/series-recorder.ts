@@ -1,7 +1,8 @@
 /** Records the metrics of this process every few seconds, for the charts of the console. */
 
 import type { Metrics } from '../../api/runtime/metrics.ts'
-import type { Millis, TimePorts, Timer } from '../../base/time.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
+import { repeat } from '../../call/pause.ts'
 import { SeriesStore, STEP_MS } from '../../telemetry/metric/series.ts'
 import type { Connected } from '../server/service/services.ts'
 
@@ -12,22 +13,13 @@ interface Recording extends Pick<Connected, 'series'> {
   readonly stop: () => void
 }
 
-export function recordSeries(metrics: Metrics, { clock, scheduler }: TimePorts): Recording {
+export function recordSeries(metrics: Metrics, ports: TimePorts): Recording {
+  const { clock } = ports
   const store = new SeriesStore()
-  let timer: Timer | undefined
-  let isOver = false
-  const record = async (): Promise<void> => {
+  const stop = repeat(ports, 0, async (): Promise<Millis> => {
     const began = clock.now()
     store.add(await metrics.samples(STEP_MS / 2), clock.wallTime())
-    const pause: Millis = Math.max(STEP_MS - (clock.wallTime() % STEP_MS), REST * (clock.now() - began))
-    if (!isOver) timer = scheduler.at(clock.now() + pause, () => void record())
-  }
-  void record()
-  return {
-    series: ({ names, minutes }) => store.read(names, minutes, clock.wallTime()),
-    stop: () => {
-      isOver = true
-      timer?.cancel()
-    },
-  }
+    return Math.max(STEP_MS - (clock.wallTime() % STEP_MS), REST * (clock.now() - began))
+  })
+  return { series: ({ names, minutes }) => store.read(names, minutes, clock.wallTime()), stop }
 }

@@ -1,8 +1,6 @@
 /** Keeps the spans that the telemetry thread receives, and sends them to tracing systems. */
 
-import type { Environment, Settings } from '../../api/runtime/options.ts'
-import type { Random } from '../../base/random.ts'
-import type { TimePorts } from '../../base/time.ts'
+import type { Settings } from '../../api/runtime/options.ts'
 import { VERSION } from '../../platform/system/version.ts'
 import { ExportQueue } from '../../telemetry/export/export-queue.ts'
 import { otlpHeaders } from '../../telemetry/export/headers.ts'
@@ -12,12 +10,10 @@ import { sampleRatio } from '../../telemetry/trace/sample.ts'
 import { spanBytes } from '../../telemetry/trace/size.ts'
 import { TraceStore } from '../../telemetry/trace/store.ts'
 import { zipkinSpans } from '../../telemetry/trace/zipkin.ts'
+import type { ExporterPorts } from './collector.ts'
 import { type Collector, LAST_EXPORT_MS, post } from './collector.ts'
 
-export interface TraceExportPorts extends TimePorts {
-  readonly random: Random
-  readonly environment: Environment
-  warn(message: string, code: string): void
+export interface TraceExportPorts extends ExporterPorts {
   /** Counts spans that a collector, or all of them, never get. */
   lost(collector: 'otlp' | 'zipkin' | 'all', spans: number): void
 }

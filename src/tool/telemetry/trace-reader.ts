@@ -18,7 +18,7 @@ export interface TraceReader extends Pick<Traces, 'list' | 'find'> {
 export async function openTraceReader(
   options: Pick<TelemetryData, 'connect' | 'cluster' | keyof CredentialSettings>,
 ): Promise<TraceReader> {
-  const credentials = await CredentialFiles.load(options, { add: () => {} })
+  const credentials = await CredentialFiles.load(options)
   const ports: ServerPorts = realPorts()
   const { troupe, room } = connectTo({ ...options, meters: [] }, credentials, ports)
   const store = new TraceStore()

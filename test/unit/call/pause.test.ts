@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { expect, test } from 'vitest'
-import { orAborted, pause, pauseUnlessAborted } from '../../../src/call/pause.ts'
+import { orAborted, pause, pauseUnlessAborted, repeat } from '../../../src/call/pause.ts'
 import { VirtualTime } from '../native/client/world.ts'
 
 const time = new VirtualTime()
@@ -36,4 +36,19 @@ test('orAborted settles as its promise does, and then leaves the signal', async 
   expect(await orAborted(Promise.resolve(1), signal)).toBe(1)
   await expect(orAborted(Promise.reject(new Error('no')), signal)).rejects.toThrow('no')
   expect(getEventListeners(signal, 'abort')).toHaveLength(0)
+})
+
+test('a repeated task chooses its pauses, and does not run again after its end', async () => {
+  const start = time.now()
+  const runs: number[] = []
+  const signals: AbortSignal[] = []
+  const stop = repeat(ports, 5, async (ended) => {
+    signals.push(ended)
+    return 10 * runs.push(time.now() - start)
+  })
+  await time.until(pause(ports, 40))
+  stop()
+  await time.until(pause(ports, 1000))
+  expect(runs).toEqual([5, 15, 35])
+  expect(signals.map(({ aborted }) => aborted)).toEqual([true, true, true])
 })

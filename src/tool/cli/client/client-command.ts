@@ -2,9 +2,10 @@
 
 import { OPTIONS, type OptionName } from '../../../api/runtime/option-table.ts'
 import type { Settings } from '../../../api/runtime/options.ts'
+import { defined } from '../../../base/argument.ts'
 import type { Client, ClientOptions, Command, Terminal } from '../line/command.ts'
 import type { CommandLine, Flags } from '../line/command-line.ts'
-import { defined, splitList } from '../line/command-line.ts'
+import { splitList } from '../line/command-line.ts'
 import { flagName, flagOf } from '../line/option-flag.ts'
 import { closing, type Result, type Results } from '../line/result.ts'
 
@@ -59,7 +60,21 @@ export function withClient(
   return closing(() => connect(line, terminal), use)
 }
 
-export function connect(line: CommandLine, terminal: Terminal): Promise<Client> {
+/** Opens a client for one question, and closes it again. */
+export async function askOnce<Answer>(
+  line: CommandLine,
+  terminal: Terminal,
+  ask: (client: Client) => Promise<Answer>,
+): Promise<Answer> {
+  const client = await connect(line, terminal)
+  try {
+    return await ask(client)
+  } finally {
+    await client.close()
+  }
+}
+
+function connect(line: CommandLine, terminal: Terminal): Promise<Client> {
   return terminal.connect(addressesOf(line, terminal), clientOptions(line, terminal))
 }
 

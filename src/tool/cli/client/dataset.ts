@@ -1,10 +1,11 @@
 /** Finds the queue or topic that a command names; for a misspelt name the error suggests the nearest one. */
 
-import { type KindMap, MAP_KINDS, type MapOpener, mapOfKind } from '../../../api/data/map/map-kind.ts'
+import { type KindMap, MAP_KINDS, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
-import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
+import type { TroupeTopic } from '../../../api/message/topic.ts'
 import { invalidArgument, nearestName } from '../../../base/argument.ts'
-import type { CallOptions, NamedTopic } from '../../../contract/contract.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { definitionOf } from '../../server/service/dataset.ts'
 import type { Client } from '../line/command.ts'
 import type { CommandLine, Flags } from '../line/command-line.ts'
 
@@ -18,17 +19,7 @@ export function mapNamed(client: Client, line: CommandLine, name: string): KindM
   const given = line.text('kind') ?? 'strong'
   const kind = MAP_KINDS.find((name) => name === given)
   if (kind === undefined) throw line.wrong(`--kind must be ${MAP_KINDS.join(', ')}, got ${given}`)
-  return mapOfKind(openerOf(client), kind, placeOf(name))
-}
-
-export function openerOf(client: Client): MapOpener {
-  return { map: (definition) => client.map(definition) }
-}
-
-/** Returns a queue's definition that leaves the rules of the queue as they are. */
-export function existingQueue(given: string): QueueDefinition<unknown> {
-  const { name, ...place } = placeOf(given)
-  return defineQueue(name, { keepRules: true, ...place })
+  return mapOfKind(client, kind, placeOf(name))
 }
 
 export async function checkQueue(client: Client, name: string, options: CallOptions): Promise<void> {
@@ -36,11 +27,11 @@ export async function checkQueue(client: Client, name: string, options: CallOpti
   if (!known.some((queue) => queue.name === name)) throw unknown('queue', name, known)
 }
 
-export async function knownTopic(client: Client, name: string, options: CallOptions): Promise<NamedTopic> {
+export async function knownTopic(client: Client, name: string, options: CallOptions): Promise<TroupeTopic<unknown>> {
   const known = await client.cluster.topics(options)
   const found = known.find((topic) => topic.name === name)
   if (found === undefined) throw unknown('topic', name, known)
-  return found
+  return client.topic(definitionOf(found))
 }
 
 function unknown(kind: 'queue' | 'topic', name: string, known: readonly { readonly name: string }[]): Error {

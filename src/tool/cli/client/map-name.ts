@@ -1,6 +1,6 @@
 /** Finds the map that a name on the command line means: `events` can be short for `events@+range`. */
 
-import { HASH_PLACEMENT, type ListedMap, mapsNamed } from '../../../api/data/map/map-kind.ts'
+import { HASH_PLACEMENT, type ListedMap, type MapLister, mapsNamed } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { unknownName } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'
@@ -9,7 +9,6 @@ import { ALL_NAMESPACES, Namespace } from '../../../contract/convention/namespac
 import type { Client, Terminal } from '../line/command.ts'
 import type { CommandLine } from '../line/command-line.ts'
 import { callOptions, clientOptions } from './client-command.ts'
-import { openerOf } from './dataset.ts'
 
 const SHARDINGS = [HASH_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT, DIRECTORY_PLACEMENT]
 
@@ -58,11 +57,8 @@ async function twinsNamed(
   name: string,
 ): Promise<readonly ListedMap[]> {
   try {
-    return await mapsNamed(
-      { ...openerOf(client), maps: (options) => client.cluster.maps(options) },
-      name,
-      callOptions(line),
-    )
+    const lister: MapLister = { map: (definition) => client.map(definition), maps: (call) => client.cluster.maps(call) }
+    return await mapsNamed(lister, name, callOptions(line))
   } catch (error) {
     if (!isTroupeError(error)) throw error
     if (isTroupeError(error, 'NO_QUORUM', 'TIMEOUT'))

@@ -60,7 +60,7 @@ interface ClientDriver extends TimePorts {
 
 /** @param direct whether the driver also connects to the other nodes of the cluster */
 async function openClientDriver(settings: ClientSettings, direct: boolean): Promise<ClientDriver> {
-  const credentials = await CredentialFiles.load(settings, { add: () => {} })
+  const credentials = await CredentialFiles.load(settings)
   const { connect: seeds, cluster = '' } = settings
   const ports = realPorts()
   const connect = async (address: string) => (await connectChannel(address, { credentials, cluster })).channel

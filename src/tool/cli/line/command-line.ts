@@ -1,7 +1,7 @@
 /** Parses a command line, and checks it against the parameters and options of its command. */
 
 import { parseArgs } from 'node:util'
-import { unknownName } from '../../../base/argument.ts'
+import { defined, unknownName } from '../../../base/argument.ts'
 import { parseTime } from '../../../base/calendar/date.ts'
 import type { ReadLevel } from '../../../contract/contract.ts'
 
@@ -189,7 +189,7 @@ type ParseOptions = Record<string, { type: 'string' | 'boolean'; short?: string 
 function parseOptions(command: Syntax): ParseOptions {
   const options: ParseOptions = {}
   for (const [name, { value, short }] of Object.entries(command.flags)) {
-    options[name] = { type: value === undefined ? 'boolean' : 'string', ...(short === undefined ? {} : { short }) }
+    options[name] = { type: value === undefined ? 'boolean' : 'string', ...defined({ short }) }
   }
   return options
 }
@@ -229,13 +229,6 @@ function checkParameters(command: Syntax, given: readonly string[]): void {
     throw new UsageError(`'${command.name}' takes ${takes}; '${extra}' is one too many (${hint})`, command.name)
   }
 }
-
-/** Leaves out the options that the command line does not have. */
-export function defined<Options extends object>(options: Options): Defined<Options> {
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined)) as Defined<Options>
-}
-
-type Defined<Options> = { [Name in keyof Options]?: Exclude<Options[Name], undefined> }
 
 export function splitList(text: string): string[] {
   return text

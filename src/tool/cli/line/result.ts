@@ -79,3 +79,13 @@ export function forPeople(text: Lines): Result {
 export function failed(reason: string, exitCode: number = EXIT.failed): Result {
   return { text: reason, isAside: true, exitCode }
 }
+
+/** Returns a function that prints progress on standard error, at most once in `everyMs`. */
+export function progressReporter(printer: Printer, everyMs: number): (text: string) => void {
+  let reportAt = Date.now() + everyMs
+  return (text) => {
+    if (Date.now() < reportAt) return
+    reportAt = Date.now() + everyMs
+    printer.printError(text)
+  }
+}

@@ -1,5 +1,6 @@
 /** Reads values and headers from the command line. */
 
+import { messageOf } from '../../../base/error.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
 import type { Terminal } from './command.ts'
 import type { CommandLine, Flags } from './command-line.ts'
@@ -40,8 +41,7 @@ export function parseJson(
   try {
     value = JSON.parse(text)
   } catch (error) {
-    const cause = error instanceof Error ? error.message : String(error)
-    throw line.wrong(`${where}${what} must be JSON, got '${text.trim().slice(0, 40)}': ${cause}`)
+    throw line.wrong(`${where}${what} must be JSON, got '${text.trim().slice(0, 40)}': ${messageOf(error)}`)
   }
   const rounded = roundedNumber(text)
   if (rounded === undefined) return value

@@ -26,16 +26,11 @@ export class OutputError extends Error {
  * pipes get the line unchanged; for a terminal, control characters are written as in JSON.
  */
 export function print(line: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    process.stdout.write(`${process.stdout.isTTY ? safeLines(line) : line}\n`, (error) => {
-      if (error) reject(new OutputError(error))
-      else resolve()
-    })
-  })
+  return write(`${process.stdout.isTTY ? safeLines(line) : line}\n`)
 }
 
 /** Writes bytes to standard output, like `print`. */
-export function write(bytes: Uint8Array): Promise<void> {
+export function write(bytes: Uint8Array | string): Promise<void> {
   return new Promise((resolve, reject) => {
     process.stdout.write(bytes, (error) => {
       if (error) reject(new OutputError(error))

@@ -1,4 +1,4 @@
-import { badArgument } from '../../../base/argument.ts'
+import { badArgument, defined } from '../../../base/argument.ts'
 
 /** The rights that a token can have. `'admin'` includes the others. */
 export const RIGHTS = ['read', 'write', 'consume', 'admin'] as const
@@ -38,11 +38,7 @@ export function parseGrant(text: string): Grant {
       text,
     )
   }
-  return {
-    right: right as Right,
-    ...(kind === undefined ? {} : { kind: kind as Kind }),
-    ...(name === undefined ? {} : { name }),
-  }
+  return { right: right as Right, ...defined({ kind: kind as Kind | undefined, name }) }
 }
 
 export function isGranted(grants: readonly Grant[], need: Need): boolean {

@@ -3,7 +3,7 @@
  * derives from the cluster's secret. So any node can check it alone, even after a restart and without a quorum.
  */
 
-import { badArgument } from '../../../base/argument.ts'
+import { badArgument, defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { ALL_NAMESPACES, isNamespace } from '../../../contract/convention/namespace.ts'
@@ -55,12 +55,8 @@ export function makeToken({ name, grants, namespace, until }: Claims, signer: Si
   if (name !== undefined && !/^[\w .@+-]{1,64}$/.test(name)) {
     throw badArgument('the name of a token', '1 to 64 letters, digits, blanks or . _ @ + -', name)
   }
-  const claims = {
-    ...(name === undefined ? {} : { name }),
-    grants,
-    ...(namespace === undefined ? {} : { namespace }),
-    ...(until === undefined ? {} : { until }),
-  }
+  // JSON leaves out the members that are undefined.
+  const claims = { name, grants, namespace, until }
   const text = btoa(JSON.stringify(claims)).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
   return `${text}.${signer.sign(text)}`
 }
@@ -85,7 +81,7 @@ export function readToken(token: string | undefined, signer: Signer, now: WallMi
     name,
     grants: isConfined(namespace) ? rights.flatMap(withoutCluster) : rights,
     namespace: namespace ?? '',
-    ...(until === undefined ? {} : { until }),
+    ...defined({ until }),
   }
 }
 

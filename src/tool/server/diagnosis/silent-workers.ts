@@ -1,7 +1,8 @@
 /** Warns in the log of workers that should ask for messages and do not, also while nobody looks at the console. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
+import { repeat } from '../../../call/pause.ts'
 import { queueProblems } from './problems.ts'
 
 const REVIEW_MS: Millis = 30_000
@@ -19,23 +20,15 @@ export function watchWorkers(
   troupe: { readonly cluster: Pick<Troupe['cluster'], 'queueStats'> },
   ports: SilentWorkerPorts,
 ): () => void {
-  const { clock, scheduler } = ports
+  const { clock } = ports
   let warned: string | undefined
-  let isOver = false
-  const review = async (): Promise<void> => {
+  return repeat(ports, REVIEW_MS, async (ended) => {
     const began = clock.now()
     // Keep the last finding while the queues cannot be counted. The log reports a lost quorum by itself.
     const queues = await troupe.cluster.queueStats({ timeout: PATIENCE_MS }).catch(() => undefined)
-    if (isOver) return
     const found = queues === undefined ? warned : queueProblems(queues).find(({ code }) => code === CODE)?.message
-    if (found !== undefined && found !== warned) ports.warn(found, CODE)
+    if (found !== undefined && found !== warned && !ended.aborted) ports.warn(found, CODE)
     warned = found
-    timer = reviewIn(queues === undefined ? REVIEW_MS : Math.max(REVIEW_MS, REST * (clock.now() - began)))
-  }
-  const reviewIn = (pause: Millis): Timer => scheduler.at(clock.now() + pause, () => void review())
-  let timer = reviewIn(REVIEW_MS)
-  return () => {
-    isOver = true
-    timer.cancel()
-  }
+    return queues === undefined ? REVIEW_MS : Math.max(REVIEW_MS, REST * (clock.now() - began))
+  })
 }

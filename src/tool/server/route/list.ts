@@ -2,7 +2,7 @@
 
 import { OWN_PREFIX } from '../access/grant.ts'
 import type { Page } from '../schema/answer.ts'
-import { choice, type Field, integer, optionalText } from '../schema/field.ts'
+import { choice, type Field, integer, textOrEmpty } from '../schema/field.ts'
 
 /** The most items of a page: more than any page shows, and still a small answer. */
 const MOST_ITEMS = 10_000
@@ -22,11 +22,8 @@ export interface ListFields<Order extends string> {
  * @param orders the members by which the list can be sorted; the first is the default
  */
 export function listFields<const Order extends string>(...orders: readonly Order[]): ListFields<Order> {
-  const filter = optionalText(
-    'Only items whose name contains this text. Those of Troupe itself need the text `troupe/`.',
-  )
   return {
-    filter: { ...filter, read: (given = '') => given },
+    filter: textOrEmpty('Only items whose name contains this text. Those of Troupe itself need the text `troupe/`.'),
     sort: choice('The member by which the whole list is sorted.', ...orders),
     order: choice('Ascending or descending.', 'asc', 'desc'),
     offset: integer('How many items to skip.', 0, Number.MAX_SAFE_INTEGER, 0),

@@ -1,5 +1,6 @@
+import { defined } from '../../../base/argument.ts'
 import { LOG_LEVELS } from '../../../telemetry/log/event.ts'
-import { choice, integer, optionalText } from '../schema/field.ts'
+import { choice, integer, optionalText, textOrEmpty } from '../schema/field.ts'
 import { type Routes, route } from './route.ts'
 
 export const LOG_ROUTES: Routes = {
@@ -13,8 +14,12 @@ export const LOG_ROUTES: Routes = {
       limit: integer('The most events of each node.', 1, 2_000, 200),
     },
     answer: async ({ troupe }, { query: { level, module, after, limit }, options }) => {
-      const range = { ...(module === undefined ? {} : { module }), ...(after === undefined ? {} : { after }) }
-      const { events, ...rest } = await troupe.cluster.events({ ...options, level, limit, ...range })
+      const { events, ...rest } = await troupe.cluster.events({
+        ...options,
+        level,
+        limit,
+        ...defined({ module, after }),
+      })
       return { items: events.toReversed(), ...rest }
     },
   }),
@@ -22,10 +27,7 @@ export const LOG_ROUTES: Routes = {
     summary: 'Sets the level from which on a module logs events, on all nodes until they restart.',
     access: { right: 'admin', kind: 'cluster' },
     query: {
-      module: {
-        ...optionalText('The module; all without a level of their own if it is missing.'),
-        read: (given = '') => given,
-      },
+      module: textOrEmpty('The module; all without a level of their own if it is missing.'),
       level: choice('The least important level that is logged.', 'info', 'debug', 'warn', 'error'),
     },
     isAction: true,

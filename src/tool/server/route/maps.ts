@@ -1,16 +1,18 @@
 import { endOfPrefix } from '../../../api/data/key.ts'
 import type { MapConflict } from '../../../api/data/map/eventual-map.ts'
 import { hasCrdtValue, type KindEntry, settleConflict } from '../../../api/data/map/map-kind.ts'
-import { badArgument } from '../../../base/argument.ts'
+import { badArgument, defined } from '../../../base/argument.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
 import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../schema/answer.ts'
-import { type Field, integer, optionalText, text } from '../schema/field.ts'
+import { type Field, integer, optionalText, text, textOrEmpty } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, refuseShortName } from '../service/dataset.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
+import type { Call } from './route.ts'
 import { type Routes, route } from './route.ts'
 
 const KEY = text('The key.')
-const PREFIX: Field<string> = { ...optionalText('Only keys with this prefix.'), read: (given = '') => given }
+const PREFIX = textOrEmpty('Only keys with this prefix.')
 const IF_REVISION: Field<bigint | undefined> = {
   ...optionalText(
     'The revision that the entry must have; 0 if the key must be absent. Not for eventually consistent maps.',
@@ -106,9 +108,9 @@ export const MAP_ROUTES: Routes = {
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
     answer: async ({ troupe }, call) => {
-      const { query, body, options } = call
+      const { query, body } = call
       await refuseShortName(troupe, call)
-      const { revision } = await mapOf(troupe, query).set(query.key, body, { ...options, ...conditionOf(query) })
+      const { revision } = await mapOf(troupe, query).set(query.key, body, writeOptions(call))
       return { revision: `${revision}` }
     },
   }),
@@ -118,9 +120,9 @@ export const MAP_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
     isAction: true,
     answer: async ({ troupe }, call) => {
-      const { query, options } = call
+      const { query } = call
       await refuseShortName(troupe, call)
-      const { existed } = await mapOf(troupe, query).delete(query.key, { ...options, ...conditionOf(query) })
+      const { existed } = await mapOf(troupe, query).delete(query.key, writeOptions(call))
       return { changed: existed ? 1 : 0 }
     },
   }),
@@ -193,18 +195,10 @@ function entryItem(entry: Omit<KindEntry, 'value'> & { readonly value?: unknown 
   return { ...item, value: toJson(entry.value), ...(others && { others }) }
 }
 
-interface ConditionQuery {
-  readonly ifRevision: bigint | undefined
-  readonly context: string | undefined
-}
-
-/** Returns the condition of a write. A map refuses one that its kind does not have. */
-function conditionOf({ ifRevision, context }: ConditionQuery): {
-  readonly ifRevision?: bigint
-  readonly context?: string
-} {
-  return {
-    ...(ifRevision === undefined ? {} : { ifRevision }),
-    ...(context === undefined ? {} : { context }),
-  }
+/** Adds the condition of a write to its options. A map refuses a condition that its kind does not have. */
+function writeOptions({
+  query,
+  options,
+}: Call<Partial<Record<'ifRevision' | 'context', unknown>>, unknown>): CallOptions {
+  return { ...options, ...defined({ ifRevision: query.ifRevision, context: query.context }) }
 }

@@ -1,10 +1,11 @@
 /** Routes about single messages. */
 
 import type { InspectedQueueMessage, MessageName } from '../../../api/message/queue/inspected-message.ts'
-import { invalidArgument } from '../../../base/argument.ts'
+import { defined, invalidArgument } from '../../../base/argument.ts'
 import { LARGE_HEADER } from '../../../base/binary/headers.ts'
 import type { MessageHolder } from '../../../contract/contract.ts'
 import type { HolderItem, JsonValue, MessageItem } from '../schema/answer.ts'
+import type { ValuesOf } from '../schema/field.ts'
 import { choice, integer, optionalText } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { notFound, PAYLOADS, QUEUE, queueNamed } from '../service/dataset.ts'
@@ -38,7 +39,7 @@ export const MESSAGE_ROUTES: Routes = {
       const { state, after, limit, payloads, filter, reason, error } = query
       const queue = troupe.queue(queueNamed(query.queue))
       const isWhole = filter === undefined && reason === undefined && error === undefined
-      const range = { state, limit: isWhole ? limit + 1 : MOST_READ, ...(after === undefined ? {} : { after }) }
+      const range = { state, limit: isWhole ? limit + 1 : MOST_READ, ...defined({ after }) }
       const page = new PageBuilder<MessageItem>(limit)
       let [read, total] = [0, 0]
       let last: string | undefined
@@ -58,7 +59,7 @@ export const MESSAGE_ROUTES: Routes = {
         items: page.items,
         total: isWhole ? (await queue.stats(options))[state] : total,
         ...(isTotalMinimum ? { isTotalMinimum } : {}),
-        ...(next === undefined ? {} : { next }),
+        ...defined({ next }),
       }
     },
   }),
@@ -111,24 +112,17 @@ function messageItem(message: InspectedQueueMessage, payloads: boolean): Message
     sentAt,
     dueAt,
     priority,
-    ...(death === undefined ? {} : { death }),
-    ...(holder === undefined ? {} : { holder: holderItem(holder) }),
+    ...defined({ death, holder: holder && holderItem(holder) }),
     ...(payloads ? payloadOf(message) : {}),
     ...(payloads && lastError !== undefined ? { error: lastError as unknown as JsonValue } : {}),
   }
 }
 
 function holderItem({ consumer, attempt, startedAt }: MessageHolder): HolderItem {
-  return { consumer, attempt, ...(startedAt === undefined ? {} : { startedAt }) }
+  return { consumer, attempt, ...defined({ startedAt }) }
 }
 
-function nameOf({
-  id,
-  deduplicate,
-}: {
-  readonly id: string | undefined
-  readonly deduplicate: string | undefined
-}): MessageName {
+function nameOf({ id, deduplicate }: ValuesOf<typeof NAME>): MessageName {
   if (id !== undefined && deduplicate === undefined) return id
   if (id === undefined && deduplicate !== undefined) return { deduplicate }
   throw invalidArgument('the query must have either `id` or `deduplicate`')

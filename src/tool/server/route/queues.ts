@@ -5,6 +5,7 @@ import type { QueueItem } from '../schema/answer.ts'
 import { choice, optionalText, text } from '../schema/field.ts'
 import { notFound, QUEUE, queueNamed } from '../service/dataset.ts'
 import { isListed, listFields, pageOf } from './list.ts'
+import type { Route } from './route.ts'
 import { type Routes, route } from './route.ts'
 import { scheduleItem } from './schedules.ts'
 import { changeSome, countSome, LIMIT, removeSome, SELECTION_FIELDS } from './selection.ts'
@@ -42,26 +43,8 @@ export const QUEUE_ROUTES: Routes = {
       }
     },
   }),
-  'POST /api/queue/pause': route({
-    summary: 'Stops deliveries. Sending still works.',
-    access: ADMIN,
-    query: { queue: QUEUE },
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue }, options }) => {
-      await troupe.queue(queueNamed(queue)).pause(options)
-      return { changed: 1 }
-    },
-  }),
-  'POST /api/queue/resume': route({
-    summary: 'Starts deliveries again.',
-    access: ADMIN,
-    query: { queue: QUEUE },
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue }, options }) => {
-      await troupe.queue(queueNamed(queue)).resume(options)
-      return { changed: 1 }
-    },
-  }),
+  'POST /api/queue/pause': switchRoute('pause', 'Stops deliveries. Sending still works.'),
+  'POST /api/queue/resume': switchRoute('resume', 'Starts deliveries again.'),
   'GET /api/selection': route({
     summary: 'Counts messages, so that an action can change exactly these.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
@@ -139,6 +122,19 @@ export const QUEUE_ROUTES: Routes = {
       return { changed: await queue.delete(options) }
     },
   }),
+}
+
+function switchRoute(change: 'pause' | 'resume', summary: string): Route<{ readonly changed: number }> {
+  return route({
+    summary,
+    access: ADMIN,
+    query: { queue: QUEUE },
+    isAction: true,
+    answer: async ({ troupe }, { query: { queue }, options }) => {
+      await troupe.queue(queueNamed(queue))[change](options)
+      return { changed: 1 }
+    },
+  })
 }
 
 function queueItem({ name, consumers, isFull: _isFull, ...counts }: NamedQueueStats): QueueItem {

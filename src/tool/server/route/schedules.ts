@@ -4,6 +4,7 @@ import type { ScheduleItem } from '../schema/answer.ts'
 import { text } from '../schema/field.ts'
 import { QUEUE } from '../service/dataset.ts'
 import { listFields, pageOf } from './list.ts'
+import type { Route } from './route.ts'
 import { type Routes, route } from './route.ts'
 
 const SHOWN_TIMES = 5
@@ -23,33 +24,21 @@ export const SCHEDULE_ROUTES: Routes = {
       return pageOf(shown.map(scheduleItem), query)
     },
   }),
-  'POST /api/schedule/pause': route({
-    summary: 'Pauses a schedule.',
+  'POST /api/schedule/pause': changeRoute('pause', 'Pauses a schedule.'),
+  'POST /api/schedule/resume': changeRoute('resume', 'Resumes a paused schedule.'),
+  'POST /api/schedule/delete': changeRoute('remove', 'Deletes a schedule.'),
+}
+
+function changeRoute(change: 'pause' | 'resume' | 'remove', summary: string): Route<{ readonly changed: number }> {
+  return route({
+    summary,
     access: ADMIN,
     query: { queue: QUEUE, id: ID },
     isAction: true,
     answer: async ({ troupe }, { query: { queue, id }, options }) => ({
-      changed: (await troupe.schedules.pause({ name: queue }, id, options)) ? 1 : 0,
+      changed: (await troupe.schedules[change]({ name: queue }, id, options)) ? 1 : 0,
     }),
-  }),
-  'POST /api/schedule/resume': route({
-    summary: 'Resumes a paused schedule.',
-    access: ADMIN,
-    query: { queue: QUEUE, id: ID },
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue, id }, options }) => ({
-      changed: (await troupe.schedules.resume({ name: queue }, id, options)) ? 1 : 0,
-    }),
-  }),
-  'POST /api/schedule/delete': route({
-    summary: 'Deletes a schedule.',
-    access: ADMIN,
-    query: { queue: QUEUE, id: ID },
-    isAction: true,
-    answer: async ({ troupe }, { query: { queue, id }, options }) => ({
-      changed: (await troupe.schedules.remove({ name: queue }, id, options)) ? 1 : 0,
-    }),
-  }),
+  })
 }
 
 export function scheduleItem(schedule: ScheduleState): ScheduleItem {

@@ -3,7 +3,7 @@
 import { type DeadLetterOptions, type DeadLetterProgress, mentions } from '../../../api/message/queue/dead-letters.ts'
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
-import { checkChoice } from '../../../base/argument.ts'
+import { checkChoice, defined } from '../../../base/argument.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type { CallOptions, DeathReason } from '../../../contract/contract.ts'
@@ -80,8 +80,9 @@ export async function changeSome(
   const filter: DeadLetterOptions['filter'] = (message) =>
     isSelected(message, selection) && counted?.has(message) !== false
   try {
-    const begin = after === undefined ? {} : { after }
-    return { changed: await change({ ...options, ...begin, filter, limit, signal: stop.signal, onProgress }) }
+    return {
+      changed: await change({ ...options, ...defined({ after }), filter, limit, signal: stop.signal, onProgress }),
+    }
   } catch (error) {
     if (error !== stop.signal.reason || last?.last === undefined) throw error
     return { changed: last.changed, next: last.last }

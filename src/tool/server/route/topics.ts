@@ -1,11 +1,12 @@
 import type { TopicPeekOptions, TopicRecord, TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { defined } from '../../../base/argument.ts'
 import type { GroupOffsets, NamedTopic, PartitionStatus } from '../../../contract/contract.ts'
 import { recordsBehind } from '../../../contract/convention/topic.ts'
 import type { GroupItem, PartitionItem, RecordItem, TopicItem } from '../schema/answer.ts'
 import { flag, integer, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
-import { existingTopic, PAYLOADS, TOPIC } from '../service/dataset.ts'
+import { definitionOf, existingTopic, PAYLOADS, TOPIC } from '../service/dataset.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { type Call, members, type Routes, route } from './route.ts'
 import { sentValue, tracedHeaders } from './sent.ts'
@@ -29,7 +30,7 @@ export const TOPIC_ROUTES: Routes = {
     access: { right: 'read', kind: 'topic', name: 'topic' },
     query: { topic: TOPIC },
     answer: async ({ troupe }, { query: { topic: name }, options }) => {
-      const topic = troupe.topic(await existingTopic(troupe, name, options))
+      const topic = await existingTopic(troupe, name, options)
       const [partitions, groups] = await Promise.all([topic.partitions(options), topic.groups(options)])
       return { topic: name, partitions: partitions.map(partitionItem), groups: groups.map(groupItem) }
     },
@@ -40,7 +41,7 @@ export const TOPIC_ROUTES: Routes = {
     query: { topic: TOPIC },
     isAction: true,
     answer: async ({ troupe, publisher }, { query: { topic }, options }) => {
-      await troupe.topic(await existingTopic(troupe, topic, options)).delete(options)
+      await (await existingTopic(troupe, topic, options)).delete(options)
       publisher.forget(topic)
       return { changed: 1 }
     },
@@ -55,11 +56,8 @@ export const TOPIC_ROUTES: Routes = {
     },
     isAction: true,
     answer: async ({ troupe }, { query: { topic, group, force }, options }) => {
-      const deleted = await troupe.topic(await existingTopic(troupe, topic, options)).deleteGroup(group, {
-        ...options,
-        force,
-      })
-      return { changed: deleted ? 1 : 0 }
+      const found = await existingTopic(troupe, topic, options)
+      return { changed: (await found.deleteGroup(group, { ...options, force })) ? 1 : 0 }
     },
   }),
   'GET /api/records': route({
@@ -74,7 +72,7 @@ export const TOPIC_ROUTES: Routes = {
     },
     answer: async ({ troupe }, { query, options }) => {
       const { partition, offset, limit, payloads } = query
-      const topic = troupe.topic(await existingTopic(troupe, query.topic, options))
+      const topic = await existingTopic(troupe, query.topic, options)
       const page = new PageBuilder<RecordItem>(limit)
       for await (const record of recordsOf(topic, { ...options, partition, from: BigInt(offset) })) {
         if (page.isFull) return { items: page.items, next: Number(record.offset) }
@@ -117,7 +115,7 @@ function recordItem(record: TopicRecord<unknown>, payloads: boolean): RecordItem
 }
 
 async function topicItem(troupe: Troupe, named: NamedTopic, options: Call<never>['options']): Promise<TopicItem> {
-  const topic = troupe.topic({ kind: 'topic', schema: undefined, ...named })
+  const topic = troupe.topic(definitionOf(named))
   const [partitions, groups] = await Promise.all([topic.partitions(options), topic.groups(options)])
   const sum = (numbers: readonly number[]): number => numbers.reduce((total, each) => total + each, 0)
   return {
@@ -132,8 +130,7 @@ async function topicItem(troupe: Troupe, named: NamedTopic, options: Call<never>
 }
 
 function partitionItem({ partition, first, end, records, bytes, newest }: PartitionStatus): PartitionItem {
-  const times = newest === undefined ? {} : { newest }
-  return { partition, first: Number(first), end: Number(end), records, bytes, ...times }
+  return { partition, first: Number(first), end: Number(end), records, bytes, ...defined({ newest }) }
 }
 
 function groupItem({ group, members: all, partitions }: GroupOffsets): GroupItem {
@@ -142,10 +139,9 @@ function groupItem({ group, members: all, partitions }: GroupOffsets): GroupItem
     partitions: partitions.map((progress) => {
       const { partition, committed, end, lagMs } = progress
       const member = all.find((each) => each.partitions.includes(partition))?.member
-      const reader = member === undefined ? {} : { member }
       return {
         partition,
-        ...reader,
+        ...defined({ member }),
         committed: Number(committed),
         end: Number(end),
         lagMs,

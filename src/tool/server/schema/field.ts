@@ -39,6 +39,10 @@ export function optionalText(help: string): Field<string | undefined> {
   return { help, schema: { type: 'string' }, isRequired: false, read: (given) => given }
 }
 
+export function textOrEmpty(help: string): Field<string> {
+  return { ...optionalText(help), read: (given = '') => given }
+}
+
 export function integer(help: string, least: number, most: number, usual: number): Field<number> {
   return {
     help,

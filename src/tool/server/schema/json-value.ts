@@ -2,7 +2,7 @@
 
 import { badArgument, invalidArgument } from '../../../base/argument.ts'
 import { type DateValue, dateAt, parseTime } from '../../../base/calendar/date.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { messageOf, TroupeError } from '../../../base/error.ts'
 import { BODY_PARTS_LIMIT, VALUE_LIMIT_DEPTH } from '../../../base/limit.ts'
 import { checkNesting, roundedNumber } from '../../../base/value/json.ts'
 import type { JsonValue } from './answer.ts'
@@ -54,7 +54,7 @@ export function parseAnyJson(text: string): JsonValue {
   try {
     return JSON.parse(text)
   } catch (cause) {
-    throw invalidArgument(`the body is not JSON: ${cause instanceof Error ? cause.message : String(cause)}`)
+    throw invalidArgument(`the body is not JSON: ${messageOf(cause)}`)
   }
 }
 

@@ -13,11 +13,12 @@ import {
 } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
+import type { TroupeTopic } from '../../../api/message/topic.ts'
 import { defineTopic, type TopicDefinition } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, NamedTopic } from '../../../contract/contract.ts'
 import { choice, type Field, flag, text } from '../schema/field.ts'
 
 export const PAYLOADS: ReturnType<typeof flag> = flag('Whether to show values, headers and errors of the application.')
@@ -83,29 +84,27 @@ export function queueNamed(given: string): QueueDefinition<unknown> {
   return defineQueue(name, { keepRules: true, ...place })
 }
 
-/** Returns a definition with the rules that the topic has; undefined if there is no such topic. */
-export async function topicNamed(
-  troupe: Troupe,
-  name: string,
-  options: CallOptions,
-): Promise<TopicDefinition<unknown> | undefined> {
-  const known = (await troupe.cluster.topics(options)).find((topic) => topic.name === name)
-  return known === undefined ? undefined : { kind: 'topic', name, schema: undefined, rules: known.rules }
+/** Returns a topic's definition with the rules that the topic has. */
+export function definitionOf({ name, rules }: NamedTopic): TopicDefinition<unknown> {
+  return { kind: 'topic', name, schema: undefined, rules }
 }
 
-export async function existingTopic(
-  troupe: Troupe,
-  name: string,
+/** Returns the definition of a topic to which a tool publishes. The topic gets the defaults if it is new. */
+export async function topicNamed(
+  { cluster }: Pick<Troupe, 'cluster'>,
+  given: string,
   options: CallOptions,
 ): Promise<TopicDefinition<unknown>> {
-  const found = await topicNamed(troupe, name, options)
-  if (found === undefined) throw notFound(`there is no topic '${name}'`)
-  return found
-}
-
-export function newTopic(given: string): TopicDefinition<unknown> {
+  const known = (await cluster.topics(options)).find((topic) => topic.name === given)
+  if (known !== undefined) return definitionOf(known)
   const { name, ...place } = placeOf(given)
   return defineTopic(name, place)
+}
+
+export async function existingTopic(troupe: Troupe, name: string, options: CallOptions): Promise<TroupeTopic<unknown>> {
+  const known = (await troupe.cluster.topics(options)).find((topic) => topic.name === name)
+  if (known === undefined) throw notFound(`there is no topic '${name}'`)
+  return troupe.topic(definitionOf(known))
 }
 
 export function notFound(message: string): TroupeError {

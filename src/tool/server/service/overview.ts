@@ -2,6 +2,7 @@
 
 import type { NodeReport } from '../../../api/runtime/nodes.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { defined } from '../../../base/argument.ts'
 import type { Clock, Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
 import type { MovePlan } from '../../../contract/model/moves.ts'
@@ -63,8 +64,7 @@ export class Overview {
         return known === undefined ? member : { ...member, facts: known }
       }),
       groups,
-      ...(accepts === undefined ? {} : { accepts }),
-      ...(moves === undefined ? {} : { moves }),
+      ...defined({ accepts, moves }),
       problems: this.#dated(
         diagnose({
           status,

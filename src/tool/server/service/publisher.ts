@@ -4,8 +4,8 @@ import { callOf } from '../../../api/data/call.ts'
 import type { PublishOptions, TopicDefinition } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import type { CallOptions, Published } from '../../../contract/contract.ts'
-import { newTopic, topicNamed } from './dataset.ts'
+import type { Published } from '../../../contract/contract.ts'
+import { topicNamed } from './dataset.ts'
 
 /** How long the server uses a topic's definition before it looks the definition up again. */
 const KEPT_MS: Millis = 5_000
@@ -32,7 +32,7 @@ export class RecordPublisher {
   async publish(name: string, value: unknown, options: PublishOptions): Promise<Published> {
     const kept = this.#kept.get(name)
     const isFresh = kept !== undefined && this.#clock.now() < kept.until
-    const definition = isFresh ? kept.definition : await this.#find(name, callOf(options))
+    const definition = isFresh ? kept.definition : await topicNamed(this.#troupe, name, callOf(options))
     try {
       const published = await this.#troupe.topic(definition).publish(value, options)
       // Keep the definition only now that the shards know its rules: sent later, they could undo a change by another
@@ -48,10 +48,6 @@ export class RecordPublisher {
   /** Forgets the definition of a deleted topic. */
   forget(name: string): void {
     this.#kept.delete(name)
-  }
-
-  async #find(name: string, options: CallOptions): Promise<TopicDefinition<unknown>> {
-    return (await topicNamed(this.#troupe, name, options)) ?? newTopic(name)
   }
 
   #keep(name: string, definition: TopicDefinition<unknown>): void {

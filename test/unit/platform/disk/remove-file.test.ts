@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { removeFile } from '../../../../src/platform/disk/remove-file.ts'
+import { removeFile } from '../../../../src/platform/disk/disk.ts'
 
 function newDirectory(): string {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-remove-'))

@@ -1,28 +1,31 @@
 import { once } from 'node:events'
-import { connect, Socket } from 'node:net'
+import { connect, createServer, Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { expect, test } from 'vitest'
 import { Handshake } from '../../../../src/native/format/wire/handshake.ts'
 import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../../../src/platform/network/handshake.ts'
-import { Listener } from '../../../../src/platform/network/listener.ts'
+import { bindServers } from '../../../../src/platform/network/listener.ts'
+
+const bind = (address: string) => bindServers(address, 'listen', () => createServer())
 
 test('`localhost` binds 127.0.0.1 and ::1, and fails when either port is in use', async () => {
-  const listener = await Listener.bind('localhost:0')
+  const listener = await bind('localhost:0')
   let connections = 0
-  listener.onConnection((socket) => {
-    connections++
-    socket.destroy()
-  })
+  for (const server of listener.servers)
+    server.on('connection', (socket) => {
+      connections++
+      socket.destroy()
+    })
   const known = Object.values(networkInterfaces()).flatMap((all) => all?.map(({ address }) => address))
   const hosts = ['127.0.0.1', '::1'].filter((host) => known.includes(host))
   for (const host of hosts) {
     await once(connect({ host, port: listener.port }).resume(), 'close')
-    const taken = Listener.bind(host === '::1' ? `[::1]:${listener.port}` : `${host}:${listener.port}`)
+    const taken = bind(host === '::1' ? `[::1]:${listener.port}` : `${host}:${listener.port}`)
     await expect(taken).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
   }
-  await expect(Listener.bind(`localhost:${listener.port}`)).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
+  await expect(bind(`localhost:${listener.port}`)).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' })
   expect(connections).toBe(hosts.length)
-  listener.close()
+  for (const server of listener.servers) server.close()
 })
 
 test('the error for a host name has the reason of each of its addresses', async () => {

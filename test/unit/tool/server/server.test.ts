@@ -189,7 +189,7 @@ test('requests for `/live` and `/ready`, and no others, tell a node that a load 
 test('a node on the minority side of a partition is ready for what it still accepts, and says so', async () => {
   const accepts = { strong: 'none', stale: 'all', staleMs: 4000, eventual: true, paxos: false } as const
   const status = { ...(await api.troupe.cluster.status()), accepts }
-  const troupe = Object.create(api.troupe, { status: { value: async () => status } })
+  const troupe = { cluster: { status: async () => status } }
   const services = () => Object.create(null, { troupe: { value: troupe } })
   const { signal } = new AbortController()
   const answer = await healthAnswer({ path: '/ready', signal }, { health: () => ({ state: 'ready' }), services })

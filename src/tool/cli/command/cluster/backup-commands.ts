@@ -4,17 +4,17 @@ import { type FileHandle, open } from 'node:fs/promises'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
 import {
   addressesOf,
+  askOnce,
   CLIENT_FLAGS,
   CREDENTIAL_FLAGS,
   callOptions,
   clientOptions,
-  connect,
   HELP_FLAG,
 } from '../../client/client-command.ts'
 import type { BackupClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { closing, type Result, type Results } from '../../line/result.ts'
+import { closing, progressReporter, type Result, type Results } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
 import { size } from '../../terminal/text.ts'
 import { openBackupFile, outputTarget, readChunks } from './backup-file.ts'
@@ -95,13 +95,13 @@ async function save(backups: Backups, line: CommandLine, terminal: Terminal): Pr
   const name = line.parameter(0)
   const without = (line.text('without') ?? '').split(',').filter((node) => node !== '')
   const target = name === '-' ? outputTarget((part) => terminal.write(part)) : await openBackupFile(name)
-  const report = reporter(terminal, 'saved')
+  const report = progressReporter(terminal, REPORT_MS)
   let header = target.from?.header
   try {
     for await (const block of backups.blocks({ ...callOptions(line), without }, target.from)) {
       if (block.type === 'header') header = block
       await target.write(block)
-      report(target.bytes)
+      report(`${size(target.bytes)} saved`)
     }
     await target.finish()
   } finally {
@@ -140,14 +140,15 @@ async function* restoreFile(line: CommandLine, terminal: Terminal): AsyncGenerat
 async function* load(file: FileHandle, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const pausesQueues = line.has('paused')
   yield* withBackups(line, terminal, async (backups) => {
-    const options = { ...callOptions(line), pausesQueues, onProgress: reporter(terminal, 'restored') }
+    const report = progressReporter(terminal, REPORT_MS)
+    const onProgress = (bytes: number): void => report(`${size(bytes)} restored`)
+    const options = { ...callOptions(line), pausesQueues, onProgress }
     const { isRepeated, ...restored } = await backups.restore(() => readChunks(file), options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
-    const client = await connect(line, terminal)
-    const queues = await client.cluster.queueStats(callOptions(line)).finally(() => client.close())
+    const queues = await askOnce(line, terminal, ({ cluster }) => cluster.queueStats(callOptions(line)))
     if (queues.length === 0) return []
     const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
     const paused = pausesQueues ? ["all queues are paused: 'troupe queue resume QUEUE' starts one"] : []
@@ -174,14 +175,4 @@ function describe({ header, bytes, without }: CheckedBackup): Result {
   const leftOut = leftOutOf(without)
   const text = withLeftOut(`${size(bytes)} in ${shards} shards, as of ${savedAt}`, leftOut)
   return { json: { cluster, savedAt, shards, bytes, leftOut }, text }
-}
-
-/** Reports progress on standard error from time to time. */
-function reporter(terminal: Terminal, done: string): (bytes: number) => void {
-  let reportAt = Date.now() + REPORT_MS
-  return (bytes) => {
-    if (Date.now() < reportAt) return
-    reportAt = Date.now() + REPORT_MS
-    terminal.printError(`${size(bytes)} ${done}`)
-  }
 }

@@ -8,7 +8,6 @@ import type { BackupPosition } from '../../../../native/client/backup/backup.ts'
 import { checkBackup } from '../../../../native/client/backup/check.ts'
 import { type BackupBlock, BackupDecoder, BackupEncoder, TITLE } from '../../../../native/client/backup/format.ts'
 import { type FileLock, lockFile } from '../../../../platform/disk/file-lock.ts'
-import type { Result } from '../../line/result.ts'
 import { OutputError } from '../../terminal/output.ts'
 
 const CHUNK_BYTES = 1024 * 1024

@@ -1,5 +1,6 @@
 /** `troupe status`, `members`, `leave`, `replace`, `activate`, `transfer` and `where`: nodes, and the place of a key. */
 
+import { defined } from '../../../../base/argument.ts'
 import { storedKey } from '../../../../base/key/hash-range.ts'
 import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../../../../base/key/key-interval.ts'
 import { isDirectory, isHashRanged, isRanged } from '../../../../base/key/ranged-name.ts'
@@ -10,7 +11,6 @@ import { CLIENT_FLAGS, callOptions, clientOptions, onCluster, withClient } from 
 import { fullMapName, storedMapName } from '../../client/map-name.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import type { Result } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
 import { PLAN_COMMAND } from './plan-command.ts'

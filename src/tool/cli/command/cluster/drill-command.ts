@@ -4,7 +4,7 @@ import { badArgument } from '../../../../base/argument.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { isServing } from '../../../../contract/model/status.ts'
 import { LONGEST_SPLIT_MS } from '../../../../telemetry/node/question.ts'
-import { addressesOf, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, connect } from '../../client/client-command.ts'
+import { addressesOf, askOnce, CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions } from '../../client/client-command.ts'
 import type { NodeClient } from '../../line/clients.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import { type CommandLine, splitList } from '../../line/command-line.ts'
@@ -48,8 +48,7 @@ async function* drill(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   const seconds = line.count('seconds', LEAST_SECONDS) ?? 30
   if (seconds * 1000 > LONGEST_SPLIT_MS)
     throw line.wrong(`--seconds must be at most ${LONGEST_SPLIT_MS / 1000}, got ${seconds}`)
-  const first = await connect(line, terminal)
-  const status = await first.cluster.status().finally(() => first.close())
+  const status = await askOnce(line, terminal, (client) => client.cluster.status())
   const cluster = line.text('cluster') ?? DEV_CLUSTER
   checkCluster(status, cluster)
   const apart = apartOf(status, splitList(line.parameter(0)))

@@ -1,5 +1,6 @@
 /** `troupe plan`: lists the moves of data in a cluster, and pauses, limits and cancels them. */
 
+import { defined } from '../../../../base/argument.ts'
 import {
   LEAST_BYTES_PER_SECOND,
   MOVE_ACTIONS,
@@ -10,7 +11,6 @@ import {
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import { columns } from '../../terminal/layout.ts'
 import { elapsed, size } from '../../terminal/text.ts'
 

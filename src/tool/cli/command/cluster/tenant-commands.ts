@@ -1,8 +1,8 @@
 /** `troupe place` and `placements`: the nodes on which tenants are. */
 
+import { defined } from '../../../../base/argument.ts'
 import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
-import { defined } from '../../line/command-line.ts'
 import { columns } from '../../terminal/layout.ts'
 
 const place: Command = {

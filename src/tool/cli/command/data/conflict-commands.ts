@@ -2,10 +2,9 @@
 
 import type { ConflictingValue, MapConflict } from '../../../../api/data/map/eventual-map.ts'
 import { eventualMap, settleConflict } from '../../../../api/data/map/map-kind.ts'
+import { defined } from '../../../../base/argument.ts'
 import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
-import { openerOf } from '../../client/dataset.ts'
 import type { Command } from '../../line/command.ts'
-import { defined } from '../../line/command-line.ts'
 import { failed, forPeople } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
@@ -28,7 +27,7 @@ const list: Command = {
     'In a `crdt` value, each line ends with the path of its register.',
   ],
   run: onCluster(async function* (client, line) {
-    const map = eventualMap(openerOf(client), { name: line.parameter(0) })
+    const map = eventualMap(client, { name: line.parameter(0) })
     const options = defined({ prefix: line.text('prefix'), limit: line.count('limit') })
     let keys = 0
     for await (const conflict of map.conflicts({ ...callOptions(line), ...options })) {
@@ -56,7 +55,7 @@ const settle: Command = {
   run: onCluster(async (client, line, terminal) => {
     const [map, key] = [line.parameter(0), line.parameter(1)]
     const resolution = { map, key, path: line.text('path'), value: await givenValue(line, 2, terminal) }
-    const replaced = await settleConflict(openerOf(client), resolution, callOptions(line))
+    const replaced = await settleConflict(client, resolution, callOptions(line))
     if (replaced === 0) return failed(`'${key}' has no conflict in ${map}`)
     return { json: { map, key, replaced }, text: `replaced ${replaced} values` }
   }),

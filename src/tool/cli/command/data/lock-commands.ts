@@ -2,6 +2,7 @@
 
 import { hostname } from 'node:os'
 import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
+import { defined } from '../../../../base/argument.ts'
 import { aborted } from '../../../../call/aborts.ts'
 import {
   CLIENT_FLAGS,
@@ -12,7 +13,6 @@ import {
 } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import { failed, listing, type Result } from '../../line/result.ts'
 import { CommandNotRunnable, NOT_FOUND, runChild } from '../../terminal/child-process.ts'
 import { row, show } from '../../terminal/text.ts'

@@ -3,13 +3,12 @@
 import type { InspectedQueueMessage, MessageName } from '../../../../api/message/queue/inspected-message.ts'
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import type { SendOptions } from '../../../../api/message/queue.ts'
-import { LATEST_MS } from '../../../../base/argument.ts'
+import { defined, LATEST_MS } from '../../../../base/argument.ts'
 import type { MessageHolder } from '../../../../contract/contract.ts'
+import { queueNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
-import { existingQueue } from '../../client/dataset.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import { failed, type Result } from '../../line/result.ts'
 import { givenValue, HEADER_FLAGS, headersOf, parseValue, VALUE_FLAGS } from '../../line/value.ts'
 import { columns } from '../../terminal/layout.ts'
@@ -61,7 +60,7 @@ names it, and says from which line on nothing was sent.`,
       throw line.wrong('--lines and --deduplicate exclude each other: all lines would count as one message')
     const options = sendOptions(line)
     return withClient(line, terminal, async (client) => {
-      const queue = client.queue(existingQueue(line.parameter(0)))
+      const queue = client.queue(queueNamed(line.parameter(0)))
       if (!line.has('lines')) {
         const sent = await queue.send(await givenValue(line, 1, terminal), options)
         return { json: { queue: queue.name, ...sent }, text: sent.isDuplicate ? `${sent.id} (sent before)` : sent.id }

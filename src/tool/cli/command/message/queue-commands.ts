@@ -1,19 +1,39 @@
 /** `troupe queues`, and the commands on whole queues: `stats`, `pause`, `resume`, `purge`, `delete` and `redrive`. */
 
+import { type DeadLetterOptions, type DeadLetterProgress, REASONS } from '../../../../api/message/queue/dead-letters.ts'
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
+import { defined } from '../../../../base/argument.ts'
 import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
+import { queueNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
-import { checkQueue, existingQueue } from '../../client/dataset.ts'
+import { checkQueue } from '../../client/dataset.ts'
 import type { Command, Terminal } from '../../line/command.ts'
-import type { CommandLine } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
-import { listing, type Results } from '../../line/result.ts'
+import type { CommandLine, Flags } from '../../line/command-line.ts'
+import { EXIT } from '../../line/failure.ts'
+import type { Result } from '../../line/result.ts'
+import { listing, progressReporter, type Results } from '../../line/result.ts'
+import { headersOf } from '../../line/value.ts'
 import { elapsed, row } from '../../terminal/text.ts'
-import { DEAD_LETTER_FLAGS, DEAD_LETTER_NOTE, workThrough } from './dead-letters.ts'
 
 type Use = (queue: TroupeQueue<unknown>, line: CommandLine, terminal: Terminal) => Results
 
 const WHAT = ['waiting', 'dead', 'all'] as const
+
+const REPORT_MS = 1000
+
+const DEAD_LETTER_FLAGS: Flags = {
+  reason: { value: 'REASON', help: `only dead letters with this reason: ${REASONS.join(', ')}` },
+  error: { value: 'TEXT', help: 'only those whose last error contains this text' },
+  key: { value: 'KEY', help: 'only those with this key' },
+  header: { value: 'NAME=TEXT', help: 'only those with this header; may be repeated' },
+  'died-after': { value: 'TIME', help: 'only those that died at this time or later, such as 2031-12-24T18:00Z' },
+  'died-before': { value: 'TIME', help: 'only those that died before this time' },
+  limit: { value: 'N', help: 'at most N; default all' },
+  'dry-run': { help: 'change nothing, and print how many dead letters match' },
+}
+
+const DEAD_LETTER_NOTE = `Progress is on standard error. Ctrl-C stops the command. Each dead letter is then
+either done or unchanged, and the same command continues with the rest.`
 
 const list: Command = {
   name: 'queues',
@@ -131,9 +151,9 @@ const redrive: Command = {
   ],
   notes: ['The oldest come first, and their attempts start at 0 again. Prints their number.', DEAD_LETTER_NOTE],
   run: (line, terminal) => {
-    const definition = existingQueue(line.parameter(0))
+    const definition = queueNamed(line.parameter(0))
     const target = line.text('to')
-    const to = target === undefined ? undefined : existingQueue(target)
+    const to = target === undefined ? undefined : queueNamed(target)
     return withClient(line, terminal, async (client) => {
       for (const { name } of to === undefined ? [definition] : [definition, to])
         await checkQueue(client, name, callOptions(line))
@@ -152,7 +172,7 @@ export const QUEUE_COMMANDS: readonly Command[] = [list, stats, pause, resume, p
 /** Runs a command on a queue that must exist. */
 export function withQueue(use: Use): Command['run'] {
   return (line, terminal) => {
-    const definition = existingQueue(line.parameter(0))
+    const definition = queueNamed(line.parameter(0))
     return withClient(line, terminal, async (client) => {
       await checkQueue(client, definition.name, callOptions(line))
       return use(client.queue(definition), line, terminal)
@@ -182,4 +202,42 @@ function statsText({ waiting, delayed, leased, dead, isPaused, oldestWaitingMs, 
   })
   const head = `${waiting} waiting${oldest}, ${delayed} delayed, ${leased} under way, ${dead} dead${paused}`
   return [head, ...(workers.length === 0 ? ['no workers'] : workers)]
+}
+
+/** Runs `work` on dead letters, prints its progress, and returns the number of dead letters that it has changed. */
+async function workThrough(
+  line: CommandLine,
+  terminal: Terminal,
+  done: 'redriven' | 'moved' | 'removed',
+  work: (options: DeadLetterOptions) => Promise<number>,
+): Promise<Result> {
+  const signal = terminal.interruption()
+  const report = progressReporter(terminal, REPORT_MS)
+  let last: DeadLetterProgress | undefined
+  const onProgress = (progress: DeadLetterProgress): void => {
+    last = progress
+    report(`${progress.examined} of ${progress.total} dead letters examined, ${progress.changed} ${done}`)
+  }
+  try {
+    const count = await work({ ...selectionOf(line), signal, onProgress })
+    const word = line.has('dry-run') ? 'matched' : done
+    return { json: { [word]: count }, text: `${count} ${word}` }
+  } catch (error) {
+    if (!signal.aborted || error !== signal.reason) throw error
+    const count = last?.changed ?? 0
+    return { json: { [done]: count, isStopped: true }, text: `stopped: ${count} ${done}`, exitCode: EXIT.failed }
+  }
+}
+
+function selectionOf(line: CommandLine): DeadLetterOptions {
+  const selection = defined({
+    reason: line.choice('reason', REASONS),
+    error: line.text('error'),
+    key: line.text('key'),
+    diedAfter: line.time('died-after'),
+    diedBefore: line.time('died-before'),
+    limit: line.count('limit'),
+    dryRun: line.has('dry-run') || undefined,
+  })
+  return { ...callOptions(line), ...headersOf(line), ...selection }
 }

@@ -1,15 +1,34 @@
 /** `troupe schedules` and `troupe schedule …`: list, set, pause and remove schedules. */
 
+import type { ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import { MISSED, OVERLAPS, type ScheduleState } from '../../../../api/message/schedule/schedule.ts'
+import { defined } from '../../../../base/argument.ts'
+import { calendarText } from '../../../../base/calendar/calendar.ts'
 import { nextFirings } from '../../../../platform/next-firings.ts'
+import { queueNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
-import { existingQueue } from '../../client/dataset.ts'
 import type { Command } from '../../line/command.ts'
-import { defined } from '../../line/command-line.ts'
+import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { failed, listing, type Result } from '../../line/result.ts'
 import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
 import { elapsed, show } from '../../terminal/text.ts'
-import { hasTime, TIME_FLAGS, timeOf, timeText } from './schedule-time.ts'
+
+/** How long ago the only time of a schedule may be. A schedule with an older time would never fire. */
+const PAST_MS = 60_000
+/** Matches an interval of the calendar, such as `2 weeks`; `1d` is always 24 hours. */
+const CALENDAR = /^(\d+ )?(day|week|month)s?$/
+
+const TIME_FLAGS: Flags = {
+  cron: {
+    value: 'CRON',
+    help: 'minute, hour, day of the month, month, day of the week; optionally with seconds first',
+  },
+  every: { value: 'INTERVAL', help: `a duration such as 30s or 1h, or day, week, month, '2 weeks' with --at` },
+  on: { value: 'DAYS', help: `with --every week: friday; with month: 15, 'last day' or 'first monday'` },
+  at: { value: 'TIME', help: 'once, such as 2031-12-24T18:00Z; with --every day, week or month a time such as 09:00' },
+  from: { value: 'DATE', help: `the first day that counts; --every '2 weeks' needs it` },
+  'time-zone': { value: 'ZONE', help: 'the time zone of --cron or of days, such as Europe/Berlin; default UTC' },
+}
 
 const list: Command = {
   name: 'schedules',
@@ -63,7 +82,7 @@ is paused or no leader runs.`,
     const overlap = line.choice('overlap', OVERLAPS)
     const until = line.time('until')
     return withClient(line, terminal, async (client) => {
-      const queue = existingQueue(line.parameter(0))
+      const queue = queueNamed(line.parameter(0))
       const id = line.parameter(1)
       await client.schedule(queue, id, time, {
         ...callOptions(line),
@@ -103,7 +122,7 @@ const next: Command = {
     })
     if (queue === '') return resultOf(nextFirings(timeOf(line), { count }))
     return withClient(line, terminal, async (client) => {
-      const times = await client.schedules.nextFirings(existingQueue(queue), id, { ...callOptions(line), count })
+      const times = await client.schedules.nextFirings(queueNamed(queue), id, { ...callOptions(line), count })
       return times === undefined ? absent(queue, id) : resultOf(times)
     })
   },
@@ -156,7 +175,7 @@ function changeSchedule(
   resultOf: (name: { readonly queue: string; readonly id: string }) => Result,
 ): Command['run'] {
   return onCluster(async (client, line) => {
-    const [queue, id] = [existingQueue(line.parameter(0)), line.parameter(1)]
+    const [queue, id] = [queueNamed(line.parameter(0)), line.parameter(1)]
     const isThere = await client.schedules[change](queue, id, callOptions(line))
     return isThere ? resultOf({ queue: queue.name, id }) : absent(queue.name, id)
   })
@@ -175,4 +194,34 @@ function rowOf(schedule: ScheduleState): string[] {
 function ruleText(rule: ScheduleState['rule']): string {
   if ('cron' in rule) return `${rule.cron} (${rule.timeZone})`
   return 'every' in rule ? `every ${elapsed(rule.every)}` : timeText(rule.at)
+}
+
+/** Whether the command line says when a schedule fires. */
+function hasTime(line: CommandLine): boolean {
+  return ['cron', 'every', 'at', 'on', 'from'].some((flag) => line.has(flag))
+}
+
+function timeOf(line: CommandLine): ScheduleTime {
+  const timeZone = line.text('time-zone')
+  const zone = defined({ timeZone })
+  const interval = line.text('every')?.toLowerCase()
+  if (interval !== undefined && CALENDAR.test(interval)) {
+    const [on = [], at = []] = [line.list('on'), line.list('at')]
+    return { cron: calendarText({ every: interval, on, at, from: line.text('from') }), ...zone }
+  }
+  if (line.has('on') || line.has('from')) throw line.wrong(`--on and --from need --every day, week or month`)
+  const given = ['cron', 'every', 'at'].filter((flag) => line.has(flag))
+  if (given.length !== 1) throw line.wrong('a schedule needs exactly one of --cron, --every and --at')
+  const cron = line.text('cron')
+  if (cron !== undefined) return { cron, ...zone }
+  if (timeZone !== undefined) throw line.wrong('--time-zone needs --cron, or --every day, week or month')
+  const every = line.milliseconds('every')
+  if (every !== undefined) return { every }
+  const at = line.time('at') ?? 0
+  if (at < Date.now() - PAST_MS) throw line.wrong(`--at must be in the future, got ${timeText(at)}`)
+  return { at }
+}
+
+function timeText(time: number | undefined): string {
+  return time === undefined ? '-' : new Date(time).toISOString()
 }

@@ -1,21 +1,14 @@
 /** `troupe topics` and `troupe topic …`: publish and read records, and manage consumer groups. */
 
-import { placeOf } from '../../../../api/data/name.ts'
-import type { TroupeTopic } from '../../../../api/message/topic.ts'
-import {
-  defineTopic,
-  type TopicBatch,
-  type TopicDefinition,
-  type TopicRecord,
-  topicPattern,
-} from '../../../../api/message/topic.ts'
-import { invalidArgument, unknownName } from '../../../../base/argument.ts'
+import { type TopicBatch, type TopicRecord, topicPattern } from '../../../../api/message/topic.ts'
+import { defined, invalidArgument, unknownName } from '../../../../base/argument.ts'
 import type { GroupOffsets, NamedTopic, Position } from '../../../../contract/contract.ts'
 import { matchesPattern, recordsBehind } from '../../../../contract/convention/topic.ts'
+import { topicNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { knownTopic } from '../../client/dataset.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
-import { type CommandLine, defined, parseDuration, readTime } from '../../line/command-line.ts'
+import { type CommandLine, parseDuration, readTime } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { listing, type Result } from '../../line/result.ts'
 import { givenValue, HEADER_FLAGS, headersOf, VALUE_FLAGS } from '../../line/value.ts'
@@ -59,7 +52,7 @@ existing topic keeps its options; a new one has 8 partitions and keeps records f
   run: onCluster(async (client, line, terminal) => {
     const value = await givenValue(line, 1, terminal)
     const key = line.text('key')
-    const topic = client.topic(await definitionOf(client, line))
+    const topic = client.topic(await topicNamed(client, line.parameter(0), callOptions(line)))
     const options = { ...callOptions(line), ...headersOf(line), ...defined({ key }) }
     const { partition, offset, receipt } = await topic.publish(value, options)
     const facts = { topic: topic.name, partition, offset, receipt }
@@ -102,7 +95,7 @@ const groups: Command = {
 now.`,
   ],
   run: onCluster(async (client, line) => {
-    const topic = await topicNamed(client, line)
+    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
     const found = (await topic.groups(callOptions(line))).filter(({ group }) => isNamed(group))
     const heads = ['GROUP', 'PARTITION', 'COMMITTED', 'END', 'LAG', 'BEHIND', 'OWNER']
     return listing(found, `no group reads ${topic.name}`, [heads, ...found.flatMap(groupRows)])
@@ -134,7 +127,7 @@ others, because its name is probably misspelt.`,
     const group = line.parameter(1)
     const to = positionOf(line, 'to')
     if (to === undefined) throw line.wrong(`'topic reset' needs --to: ${POSITIONS}`)
-    const topic = await topicNamed(client, line)
+    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
     const known = (await topic.groups(callOptions(line))).map((each) => each.group).filter(isNamed)
     if (known.length > 0 && !known.includes(group) && !line.has('new')) {
       throw invalidArgument(
@@ -156,7 +149,7 @@ const deleteGroup: Command = {
   examples: [['troupe topic delete-group orders billing', 'a later subscription begins a new group of this name']],
   notes: ['Fails with CONFLICT while the group has members, unless --force is given.'],
   run: onCluster(async (client, line) => {
-    const topic = await topicNamed(client, line)
+    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
     const group = line.parameter(1)
     const existed = await topic.deleteGroup(group, { ...callOptions(line), force: line.has('force') })
     const json = { topic: topic.name, group, existed }
@@ -174,30 +167,13 @@ const remove: Command = {
   notes: ['Fails with CONFLICT while a consumer group has members: end them first.'],
   run: onCluster(async (client, line) => {
     if (!line.has('yes')) throw line.wrong(`'topic delete' cannot be undone: confirm it with --yes`)
-    const topic = await topicNamed(client, line)
+    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
     await topic.delete(callOptions(line))
     return { json: { topic: topic.name }, text: 'deleted' }
   }),
 }
 
 export const TOPIC_COMMANDS: readonly Command[] = [list, publish, tail, groups, reset, deleteGroup, remove]
-
-/** Returns the definition of a topic to which a command publishes. The topic gets the defaults if it is new. */
-export async function definitionOf(client: Client, line: CommandLine): Promise<TopicDefinition<unknown>> {
-  const { name, ...place } = placeOf(line.parameter(0))
-  const fresh = defineTopic(name, place)
-  const known = (await client.cluster.topics(callOptions(line))).find((topic) => topic.name === fresh.name)
-  return known === undefined ? fresh : definition(known)
-}
-
-/** Opens the topic that the first parameter names, which must exist. */
-export async function topicNamed(client: Client, line: CommandLine): Promise<TroupeTopic<unknown>> {
-  return client.topic(definition(await knownTopic(client, line.parameter(0), callOptions(line))))
-}
-
-function definition({ name, rules }: NamedTopic): TopicDefinition<unknown> {
-  return { kind: 'topic', name, schema: undefined, rules }
-}
 
 async function* tailTopics(client: Client, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const signal = terminal.interruption()
@@ -229,7 +205,7 @@ async function batchesOf(
   const group = line.text('group')
   const options = { signal, ...defined({ from }) }
   if (!PATTERN.test(name)) {
-    const topic = client.topic(definition(await knownTopic(client, name, {})))
+    const topic = await knownTopic(client, name, {})
     if (group === undefined) return topic.subscribe(options)
     // With `--limit`, batches of one record let the group continue right after the last printed one.
     return topic.subscribe({ ...options, group, ...(line.has('limit') ? { batch: 1 } : {}) })

@@ -3,14 +3,13 @@
 import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import type { QueueMessage } from '../../../../api/message/queue.ts'
 import type { HandlerContext, Worker } from '../../../../api/message/worker/handler.ts'
-import { nearestName } from '../../../../base/argument.ts'
+import { defined, nearestName } from '../../../../base/argument.ts'
 import { DEFAULT_DRAIN_MS } from '../../../../base/time.ts'
 import { aborted } from '../../../../call/aborts.ts'
+import { queueNamed } from '../../../server/service/dataset.ts'
 import { childEnvironment, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
-import { existingQueue } from '../../client/dataset.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { failed, printResult, type Result } from '../../line/result.ts'
 import { CommandNotRunnable, NOT_FOUND, runChild } from '../../terminal/child-process.ts'
@@ -56,7 +55,7 @@ the queue. The worker then prints how many messages were finished, released and 
 in time, the exit code is 1.`,
   ],
   run: onCluster(async (client, line, terminal) => {
-    const queue = client.queue(existingQueue(line.parameter(0)))
+    const queue = client.queue(queueNamed(line.parameter(0)))
     const names = (await client.cluster.queues()).map(({ name }) => name)
     if (!names.includes(queue.name)) {
       const near = nearestName(queue.name, names)

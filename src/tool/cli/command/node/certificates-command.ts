@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { formatAddress, parseAddress } from '../../../../api/runtime/address.ts'
-import { TroupeError } from '../../../../base/error.ts'
+import { messageOf, TroupeError } from '../../../../base/error.ts'
 import { makeDirectory } from '../../../../platform/disk/make-directory.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
@@ -111,10 +111,9 @@ function inDirectory<Result>(directory: string, work: () => Result): Result {
     makeDirectory(directory)
     return work()
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
     throw new TroupeError(
       'DIRECTORY_UNUSABLE',
-      `cannot write certificates into ${directory} (${reason}): choose another directory with --directory`,
+      `cannot write certificates into ${directory} (${messageOf(cause)}): choose another directory with --directory`,
       { cause },
     )
   }

@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { TroupeError } from '../../../../base/error.ts'
+import { messageOf, TroupeError } from '../../../../base/error.ts'
 import { makeDirectory } from '../../../../platform/disk/make-directory.ts'
 
 const FIRST_PORT = 7401
@@ -59,10 +59,9 @@ function keep(path: string, ports: readonly number[], directory: string): void {
     makeDirectory(directory)
     writeFileSync(path, `${JSON.stringify(ports)}\n`)
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
     throw new TroupeError(
       'DIRECTORY_UNUSABLE',
-      `cannot write ${path} (${reason}): correct the permissions, or use another --data-dir`,
+      `cannot write ${path} (${messageOf(error)}): correct the permissions, or use another --data-dir`,
       { cause: error },
     )
   }

@@ -1,11 +1,11 @@
 /** `troupe token`: makes a token for the HTTP API and the console. */
 
+import { defined } from '../../../../base/argument.ts'
 import { httpKey } from '../../../../platform/telemetry/http-key.ts'
 import { type Claims, makeToken, OWNER } from '../../../server/access/token.ts'
 import { signer } from '../../../telemetry/signer.ts'
 import { HELP_FLAG, secretIn } from '../../client/client-command.ts'
 import type { Command, Terminal } from '../../line/command.ts'
-import { defined } from '../../line/command-line.ts'
 
 export const TOKEN_COMMAND: Command = {
   name: 'token',

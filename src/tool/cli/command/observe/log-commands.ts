@@ -1,11 +1,11 @@
 /** `troupe log` and `troupe log level`: show the events of all nodes, and choose which events are logged. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { defined } from '../../../../base/argument.ts'
 import { LOG_LEVELS, type LogEvent } from '../../../../telemetry/log/event.ts'
 import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import type { Result } from '../../line/result.ts'
 import { visible } from '../../terminal/text.ts'

@@ -1,18 +1,16 @@
 /** `troupe export …`: prints a map, a queue or a topic as JSON Lines. */
 
 import type { InspectedQueueMessage } from '../../../../api/message/queue/inspected-message.ts'
-import { LATEST_MS } from '../../../../base/argument.ts'
+import { defined, LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
-import { KIND_FLAG, mapNamed } from '../../client/dataset.ts'
+import { KIND_FLAG, knownTopic, mapNamed } from '../../client/dataset.ts'
 import { fullMapName } from '../../client/map-name.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { defined } from '../../line/command-line.ts'
 import type { Result } from '../../line/result.ts'
 import { withQueue } from '../message/queue-commands.ts'
-import { topicNamed } from '../message/topic-commands.ts'
 import { notCarried, recordLine } from './record-line.ts'
 
 const { json: _json, ...CONNECTION_FLAGS } = CLIENT_FLAGS
@@ -94,7 +92,7 @@ const exportTopic: Command = {
     MOMENT_NOTE,
   ],
   run: onCluster(async function* (client, line) {
-    const topic = await topicNamed(client, line)
+    const topic = await knownTopic(client, line.parameter(0), callOptions(line))
     for (const { partition, first, end } of await topic.partitions(callOptions(line))) {
       for (let from = first; from < end; ) {
         const records = await topic.peek({ ...callOptions(line), partition, from, limit: PAGE })

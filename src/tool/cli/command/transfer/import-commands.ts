@@ -1,15 +1,15 @@
 /** `troupe import …`: writes JSON Lines from standard input to a map, a queue or a topic. */
 
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { queueNamed, topicNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
-import { existingQueue, KIND_FLAG, mapNamed } from '../../client/dataset.ts'
+import { KIND_FLAG, mapNamed } from '../../client/dataset.ts'
 import { fullMapName } from '../../client/map-name.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { ENCODING_FLAG } from '../../line/input.ts'
 import type { Results } from '../../line/result.ts'
 import { sendLines } from '../message/send-lines.ts'
-import { definitionOf } from '../message/topic-commands.ts'
 import { VALUES_NOTE } from './export-commands.ts'
 import { type Field, type RecordLine, readRecordLine } from './record-line.ts'
 
@@ -60,7 +60,7 @@ twice sends its messages twice.`,
   ],
   run: (line, terminal) =>
     importLines(line, terminal, ['value', 'key', 'headers', 'priority', 'at'], async (client) => {
-      const queue = client.queue(existingQueue(line.parameter(0)))
+      const queue = client.queue(queueNamed(line.parameter(0)))
       return ({ value, options }) => queue.send(value, { ...callOptions(line), ...options })
     }),
 }
@@ -79,7 +79,7 @@ new one has 8 partitions and keeps records for 7 days.`,
   ],
   run: (line, terminal) =>
     importLines(line, terminal, ['value', 'key', 'headers'], async (client) => {
-      const topic = client.topic(await definitionOf(client, line))
+      const topic = client.topic(await topicNamed(client, line.parameter(0), callOptions(line)))
       return ({ value, options }) => topic.publish(value, { ...callOptions(line), ...options })
     }),
 }
