@@ -2,10 +2,9 @@
 
 import type { Headers } from '../../base/binary/headers.ts'
 import type { Random } from '../../base/random.ts'
-import type { Millis, TimePorts, WallMillis } from '../../base/time.ts'
+import type { Clock, Millis, TimePorts, WallMillis } from '../../base/time.ts'
 import type { SpanRecord, StageTimes, TraceContext } from '../span.ts'
 import { withCause, withTrace } from './headers.ts'
-import { RootSampler } from './root-sampler.ts'
 import type { Sdk, SdkSpan, SpanStart, TraceScope } from './scope.ts'
 import { Span, type SpanSink } from './span.ts'
 
@@ -313,4 +312,38 @@ function stageSpans(span: SpanRecord, stages: StageTimes, newId: () => string): 
     const durationUs = Math.round(at) - startUs
     return { traceId, parentId, spanId: newId(), name, kind: 'internal', attributes: {}, service, startUs, durationUs }
   })
+}
+
+/** After the traces of a second have begun, only one of this many calls reads the clock. */
+const CALLS_PER_LOOK = 64
+
+/** Decides which calls outside of any trace begin a trace: a limited number each second. */
+class RootSampler {
+  readonly #clock: Clock
+  readonly #perSecond: number
+  #left: number
+  #since: Millis = 0
+  #skipped = 0
+
+  /**
+   * @param perSecond how many traces may begin in a row, and then in each second. The default shows how a program
+   * works, and costs nothing that could be measured.
+   */
+  constructor(clock: Clock, perSecond = 20) {
+    this.#clock = clock
+    this.#perSecond = perSecond
+    this.#left = perSecond
+  }
+
+  take(): boolean {
+    if (this.#left === 0 && ++this.#skipped % CALLS_PER_LOOK !== 0) return false
+    const now = this.#clock.now()
+    if (now - this.#since >= 1000) {
+      this.#since = now
+      this.#left = this.#perSecond
+    }
+    if (this.#left === 0) return false
+    this.#left--
+    return true
+  }
 }

@@ -53,11 +53,8 @@ export const LOCK_ROUTES: Routes = {
     query: { lock: LOCK, receipt: RECEIPT },
     isAction: true,
     answer: async ({ nodes, namespace }, { query: { lock, receipt } }) => {
-      await nodes.askNode(nodeOf(receipt), 'settle', {
-        receipt,
-        outcome: 'release',
-        place: placeIn(namespace, 'lock', lock),
-      })
+      const change = { receipt, outcome: 'release', place: placeIn(namespace, 'lock', lock) } as const
+      await nodes.askNode(nodeOf(receipt), 'settle', change)
       return { changed: 1 }
     },
   }),
