@@ -11,9 +11,7 @@ import { failureOf } from './failure.ts'
  */
 const SILENCE_MS: Millis = 3_000
 
-export interface StreamPorts extends TimePorts {}
-
-export function streamAnswer(events: AsyncIterable<unknown>, ports: StreamPorts): HttpAnswer {
+export function streamAnswer(events: AsyncIterable<unknown>, ports: TimePorts): HttpAnswer {
   return {
     status: 200,
     headers: {
@@ -27,7 +25,7 @@ export function streamAnswer(events: AsyncIterable<unknown>, ports: StreamPorts)
 }
 
 /** Writes events as lines of the stream, and a comment whenever no event has come for a while. */
-async function* linesOf(events: AsyncIterator<unknown>, ports: StreamPorts): AsyncGenerator<string> {
+async function* linesOf(events: AsyncIterator<unknown>, ports: TimePorts): AsyncGenerator<string> {
   yield ': begun\n\n'
   let next = nextOf(events)
   try {
