@@ -12,18 +12,26 @@ const SUBJECTS = [
     modules: /^(api\/runtime|platform|telemetry|testing\/memory)/,
   },
   { name: 'errors', about: 'The error of each refused call.', modules: /^base\/error/ },
-  { name: 'queues', about: 'Job queues with workers, retries, flows and dead letters.', modules: /^api\/message/ },
-  { name: 'topics', about: 'Logs of records, and their consumer groups.', modules: /^api\/.*topic/ },
+  {
+    name: 'queues',
+    about: 'Job queues with workers, retries, flows and dead letters.',
+    modules: /^(api\/message|contract\/facet\/queue)/,
+  },
+  { name: 'topics', about: 'Logs of records, and their consumer groups.', modules: /topic/ },
   {
     name: 'schedules',
     about: 'Messages that a queue gets at set times.',
-    modules: /^(api|platform).*(schedule|firings)/,
+    modules: /schedule|firings/,
   },
-  { name: 'maps', about: 'Replicated maps, schemas and transactions.', modules: /^api\/(data|message\/.*transaction)/ },
+  {
+    name: 'maps',
+    about: 'Replicated maps, schemas and transactions.',
+    modules: /^(api\/data|api\/message\/transaction|contract\/facet\/map)/,
+  },
   {
     name: 'eventual-maps',
     about: 'Maps that each node writes by itself, and CRDTs.',
-    modules: /^api\/.*(eventual|crdt)/,
+    modules: /eventual|crdt|causality/,
   },
   { name: 'registers', about: 'Maps without a leader, on Paxos.', modules: /^api\/.*paxos/ },
   {
@@ -41,7 +49,7 @@ const SUBJECTS = [
   {
     name: 'cluster',
     about: 'The calls of operators, under `troupe.cluster`.',
-    modules: /^(api\/runtime\/(cluster|members|moves|nodes|tenants|list)|contract\/model\/moves|telemetry\/node)/,
+    modules: /^(api\/runtime\/(cluster|members|moves|nodes|shards)|contract\/model\/(moves|status)|telemetry\/node)/,
   },
   { name: 'deprecated', about: 'Released names that keep working.', modules: /^api\/runtime\/deprecated/ },
 ]
@@ -96,13 +104,13 @@ function divide(project, index) {
   if (main === undefined) return
   const driver = entries.find(({ name }) => name === 'driver')
   const pages = SUBJECTS.map((subject) => ({ ...subject, page: addPage(project, subject) }))
-  for (const item of main.children?.slice() ?? []) {
+  for (const item of [main, driver].flatMap((entry) => entry?.children ?? [])) {
     const module = project.getSymbolIdFromReflection(item)?.packagePath.replace(/^(dist|src)\//, '') ?? ''
     // The main entry also exports the whole driver contract, without naming its types.
     const isForDrivers =
       !new RegExp(`\\b${item.name}\\b`).test(index) && !/^(api|platform|telemetry\/node)/.test(module)
     const page = (isForDrivers ? driver : pages.findLast(({ modules }) => modules.test(module))?.page) ?? main
-    main.removeChild(item)
+    for (const entry of [main, driver]) entry?.removeChild(item)
     page.addChild(item)
     item.parent = page
   }

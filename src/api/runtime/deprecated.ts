@@ -73,8 +73,8 @@ export interface DeprecatedCalls {
 
 /** Lets a program call `troupe.actors` and `troupe.schedules` themselves. */
 export interface DeprecatedList<Item> {
+  readonly name: string
   /** @deprecated Use `troupe.actors.list` or `troupe.schedules.list`. */
-  // biome-ignore lint/style/useShorthandFunctionType: only this signature is deprecated, not the type
   (options?: CallOptions): Promise<readonly Item[]>
 }
 

@@ -8,8 +8,8 @@ import { shown } from '../../base/argument.ts'
 import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { nameOf, type Party } from '../../native/format/wire/handshake.ts'
+import { dateOf } from '../../telemetry/node/certificate.ts'
 import type { CertificateFacts } from '../../telemetry/node/facts.ts'
-import { dateOf } from '../../telemetry/node/facts.ts'
 
 /** The paths of the three files, as the options of `open` name them. */
 export interface TlsFiles {

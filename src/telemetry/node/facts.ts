@@ -1,6 +1,5 @@
 /** Declares facts that only a node itself knows, for people and tools. */
 
-import { dateAt } from '../../base/calendar/date.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { LogEvent, LogLevel } from '../log/event.ts'
 import type { LogQuery, StoredEvent } from '../log/store.ts'
@@ -124,17 +123,4 @@ export interface NodeAnswers {
   readonly report: true
   readonly level: true
   readonly split: true
-}
-
-/** Says when a certificate expires, and what to do. */
-export function describeExpiry({ name, file, until, hasExpired }: CertificateFacts): string {
-  const event = hasExpired ? 'expired' : 'expires'
-  const effect = hasExpired
-    ? 'Others refuse new connections with it.'
-    : 'From then on, others refuse new connections with it.'
-  return `the certificate '${name}' in ${file} ${event} on ${dateOf(until)}. ${effect} Replace the file; no restart is needed.`
-}
-
-export function dateOf(time: WallMillis): string {
-  return `${dateAt(time).toISOString().slice(0, 16).replace('T', ' ')} UTC`
 }

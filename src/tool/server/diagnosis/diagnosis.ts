@@ -7,8 +7,8 @@ import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
 import type { MovePlan } from '../../../contract/model/moves.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
+import { describeExpiry } from '../../../telemetry/node/certificate.ts'
 import type { BusyKey } from '../../../telemetry/node/facts.ts'
-import { describeExpiry } from '../../../telemetry/node/facts.ts'
 import { type Found, findProblems } from './problems.ts'
 
 /** The answers of a cluster to the questions about its state. Answers that did not come are undefined. */
