@@ -110,9 +110,9 @@ export const CONSENSUS = [
   },
   {
     name: 'let out of the node what is thrown while a snapshot is written',
-    file: 'native/engine/cluster/node/node.js',
-    find: 'const guard = (task) => this.#guard(task);',
-    replace: 'const guard = (task) => task();',
+    file: 'native/engine/cluster/node/store/storage.js',
+    find: 'new Snapshotter({ ...ports, damaged,',
+    replace: 'new Snapshotter({ ...ports, guard: (task) => task(), damaged,',
     seeds: 40,
     options: ['--workload', 'transaction', '--faults', 'full-disk', '--nodes', '1'],
   },

@@ -4,6 +4,7 @@
  */
 
 import { required } from '../../../../base/assert.ts'
+import { type Pauses, pauseLength } from '../../../../base/backoff.ts'
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { FIRST_POINT, includesPoint, pointOf } from '../../../../base/key/key-interval.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
@@ -38,8 +39,7 @@ const MOST_PATIENCE_MS: Millis = 16_000
 /** The pause before a command that has failed is sent again. */
 const AGAIN_MS: Millis = 50
 /** The pause after a copy that did not fit into the target's memory. It doubles each time. */
-const FIRST_REST_MS: Millis = 5000
-const LONGEST_REST_MS: Millis = 60_000
+const RESTS: Pauses = { firstMs: 5000, longestMs: 60_000 }
 /** After so many copies that did not fit, the cluster may give the move up. */
 const UNFIT_COPIES = 4
 /** Attempts of one term have numbers below this distance, so that each later leader has higher ones. */
@@ -287,8 +287,7 @@ export class Division {
     const copies = (this.#rest?.copies ?? 0) + 1
     if (copies === 1) this.#orders.report('no-memory')
     if (copies >= UNFIT_COPIES) this.#orders.unfit()
-    const ms = Math.min(FIRST_REST_MS * 2 ** (copies - 1), LONGEST_REST_MS)
-    this.#rest = { copies, until: this.#ports.clock.now() + ms }
+    this.#rest = { copies, until: this.#ports.clock.now() + pauseLength(RESTS, copies - 1) }
     this.#receive()
   }
 
@@ -307,14 +306,15 @@ export class Division {
   #ask(ask: (reply: (id: number, status: number, bytes: Uint8Array) => void, id: number) => void, done: Reply): void {
     const { clock } = this.#ports
     const request = ++this.#request
-    const send = (patienceMs: Millis): void => {
+    const patience = { firstMs: this.#patienceMs, longestMs: MOST_PATIENCE_MS }
+    const send = (timeouts: number): void => {
       const sentAt = clock.now()
-      this.#later(() => send(Math.min(2 * patienceMs, MOST_PATIENCE_MS)), patienceMs)
+      this.#later(() => send(timeouts + 1), pauseLength(patience, timeouts))
       ask((id, status, bytes) => {
         if (id !== this.#request) return
         const isFull = status === REPLY.refused && lacksMemory(bytes)
         if (status !== REPLY.answered && !isFull) {
-          this.#later(() => send(patienceMs))
+          this.#later(() => send(timeouts))
           return
         }
         const [outcome = 0, number = 0] = bytes
@@ -325,7 +325,7 @@ export class Division {
         this.#later(() => (isFull ? this.#backOff() : done(outcome, number)), 0)
       }, request)
     }
-    send(this.#patienceMs)
+    send(0)
   }
 
   #later(task: () => void, pause: Millis = AGAIN_MS): void {

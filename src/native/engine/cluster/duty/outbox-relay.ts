@@ -1,5 +1,6 @@
 /** Relays the commands of a shard's outbox to other shards, in order, and reports which of them were executed. */
 
+import { type Pauses, pauseLength } from '../../../../base/backoff.ts'
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
 import { STATUS } from '../../../format/command/command.ts'
@@ -25,8 +26,7 @@ export interface OutboxRelayPorts extends TimePorts {
 /** How many commands of one lane are under way at once. A lane has the commands for one queue or topic of a shard. */
 const BATCH = 64
 /** Pause before a failed batch is tried again, with its first command only. It doubles each time. */
-const AGAIN_MS: Millis = 100
-const LONGEST_AGAIN_MS: Millis = 1600
+const PAUSES: Pauses = { firstMs: 100, longestMs: 1600 }
 /** How long to wait for the answers to a batch. Then it is sent again. */
 const PATIENCE_MS: Millis = 5000
 
@@ -41,8 +41,8 @@ export class OutboxRelay {
   readonly #ports: OutboxRelayPorts
   readonly #batches = new Map<Lane, Batch>()
   readonly #timers = new Map<Lane, Timer>()
-  /** Lanes whose last batch has failed, with their next pause. */
-  readonly #stuck = new Map<Lane, Millis>()
+  /** Lanes whose last batch has failed, with their number of failures in a row. */
+  readonly #stuck = new Map<Lane, number>()
   #version = -1
 
   constructor(ports: OutboxRelayPorts) {
@@ -97,9 +97,9 @@ export class OutboxRelay {
     const first = batch.sequences.findIndex((_, place) => batch.executed[place] !== true)
     const through = batch.sequences[(first < 0 ? batch.sequences.length : first) - 1]
     if (through === undefined) {
-      const pause = this.#stuck.get(lane) ?? AGAIN_MS
-      this.#stuck.set(lane, Math.min(pause * 2, LONGEST_AGAIN_MS))
-      this.#again(lane, pause)
+      const failures = this.#stuck.get(lane) ?? 0
+      this.#stuck.set(lane, failures + 1)
+      this.#again(lane, pauseLength(PAUSES, failures))
     } else {
       this.#stuck.delete(lane)
       this.#report(lane, through)
@@ -110,9 +110,7 @@ export class OutboxRelay {
     const command = new ByteWriter(64)
     encodeRelayed(command, lane, through)
     const reply = (_id: number, status: number): void => {
-      if (!this.#timers.has(lane)) return
-      if (status === REPLY.answered) this.#again(lane, 0)
-      else this.#again(lane, AGAIN_MS)
+      if (this.#timers.has(lane)) this.#again(lane, status === REPLY.answered ? 0 : PAUSES.firstMs)
     }
     this.#ports.propose({ reply }, 0, command.take())
   }

@@ -3,6 +3,7 @@
  * snapshots, so that the older files are no longer needed.
  */
 
+import { type Pauses, pauseLength } from '../../../../base/backoff.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import type { ImageFiles } from '../../host/cold/image-files.ts'
 import type { Holding, LogRoom } from '../../host/log-device.ts'
@@ -32,7 +33,7 @@ const WORTHWHILE = { loaded: 1 / 4, idle: 1 / 16, tight: 1 / 32 } as const
 /** A node whose data has lately shrunk by this part waits, because a sweep would copy what is about to be deleted. */
 const DRAINING = 1 / 16
 /** The pause after a sweep that has not helped. It doubles with each further one. */
-const [FIRST_PAUSE_MS, LONGEST_PAUSE_MS] = [250, 30_000]
+const PAUSES: Pauses = { firstMs: 250, longestMs: 30_000 }
 
 export class Reclaimer {
   readonly #clock: Clock
@@ -41,8 +42,8 @@ export class Reclaimer {
   readonly #images: ImageFiles | undefined
   #earlier: Look | undefined
   #later: Look | undefined
-  /** The node as the last sweep found it. */
-  #last: (Look & { readonly usedBytes: number; readonly pauseMs: Millis }) | undefined
+  /** The node as the last sweep found it, and how many sweeps in a row had not helped before it. */
+  #last: (Look & { readonly usedBytes: number; readonly failures: number }) | undefined
 
   /** @param baseBytes see `Reserve.baseBytes` */
   constructor(clock: Clock, log: LogRoom, baseBytes: number, images?: ImageFiles) {
@@ -70,15 +71,15 @@ export class Reclaimer {
       return
     }
     const last = this.#futile(liveBytes)
-    if (last !== undefined && at < last.at + last.pauseMs) return
-    const pauseMs = last === undefined ? FIRST_PAUSE_MS : Math.min(2 * last.pauseMs, LONGEST_PAUSE_MS)
+    if (last !== undefined && at < last.at + pauseLength(PAUSES, last.failures)) return
+    const failures = last === undefined ? 0 : last.failures + 1
     const { loggedBytes, usedBytes } = this.#log
-    this.#last = { at, pauseMs, liveBytes, loggedBytes, usedBytes }
+    this.#last = { at, failures, liveBytes, loggedBytes, usedBytes }
     this.#sweep(holdings, use, last !== undefined)
   }
 
   /** Returns the last sweep if it has not freed the log, and little was deleted since. */
-  #futile(liveBytes: number): { readonly at: Millis; readonly pauseMs: Millis } | undefined {
+  #futile(liveBytes: number): { readonly at: Millis; readonly failures: number } | undefined {
     const last = this.#last
     if (last === undefined || liveBytes < last.liveBytes / 2) return
     const keptBytes = this.#log.usedBytes - (this.#log.loggedBytes - last.loggedBytes)

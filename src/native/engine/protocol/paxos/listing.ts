@@ -8,7 +8,7 @@ import type { Millis } from '../../../../base/time.ts'
 import type { KeySpan } from './acceptor.ts'
 import { isQuorum } from './acceptors.ts'
 import type { PaxosMessage } from './message.ts'
-import { PATIENCE_MS, type ProposerPorts, sendToAcceptors } from './request.ts'
+import { PATIENCE, type ProposerPorts, sendToAcceptors } from './request.ts'
 
 export interface KeyPage {
   readonly keys: readonly string[]
@@ -85,7 +85,7 @@ export class Listings {
       if (request.deadline <= now) {
         this.#listings.delete(id)
         request.done('no-quorum')
-      } else if (now - sentAt >= PATIENCE_MS) {
+      } else if (now - sentAt >= PATIENCE.firstMs) {
         sendToAcceptors(
           this.#ports,
           message,

@@ -3,6 +3,7 @@
  * under way, the acceptors may differ. The read then asks again, and at last has a proposer settle the state.
  */
 
+import { type Pauses, pauseLength } from '../../../../base/backoff.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { StoredRegister } from './acceptor.ts'
@@ -10,20 +11,15 @@ import { allAcceptors, isQuorum } from './acceptors.ts'
 import { NO_BALLOT } from './ballot.ts'
 import { resultOf } from './change.ts'
 import type { PaxosMessage } from './message.ts'
-import {
-  LONGEST_PATIENCE_MS,
-  PATIENCE_MS,
-  type ProposerPorts,
-  type RegisterRequest,
-  sendToAcceptors,
-} from './request.ts'
+import { PATIENCE, type ProposerPorts, type RegisterRequest, sendToAcceptors } from './request.ts'
 import { absentState, decodeState, isSameBallot } from './state.ts'
 
 type Found = Extract<PaxosMessage, { type: 'found' }>
 
 /** How often a read asks before a proposer settles the state. */
 const TRIES = 3
-const FIRST_PAUSE_MS: Millis = 2
+/** The longest pause after a try in which the acceptors differed. A read waits for a random part of it. */
+const PAUSES: Pauses = { firstMs: 4, longestMs: 16 }
 
 interface Read {
   readonly request: RegisterRequest
@@ -33,8 +29,8 @@ interface Read {
   readonly answers: Found[]
   readonly tries: number
   sentAt: Millis
-  /** How long to wait for answers before the message is sent again. */
-  patience: Millis
+  /** How often the message was sent again. */
+  repetitions: number
   isRetrying: boolean
 }
 
@@ -72,7 +68,7 @@ export class Reads {
     const id = this.#ports.nextId()
     const known = own?.accepted ?? NO_BALLOT
     const message = { type: 'read', epoch: acceptors.epoch, id, key, known } as const
-    const read = { request, message, own, answers: [], tries, sentAt: now, patience: PATIENCE_MS, isRetrying: false }
+    const read = { request, message, own, answers: [], tries, sentAt: now, repetitions: 0, isRetrying: false }
     this.#reads.set(id, read)
     sendToAcceptors(this.#ports, message)
   }
@@ -90,7 +86,7 @@ export class Reads {
     if (this.#isAgreed(read, found)) this.#finish(read, found)
     else if (!read.isRetrying && this.#isComplete(read)) {
       read.isRetrying = true
-      this.#retries.add(read, now + FIRST_PAUSE_MS * 2 ** read.tries * this.#ports.random.next())
+      this.#retries.add(read, now + pauseLength(PAUSES, read.tries - 1) * this.#ports.random.next())
     }
   }
 
@@ -118,11 +114,11 @@ export class Reads {
       if (isOverdue(read.request)) {
         this.#reads.delete(read.message.id)
         read.request.done('no-quorum')
-      } else if (now - read.sentAt >= read.patience && !read.isRetrying) {
+      } else if (now - read.sentAt >= pauseLength(PATIENCE, read.repetitions) && !read.isRetrying) {
         const answered = read.answers.map(({ life }) => life)
         sendToAcceptors(this.#ports, read.message, answered)
         read.sentAt = now
-        read.patience = Math.min(LONGEST_PATIENCE_MS, read.patience * 2)
+        read.repetitions++
       }
     }
   }

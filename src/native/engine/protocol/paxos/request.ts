@@ -1,5 +1,6 @@
 /** The requests to read or change a register, and what the parts of a proposer share. */
 
+import type { Pauses } from '../../../../base/backoff.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Random } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
@@ -39,10 +40,8 @@ export interface ProposerPorts {
 
 /** How often stuck requests are reviewed. */
 export const REVIEW_MS: Millis = 100
-/** How long to wait for answers before a message is sent again. */
-export const PATIENCE_MS: Millis = 250
-/** Each time a message is sent again, the wait doubles up to this. */
-export const LONGEST_PATIENCE_MS: Millis = 2000
+/** How long to wait for answers before a message is sent again. The wait doubles with each repetition. */
+export const PATIENCE: Pauses = { firstMs: 250, longestMs: 2000 }
 
 /** Sends a message to all acceptors except those that have answered. */
 export function sendToAcceptors(ports: ProposerPorts, message: PaxosMessage, answered: readonly number[] = []): void {

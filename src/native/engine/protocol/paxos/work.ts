@@ -68,7 +68,8 @@ export class Work {
   failures = 0
   isRetrying = false
   sentAt = 0
-  patience = 0
+  /** How often `message` was sent again. */
+  repetitions = 0
 
   constructor(key: string, highest: number) {
     this.key = key

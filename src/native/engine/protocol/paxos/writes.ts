@@ -7,17 +7,12 @@
  * again after random pauses.
  */
 
+import { pauseLength } from '../../../../base/backoff.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { isQuorum } from './acceptors.ts'
 import type { PaxosMessage } from './message.ts'
-import {
-  LONGEST_PATIENCE_MS,
-  PATIENCE_MS,
-  type ProposerPorts,
-  type RegisterRequest,
-  sendToAcceptors,
-} from './request.ts'
+import { PATIENCE, type ProposerPorts, type RegisterRequest, sendToAcceptors } from './request.ts'
 import { CHANGES_PER_ROUND, decodeState, encodeState, marked, type RegisterState } from './state.ts'
 import { type Lease, Promises, Work } from './work.ts'
 
@@ -97,10 +92,10 @@ export class Writes {
       for (const request of work.take(({ deadline }) => deadline <= now))
         request.done(work.mayHaveHappened(request) ? 'unknown' : 'no-quorum')
       if (work.waiting.length === 0) this.#rest(work)
-      else if (work.message !== undefined && now - work.sentAt >= work.patience) {
+      else if (work.message !== undefined && now - work.sentAt >= pauseLength(PATIENCE, work.repetitions)) {
         sendToAcceptors(this.#ports, work.message, work.phase === 'prepare' ? work.promises.lives : work.accepted)
         work.sentAt = now
-        work.patience = Math.min(LONGEST_PATIENCE_MS, work.patience * 2)
+        work.repetitions++
       }
     }
     this.#forgetOldest()
@@ -134,7 +129,7 @@ export class Writes {
     const id = this.#ports.nextId()
     work.message = { ...message, id }
     work.sentAt = now
-    work.patience = PATIENCE_MS
+    work.repetitions = 0
     work.isRetrying = false
     this.#byId.set(id, work)
     sendToAcceptors(this.#ports, work.message)
@@ -226,7 +221,7 @@ export class Writes {
       this.#prepare(work, now)
       return
     }
-    const longest = Math.min(LONGEST_PAUSE_MS, this.#usualMs * 2 ** Math.min(work.failures, 10))
+    const longest = pauseLength({ firstMs: this.#usualMs, longestMs: LONGEST_PAUSE_MS }, work.failures)
     work.isRetrying = true
     this.#retries.add(work, now + longest * this.#ports.random.next())
   }

@@ -1,6 +1,7 @@
 /** One replica of a group: the state that all roles share, and the rules that hold in every role. */
 
 import { assert } from '../../../../base/assert.ts'
+import { pauseLength } from '../../../../base/backoff.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Random } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
@@ -21,8 +22,8 @@ import { Recovery, type RecoveryCause } from './recovery-state.ts'
  * The range of the first number for read requests. It leaves room for 2^52 requests below the largest exact integer.
  */
 const FIRST_READ_NUMBERS = 2 ** 52
-/** How often the wait between two campaigns doubles at most: by default, it grows from 0.3 s to 2.4 s. */
-const MOST_DOUBLINGS = 3
+/** By which factor the wait between two campaigns grows at most: by default, from 0.3 s to 2.4 s. */
+const MOST_GROWTH = 8
 
 /** How many committed entries a replica may still have to execute, and count as caught up. */
 const MOST_UNEXECUTED = 512
@@ -171,8 +172,12 @@ export class Replica {
    */
   awaitCampaign(): void {
     const { lostLeaderMs, electionTimeoutMs } = this.timing
-    const doublings = Math.min(Math.max(0, this.term - this.#ledTerm - 1), MOST_DOUBLINGS)
-    this.#awaitElectionFor(Math.min(2 * lostLeaderMs, electionTimeoutMs) * 2 ** doublings * (1 + this.random.next()))
+    const firstMs = Math.min(2 * lostLeaderMs, electionTimeoutMs)
+    const waitMs = pauseLength(
+      { firstMs, longestMs: MOST_GROWTH * firstMs },
+      Math.max(0, this.term - this.#ledTerm - 1),
+    )
+    this.#awaitElectionFor(waitMs * (1 + this.random.next()))
   }
 
   /** Campaigns almost at once, because the leader is known to be lost. */
