@@ -9,6 +9,7 @@ import type { Scheduler } from '../../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../protocol/core.ts'
 import { lacksRoom } from './disk-full.ts'
 import type { Holding, LogDevice, SnapshotStore } from './log-device.ts'
+import { decideLocalSnapshot } from './snapshot-policy.ts'
 
 /** The numbers under which a node stores the data of protocols without Raft groups. No shard map contains them. */
 export const LOCAL_GROUP: { readonly paxos: GroupId; readonly eventual: GroupId } = {
@@ -69,8 +70,6 @@ interface Planned {
 
 /** How many bytes of a snapshot are written in one turn of the event loop. */
 const TURN_BYTES = 512 * 1024
-/** A snapshot with more bytes than this is replaced once the data has shrunk to half of it. */
-const WORTHWHILE_BYTES = 256 * 1024
 /** The length from which on a log entry takes no further changes. */
 const ENTRY_BYTES = 256 * 1024
 const TERM = 1
@@ -148,13 +147,12 @@ export class LocalLog implements Holding {
     if (this.#isWriting || this.#isStopped || this.#last === this.#snapshotEnd || this.#ports.isDiskFull?.()) return
     const { bytesBetween = 16 * 1024 * 1024, group } = this.#options
     const { bytes, omitsChanged = false } = this.#data
-    const excess = this.#loggedBytes - Math.max(bytesBetween, bytes)
-    const hasShrunk = this.#savedBytes > Math.max(WORTHWHILE_BYTES, 2 * bytes)
-    if (hasShrunk || this.#ports.log.groupsToCompact().includes(group)) this.#save(this.#plan())
-    else if (excess > 0) {
-      this.#planned ??= this.#plan()
-      if (!omitsChanged || excess > bytes) this.#save(this.#planned)
-    }
+    const isPinning = this.#ports.log.groupsToCompact().includes(group)
+    const sizes = { loggedBytes: this.#loggedBytes, dataBytes: bytes, savedBytes: this.#savedBytes }
+    const decision = decideLocalSnapshot({ share: bytesBetween, ...sizes, isPinning, omitsChanged })
+    if (decision === 'plan') this.#planned ??= this.#plan()
+    else if (decision === 'write-planned') this.#save(this.#planned ?? this.#plan())
+    else if (decision === 'now') this.#save(this.#plan())
   }
 
   get dataBytes(): number {

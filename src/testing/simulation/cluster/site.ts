@@ -7,7 +7,7 @@ import type { BalanceLimits } from '../../../native/engine/cluster/member/balanc
 import type { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
 import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
 import { recoverDirectory } from '../../../native/engine/cluster/rescue/recover-directory.ts'
-import { DEFAULT_COMPACTION } from '../../../native/engine/cluster/snapshot/snapshotter.ts'
+import { DEFAULT_COMPACTION } from '../../../native/engine/host/snapshot-policy.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../../native/engine/protocol/raft/config.ts'
 import { LEVEL, type Level } from '../../../native/format/command/level.ts'
 import type { Computer } from '../world/computer.ts'

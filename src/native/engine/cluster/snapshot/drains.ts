@@ -1,5 +1,6 @@
-/** Notices groups whose backlog is being worked off: a snapshot would copy messages that are about to be deleted. */
+/** Measures the load on which the snapshot policy depends: whether backlogs shrink, and whether the node is idle. */
 
+import type { GroupId } from '../../../../base/identity.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 
@@ -48,5 +49,57 @@ export class Drains<Group extends Backlogged> {
   /** Returns the groups that have stopped draining. They may be idle now, so that nobody else asks about them. */
   ended(): readonly Group[] {
     return [...this.#draining].filter((group) => !this.isDraining(group))
+  }
+}
+
+/** The log must have grown slowly for so long. */
+const IDLE_MS: Millis = 5000
+
+/** Notices when a node has few writes, so that it can take snapshots that are not due yet. */
+export class IdleWait {
+  readonly #clock: Clock
+  readonly #bytesOfSecond: number
+  /** The groups that wait until the node is idle. */
+  readonly #waiting = new Set<GroupId>()
+  /** The beginning of the present measurement; undefined while no group waits. */
+  #since: { readonly at: Millis; readonly logBytes: number } | undefined
+  #isOn = false
+
+  /** @param bytesOfSecond how fast the log may grow on an idle node */
+  constructor(clock: Clock, bytesOfSecond: number) {
+    this.#clock = clock
+    this.#bytesOfSecond = bytesOfSecond
+  }
+
+  /** Lets a group wait until the node is idle. */
+  add(group: GroupId): void {
+    this.#waiting.add(group)
+  }
+
+  /**
+   * Returns a waiting group if the node is idle. That group waits no longer.
+   *
+   * @param loggedBytes returns how many bytes the node has logged so far
+   */
+  next(loggedBytes: () => number): GroupId | undefined {
+    const [group] = this.#waiting
+    if (group === undefined) {
+      this.#since = undefined
+      this.#isOn = false
+      return
+    }
+    this.#measure(loggedBytes())
+    if (!this.#isOn) return
+    this.#waiting.delete(group)
+    return group
+  }
+
+  #measure(logBytes: number): void {
+    const at = this.#clock.now()
+    const since = this.#since ?? { at, logBytes }
+    const isBusy = logBytes - since.logBytes > (this.#bytesOfSecond * Math.max(at - since.at, IDLE_MS)) / 1000
+    const isOver = isBusy || at - since.at >= IDLE_MS
+    if (isOver) this.#isOn = !isBusy
+    this.#since = isOver ? { at, logBytes } : since
   }
 }

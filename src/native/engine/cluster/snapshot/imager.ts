@@ -10,6 +10,7 @@ import type { ImageFiles } from '../../host/cold/image-files.ts'
 import { lacksRoom } from '../../host/disk-full.ts'
 import type { LogDevice } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
+import { isImageDue } from '../../host/snapshot-policy.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Group } from '../group/group.ts'
 import { activityOf, isRunning, writable } from './groups.ts'
@@ -83,14 +84,16 @@ export class Imager {
     this.#attempts.delete(group)
   }
 
-  /** An image pays off if it omits half of the snapshot. The next one is due after as many bytes of log as it has. */
   #isDue(group: Group, share: number): boolean {
     const snapshot = this.#ports.snapshotOf(group)
-    if (snapshot.index === 0 || group.machine.coldMapBytes < Math.max(share, snapshot.bytes / 2)) return false
-    const image = this.#ports.images.find(group.id)
-    const last = this.#attempts.get(group) ?? (image && { index: image.header.position.index, draft: image })
-    if (last === undefined || last.index < snapshot.index) return true
-    return group.core.bytes(last.index, group.applied.index) >= Math.max(share, last.draft.bytes)
+    if (snapshot.index === 0) return false
+    const found = this.#ports.images.find(group.id)
+    const last = this.#attempts.get(group) ?? (found && { index: found.header.position.index, draft: found })
+    const isCurrent = last !== undefined && last.index >= snapshot.index
+    const image = isCurrent
+      ? { bytes: last.draft.bytes, loggedBytes: group.core.bytes(last.index, group.applied.index) }
+      : undefined
+    return isImageDue({ share, snapshotBytes: snapshot.bytes, coldBytes: group.machine.coldMapBytes, image })
   }
 
   #take(group: Group, groups: ReadonlyMap<GroupId, Group>, next: () => void): boolean {

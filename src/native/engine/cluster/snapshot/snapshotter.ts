@@ -10,15 +10,21 @@ import type { ImageFiles } from '../../host/cold/image-files.ts'
 import { lacksRoom } from '../../host/disk-full.ts'
 import type { Holding, LogDevice, SnapshotStore, SnapshotWriter } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
+import {
+  type CompactionLimits,
+  DEFAULT_COMPACTION,
+  decideSnapshot,
+  type GroupFacts,
+  type SnapshotDecision,
+} from '../../host/snapshot-policy.ts'
 import type { FrozenState } from '../../machine/machine.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
-import { Drains } from './drains.ts'
+import { Drains, IdleWait } from './drains.ts'
 import { activityOf, isRunning, logBytesOf, writable } from './groups.ts'
 import { GroupHolding } from './holding.ts'
 import { Imager } from './imager.ts'
-import { Lull } from './lull.ts'
 import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
 
@@ -39,75 +45,11 @@ export interface SnapshotterPorts extends TimePorts {
   readonly isDiskFull?: () => boolean
 }
 
-export interface CompactionLimits {
-  /**
-   * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
-   * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
-   * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
-   * wait; see also `stretch`. In a lull, a large group takes its snapshot earlier.
-   * Default 128 MiB. Fewer bytes: a faster start, more writing.
-   */
-  readonly bytesBetween: number
-  /**
-   * How many times its share a busy group may log, as long as that is less than four times the size of its maps.
-   * Default 1, and 2 on a disk.
-   */
-  readonly stretch?: number
-  /**
-   * After how many entries a group gets a snapshot, whatever their size. Default 65,536. A group whose snapshot exceeds
-   * 256 MiB gets one after more entries, in proportion.
-   */
-  readonly entriesBetween: number
-  /**
-   * How many entries stay in the log after a snapshot, as far as they fit into half of the group's share: a follower
-   * that is a little behind then needs no snapshot. Default 4,096.
-   */
-  readonly entriesKept: number
-  /** How often to look for groups with a long log, in milliseconds. Default 1,000. */
-  readonly reviewMs?: Millis
-  /** How often the replicas of a group compare their states, in milliseconds. Default: a day. */
-  readonly compareMs?: Millis | undefined
-}
-
-export const DEFAULT_COMPACTION: CompactionLimits = {
-  bytesBetween: 128 * 1024 * 1024,
-  stretch: 2,
-  entriesBetween: 65_536,
-  entriesKept: 4096,
-}
-
-/**
- * How many bytes of its snapshot a group may write for each new entry. So a large snapshot, which takes longer to write
- * than many small entries take to execute, is written less often.
- */
-const BYTES_OF_ENTRY = 4096
-
-/** A log should be so many times as large as the maps that its snapshot copies (Ongaro's thesis, section 5.1.2). */
-const EXPANSION = 4
-
-/** In a lull, a group takes a snapshot once its log has this part of the last one's size. That shortens the next start. */
-const LULL_PART = 1 / 4
-/**
- * The snapshot after one in a lull needs only this part of the usual log. All groups have begun anew together, and their
- * logs grow further while they wait for their turns.
- */
-const AFTER_LULL_PART = 1 / 2
-/** In a lull, the log grows by at most this part of `bytesBetween` in a second: by default, 256 KiB. */
-const LULL_GROWTH = 1 / 512
+/** On an idle node, the log grows by at most this part of `bytesBetween` in a second: by default, 256 KiB. */
+const IDLE_GROWTH = 1 / 512
 
 /** How long the log waits for a lagging peer: for at most this many times `entriesBetween` entries. */
 const KEPT_SNAPSHOTS = 4
-
-/**
- * The settings of a node that keeps its log in memory. Its log only serves followers that are a little behind, and
- * could grow by more than 100 MB in a second.
- */
-export const MEMORY_COMPACTION: CompactionLimits = {
-  bytesBetween: 16 * 1024 * 1024,
-  entriesBetween: 65_536,
-  entriesKept: 4096,
-  reviewMs: 100,
-}
 
 const REVIEW_MS: Millis = 1000
 /** Nearly all chunks of a snapshot fit into a buffer of this size. */
@@ -119,7 +61,7 @@ interface Taken {
   readonly bytes: number
   /** The machine's estimate of the size. */
   readonly dataBytes: number
-  /** Whether it was taken in a lull. */
+  /** Whether it was taken on an idle node. */
   readonly isEarly?: boolean
 }
 
@@ -147,7 +89,7 @@ export class Snapshotter {
   readonly #holdings = new WeakMap<Group, Holding>()
   readonly #scrubber: Scrubber
   readonly #drains: Drains<Group>
-  readonly #lull: Lull
+  readonly #idle: IdleWait
   readonly #imager: Imager | undefined
   /** How many bytes the snapshots have removed from the log. */
   #forgottenBytes = 0
@@ -159,7 +101,7 @@ export class Snapshotter {
     this.#limits = limits
     this.#scrubber = new Scrubber(ports)
     this.#drains = new Drains(ports.clock, this.reviewMs)
-    this.#lull = new Lull(ports.clock, limits.bytesBetween * LULL_GROWTH)
+    this.#idle = new IdleWait(ports.clock, limits.bytesBetween * IDLE_GROWTH)
     const { images } = ports
     this.#imager = images && new Imager({ ...ports, images, snapshotOf: (group) => this.#newest(group) })
   }
@@ -184,14 +126,13 @@ export class Snapshotter {
     for (const group of this.#candidates) {
       this.#candidates.delete(group)
       if (!isRunning(group)) continue
-      const { index } = this.#newest(group)
       const isPinning = pinning.includes(group)
-      const isDamaged = this.#damaged.has(group)
-      if (isPinning && !isDamaged && index > group.core.first.index) this.#forget(group, index)
-      else if (!isPinning && !isDamaged && !this.#isDue(group, share)) this.#offer(group, share)
-      else if (this.#take(group, isPinning ? 0 : share, groups)) return
+      const decision = this.#decide(group, share, isPinning ? 'pinning' : undefined)
+      if (decision === 'truncate') this.#forget(group, this.#newest(group).index)
+      else if (decision === 'when-idle') this.#idle.add(group.id)
+      else if (decision === 'now' && this.#take(group, isPinning ? 0 : share, groups)) return
     }
-    this.#useLull(groups, share)
+    this.#useIdleTime(groups, share)
   }
 
   /** Returns a group as the sweeps of the disk see it. */
@@ -210,29 +151,23 @@ export class Snapshotter {
   /** Begins the next snapshot of a sweep. Returns false if there is none. */
   #saveWanted(groups: ReadonlyMap<GroupId, Group>): boolean {
     for (const [group, hasShrunk] of this.#wanted) {
-      const index = isRunning(group) ? this.#newest(group).index : undefined
-      const isNeeded = hasShrunk || this.#damaged.has(group) || group.applied.index > (index ?? 0)
-      const hasBegun = index !== undefined && isNeeded && this.#take(group, 0, groups)
+      const decision = isRunning(group) ? this.#decide(group, 0, hasShrunk ? 'shrunk' : 'sweep') : undefined
+      const hasBegun = decision === 'now' && this.#take(group, 0, groups)
       this.#wanted.delete(group)
       if (hasBegun) return true
-      if (index !== undefined && !isNeeded) this.#forget(group, index)
+      if (decision === 'truncate') this.#forget(group, this.#newest(group).index)
     }
     return false
   }
 
-  #useLull(groups: ReadonlyMap<GroupId, Group>, share: number): void {
-    const id = this.#lull.next(() => logBytesOf(groups) + this.#forgottenBytes)
+  #useIdleTime(groups: ReadonlyMap<GroupId, Group>, share: number): void {
+    const id = this.#idle.next(() => logBytesOf(groups) + this.#forgottenBytes)
     const group = id === undefined ? undefined : groups.get(id)
-    if (group === undefined || !isRunning(group) || !this.#isDue(group, share, true)) return
+    if (group === undefined || !isRunning(group) || this.#decide(group, share) === 'not-yet') return
     // A node that starts has few writes, but no time to spare. A member that is away will need the log.
     const isCalm = [...groups.values()].every(({ isLoaded }) => isLoaded) && this.#ports.isComplete()
     if (isCalm) this.#take(group, share, groups, true)
-    else this.#lull.add(group.id)
-  }
-
-  /** Lets a group that needs no snapshot yet take one in the next lull, if its log is long enough. */
-  #offer(group: Group, share: number): void {
-    if (this.#isDue(group, share, true)) this.#lull.add(group.id)
+    else this.#idle.add(group.id)
   }
 
   /**
@@ -272,22 +207,16 @@ export class Snapshotter {
     return log.groupsToCompact(bytes / 2).length > 0 ? pinning : cheap
   }
 
-  /**
-   * Whether the group needs a snapshot. While a backlog grows, a snapshot would only copy its messages from the log. So
-   * the group waits until the backlog is at most half of what it has on disk, and is no longer being worked off.
-   */
-  #isDue(group: Group, share: number, isLull = false): boolean {
+  #decide(group: Group, share: number, asked?: GroupFacts['demand']): SnapshotDecision {
     const { core, applied, machine } = group
-    const taken = this.#newest(group)
-    const logged = core.bytes(taken.index, applied.index)
-    const part = taken.isEarly === true ? AFTER_LULL_PART : 1
-    const isLarge =
-      logged >= Math.max(share, (isLull ? LULL_PART : part) * taken.bytes) &&
-      taken.bytes + logged >= 2 * machine.backlogBytes &&
-      (isLull || logged >= part * Math.min((this.#limits.stretch ?? 1) * share, EXPANSION * machine.mapBytes))
-    const entries = part * Math.max(this.#limits.entriesBetween, taken.bytes / BYTES_OF_ENTRY)
-    const isDraining = this.#drains.isDraining(group)
-    return (isLarge && !isDraining) || applied.index - taken.index >= entries
+    const snapshot = this.#newest(group)
+    const demand = this.#damaged.has(group) ? 'damaged' : asked
+    const { mapBytes, backlogBytes } = machine
+    const logged = { bytes: core.bytes(snapshot.index, applied.index), entries: applied.index - snapshot.index }
+    const keepsCovered = snapshot.index > core.first.index
+    const isDraining = demand === undefined && this.#drains.isDraining(group)
+    const facts = { share, snapshot, logged, keepsCovered, mapBytes, backlogBytes, isDraining, demand } as const
+    return decideSnapshot(facts, this.#limits)
   }
 
   /**

@@ -15,14 +15,11 @@ import type {
   NodeEvent,
 } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
-import {
-  type CompactionLimits,
-  DEFAULT_COMPACTION,
-} from '../../../../../src/native/engine/cluster/snapshot/snapshotter.ts'
 import { MemoryLog } from '../../../../../src/native/engine/host/log/memory-log.ts'
 import type { SnapshotStore } from '../../../../../src/native/engine/host/log-device.ts'
 import { MemoryPieceStores } from '../../../../../src/native/engine/host/piece-files.ts'
 import type { Network } from '../../../../../src/native/engine/host/port.ts'
+import { type CompactionLimits, DEFAULT_COMPACTION } from '../../../../../src/native/engine/host/snapshot-policy.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../../../../src/native/engine/protocol/raft/config.ts'
 import type { ColdStore } from '../../../../../src/native/engine/records/cold-store.ts'
 import { connectChannels, type SimulatedChannel } from '../../../../../src/testing/simulation/world/client-channel.ts'

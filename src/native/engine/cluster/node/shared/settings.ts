@@ -3,11 +3,11 @@
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import type { Level } from '../../../../format/command/level.ts'
+import type { CompactionLimits } from '../../../host/snapshot-policy.ts'
 import type { MachineLimits } from '../../../machine/table/limits.ts'
 import type { RaftLimits, RaftTiming } from '../../../protocol/raft/config.ts'
 import type { HashSecret } from '../../../records/key-hash.ts'
 import type { BalanceLimits } from '../../member/balancer.ts'
-import type { CompactionLimits } from '../../snapshot/snapshotter.ts'
 
 export interface NodeSettings {
   readonly node: NodeId

@@ -3,14 +3,11 @@ import { TroupeError } from '../../../../../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../../../../../src/base/identity.ts'
 import type { Group } from '../../../../../../src/native/engine/cluster/group/group.ts'
 import { Portions } from '../../../../../../src/native/engine/cluster/snapshot/portions.ts'
-import {
-  DEFAULT_COMPACTION,
-  Snapshotter,
-  type SnapshotterPorts,
-} from '../../../../../../src/native/engine/cluster/snapshot/snapshotter.ts'
+import { Snapshotter, type SnapshotterPorts } from '../../../../../../src/native/engine/cluster/snapshot/snapshotter.ts'
 import type { LogDevice, SnapshotStore } from '../../../../../../src/native/engine/host/log-device.ts'
 import { MemoryPieceStores } from '../../../../../../src/native/engine/host/piece-files.ts'
 import { MemorySnapshots } from '../../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
+import { DEFAULT_COMPACTION } from '../../../../../../src/native/engine/host/snapshot-policy.ts'
 import { EventQueue } from '../../../../../../src/testing/simulation/world/event-queue.ts'
 import { TestCluster } from '../cluster.ts'
 import { RULES } from '../rules.ts'
@@ -130,7 +127,7 @@ test.each([
   },
 )
 
-test('a large group takes a snapshot in a lull once its log has a quarter of its size, and not while writes go on', {
+test('a large group takes a snapshot on an idle node once its log has a quarter of its size, and not while writes go on', {
   tags: 'long',
 }, async () => {
   const snapshots = new CountedSnapshots()
@@ -156,8 +153,11 @@ test('a large group takes a snapshot in a lull once its log has a quarter of its
 })
 
 test.each([
-  { isAway: false, what: 'takes its snapshot in a lull if all members are there' },
-  { isAway: true, what: 'takes no snapshot in a lull while a member is away, because that member will need the log' },
+  { isAway: false, what: 'takes its snapshot on an idle node if all members are there' },
+  {
+    isAway: true,
+    what: 'takes no snapshot on an idle node while a member is away, because that member will need the log',
+  },
 ])('a large group $what', { tags: 'long' }, async ({ isAway }) => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { snapshots: () => new MemorySnapshots(), compaction })
   await fill(cluster, 400, (at) => `key ${at}`, 20_000)
