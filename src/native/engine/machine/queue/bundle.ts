@@ -9,7 +9,7 @@ import type { QueueState } from './state.ts'
 
 export function sendAll(state: QueueState, reader: ByteReader, execution: CommandExecution): boolean {
   const { time, outcome, end } = execution
-  const message = readMessage(reader, time, undefined, state.isCorrected)
+  const message = readMessage(reader, time, undefined, state.behaviour.hasExtendedFormat)
   const bodies = [message.body]
   while (reader.at < end) expectRoom(bodies.push(readBody(reader)))
   expectEnd(reader, end)

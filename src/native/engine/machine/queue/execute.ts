@@ -32,7 +32,7 @@ export function executeCommand(
   const { outcome } = execution
   if (kind === QUEUE_COMMAND.send || kind === QUEUE_COMMAND.sendFlow || kind === QUEUE_COMMAND.startFlow) {
     const flow = kind === QUEUE_COMMAND.send ? undefined : readFlowHead(reader)
-    const message = readMessage(reader, execution.time, flow, state.isCorrected)
+    const message = readMessage(reader, execution.time, flow, state.behaviour.hasExtendedFormat)
     expectEnd(reader, execution.end)
     if (kind === QUEUE_COMMAND.startFlow && isStarted(state, message, execution)) return false
     if (execution.hasRoom) return sendMessage(state, message, execution)
@@ -111,7 +111,7 @@ function sendLarge(state: QueueState, reader: ByteReader, execution: CommandExec
   const { outcome, time } = execution
   const upload = reader.u53()
   const bytes = reader.u53()
-  const message = { ...readMessage(reader, time, undefined, state.isCorrected), upload }
+  const message = { ...readMessage(reader, time, undefined, state.behaviour.hasExtendedFormat), upload }
   expectEnd(reader, execution.end)
   if (message.mode === 'requeue')
     throw malformed("a message with a large payload cannot have the deduplication mode 'requeue'")
@@ -135,7 +135,7 @@ function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMi
   if (window === undefined) return 0
   const { id: present, successor } = window
   const slot = state.live.find(present)
-  if (isCheck) return message.mode === 'drop' || slot !== -1 || !state.isCorrected ? present : 0
+  if (isCheck) return message.mode === 'drop' || slot !== -1 || !state.behaviour.hasExactWindows ? present : 0
   if (message.mode === 'drop') {
     state.adopt(present, message.body)
     return present
@@ -149,7 +149,7 @@ function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMi
     return present
   }
   window.successor = undefined
-  if (state.isCorrected) {
+  if (state.behaviour.hasEditions) {
     const keepsTime = message.mode === 'replace' && message.flow === undefined && !state.isWaitingForChildren(slot)
     state.replace(slot, { ...message, due: keepsTime ? state.messages.dueOf(slot) : message.due }, time)
     if (message.mode === 'debounce') openWindow(state, message, present, time)
@@ -238,7 +238,7 @@ function slotOf(kind: number, state: QueueState, id: number): number {
   if (kind !== QUEUE_COMMAND.move) return state.findHeld(id)
   const slot = state.find(id)
   // A flow cannot be rescheduled before its children are done.
-  return state.isCorrected && slot !== -1 && state.isWaitingForChildren(slot) ? -1 : slot
+  return state.behaviour.tracksChildren && slot !== -1 && state.isWaitingForChildren(slot) ? -1 : slot
 }
 
 interface OnMessage extends Omit<Execution, 'mode'> {
@@ -280,7 +280,8 @@ function readMessageCommand(
       const due = reader.u53()
       return (slot) => {
         // The message would expire before it is due.
-        if (state.isLossless && due > time && due >= state.messages.expires.get(slot)) outcome.status = STATUS.conflict
+        if (state.behaviour.isLossless && due > time && due >= state.messages.expires.get(slot))
+          outcome.status = STATUS.conflict
         else state.move(slot, key === '' ? state.messages.keyOf(slot) : key, due, time)
       }
     }
@@ -325,7 +326,7 @@ function readQueueCommand(
   switch (kind) {
     case QUEUE_COMMAND.configure:
     case QUEUE_COMMAND.confirm: {
-      const settings = decodeSettings(reader, state.isCorrected)
+      const settings = decodeSettings(reader, state.behaviour.hasExtendedFormat)
       return () => (kind === QUEUE_COMMAND.confirm && state.hasRules ? 0 : configure(state, settings, time))
     }
     case QUEUE_COMMAND.pause: {
@@ -357,7 +358,7 @@ function readQueueCommand(
 function configure(state: QueueState, settings: QueueRules, time: LeaderMicros): number {
   const changed = state.configure(settings)
   // Delete expired dead letters at once: the next definition may keep them for longer again.
-  if (state.isCorrected) state.advance(time)
+  if (state.behaviour.expiresOnConfigure) state.advance(time)
   return changed
 }
 

@@ -4,7 +4,7 @@ import type { QueueCounts } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeChildLost } from '../../../format/command/child-loss.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
 import { encodeArrive, QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { HeldMessage, QueueView } from '../table/leader-view.ts'
@@ -25,6 +25,7 @@ import type { QueueContext } from './context.ts'
 import { executeCommand, purge, sendMessage } from './execute.ts'
 import type { CommandExecution, Execution } from './execution.ts'
 import { findDeduplicated } from './firing.ts'
+import { behaviourAt } from './levels.ts'
 import type { LeaderNotices } from './order.ts'
 import type { OutgoingMessage } from './read-message.ts'
 import { QueueRegistry } from './registry.ts'
@@ -188,7 +189,7 @@ export class QueueTable implements Table, QueueView {
     const state = known ?? this.#create(message.queue)
     if (state === undefined) return 0
     // The next sender or consumer is told that the queue has no rules yet.
-    if (known === undefined) state.hasRules = level < CORRECTED_LEVEL
+    if (known === undefined) state.hasRules = !behaviourAt(level).firesWithoutRules
     const outcome = { status: 0, revision: 0 }
     const replaced = findDeduplicated(state, message.replaces)
     if (replaced !== -1) state.finish(replaced, time, 'cancelled')
@@ -354,7 +355,7 @@ export class QueueTable implements Table, QueueView {
       if (reader.at !== end) throw malformed('an upload has bytes after its piece')
       checkPiece(offset, bytes.length)
       outcome.status = mode !== 'run' ? STATUS.unsupported : STATUS.ok
-      if (mode === 'run' && level >= CORRECTED_LEVEL) this.#uploads.makeRoomFor(upload, time)
+      if (mode === 'run' && behaviourAt(level).softensLimits) this.#uploads.makeRoomFor(upload, time)
       if (mode === 'run' && !this.#uploads.add(upload, offset, bytes, time)) outcome.status = STATUS.full
       return
     }
@@ -381,8 +382,8 @@ export class QueueTable implements Table, QueueView {
     execution.outcome = outcome
     execution.end = end
     execution.source = source
-    const isPromised = mode === 'apply' && level >= CORRECTED_LEVEL
-    const isCleanup = known === undefined && level >= CORRECTED_LEVEL && CLEANUPS.has(kind)
+    const isPromised = mode === 'apply' && behaviourAt(level).softensLimits
+    const isCleanup = known === undefined && behaviourAt(level).softensLimits && CLEANUPS.has(kind)
     execution.hasRoom = known !== undefined || isPromised || isCleanup || this.#hasRoom
     if (!executeCommand(kind, state, reader, execution) || isCleanup) return
     if (kind === QUEUE_COMMAND.configure && level < RULED_LEVEL) outcome.revision = 0

@@ -35,11 +35,11 @@ export function readMessage(
   reader: ByteReader,
   time: LeaderMicros,
   flow: Flow | undefined,
-  isCorrected: boolean,
+  isExtended: boolean,
 ): OutgoingMessage {
   const key = reader.text(KEY_LIMIT_BYTES)
   const flags = reader.u8()
-  if (flags > (isCorrected ? 7 : 3)) throw malformed(`a message has flags that this version does not know: ${flags}`)
+  if (flags > (isExtended ? 7 : 3)) throw malformed(`a message has flags that this version does not know: ${flags}`)
   const priority = readPriority(reader)
   const due = reader.u53()
   const expires = reader.u53()

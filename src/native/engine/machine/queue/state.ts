@@ -8,7 +8,6 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { parentsIn } from '../../../format/command/flow-parent.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import type { QueueContext } from './context.ts'
 import { DeadList } from './dead-list.ts'
@@ -17,6 +16,7 @@ import { NEW_QUEUE, type QueueFacts } from './facts.ts'
 import { isFiring } from './firing.ts'
 import { arrived, type Flow, flowNameOf, lost } from './flow.ts'
 import { IdList } from './ids.ts'
+import { behaviourAt, type QueueBehaviour } from './levels.ts'
 import { FLAG, Messages, type NewMessage } from './messages.ts'
 import { DeliveryOrder } from './order.ts'
 import { Parents } from './parents.ts'
@@ -94,14 +94,9 @@ export class QueueState implements QueueFacts {
     )
   }
 
-  /** Whether the entry that is being executed has a level that corrects mistakes of version 0.1.0. */
-  get isCorrected(): boolean {
-    return this.#context.level >= CORRECTED_LEVEL
-  }
-
-  /** Whether the entry that is being executed has a level that corrects mistakes of version 0.2.0. */
-  get isLossless(): boolean {
-    return this.#context.level >= LOSSLESS_LEVEL
+  /** The behaviour at the level of the entry that is being executed. */
+  get behaviour(): QueueBehaviour {
+    return behaviourAt(this.#context.level)
   }
 
   get removals(): QueueContext['removals'] {
@@ -120,7 +115,7 @@ export class QueueState implements QueueFacts {
   configure(settings: QueueRules): number {
     const { order, keyConcurrency, keyRate, deadKeepMs } = this.settings
     const changed = this.hasRules ? differing(this.settings, settings, QUEUE_SETTINGS) : 0
-    if (this.isCorrected && differing(this.settings, settings, RATES) !== 0) {
+    if (this.behaviour.storesRates && differing(this.settings, settings, RATES) !== 0) {
       this.spent.clear()
       this.order.renewRates()
     }
@@ -218,7 +213,7 @@ export class QueueState implements QueueFacts {
    * if the limit was lowered.
    */
   makeRoom(time: LeaderMicros): void {
-    let left = this.isCorrected ? DUE_LIMIT : 1
+    let left = this.behaviour.separatesOverflow ? DUE_LIMIT : 1
     for (; left > 0 && this.live.size >= this.settings.limit; left--) this.die(this.live.first(), 'overflow', time)
   }
 
@@ -230,7 +225,7 @@ export class QueueState implements QueueFacts {
     const isCancelled = end === 'cancelled'
     if (isCancelled) {
       this.order.revoke(slot)
-      if (this.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
+      if (this.behaviour.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
     } else {
       this.#spend(slot, time)
       this.#count('acknowledged')
@@ -240,7 +235,7 @@ export class QueueState implements QueueFacts {
     this.#remove(slot)
     if (successor === undefined) return
     if (!isCancelled) this.#follow(successor, time)
-    else if (this.isCorrected) this.#parents.tellRemoved(parentsIn(successor.body), 0)
+    else if (this.behaviour.tracksChildren) this.#parents.tellRemoved(parentsIn(successor.body), 0)
   }
 
   /**
@@ -248,7 +243,7 @@ export class QueueState implements QueueFacts {
    * queue, which was full and dropped the handled one to make room. Returns false if there is no such dead letter.
    */
   finishDropped(edition: number): boolean {
-    const slot = this.isCorrected ? this.dead.find(this.#editions.get(edition) ?? edition) : -1
+    const slot = this.behaviour.separatesOverflow ? this.dead.find(this.#editions.get(edition) ?? edition) : -1
     if (slot === -1) return false
     this.#tellParents(slot, false)
     this.#removeDead(slot)
@@ -283,7 +278,7 @@ export class QueueState implements QueueFacts {
    * a child of a flow, the flow now waits for message `id`.
    */
   adopt(id: number, body: Uint8Array): void {
-    const parents = this.isCorrected ? parentsIn(body) : []
+    const parents = this.behaviour.tracksChildren ? parentsIn(body) : []
     if (parents.length === 0) return
     const slot = this.locate(id)
     if (slot === -1) {
@@ -323,14 +318,16 @@ export class QueueState implements QueueFacts {
   #delay(slot: number, delay: number, time: LeaderMicros): void {
     const { messages } = this
     const isFree =
-      this.isCorrected && isFiring(messages, slot) && !this.#context.isOrdered(this.name, messages.keyOf(slot))
+      this.behaviour.letsFiringsPass &&
+      isFiring(messages, slot) &&
+      !this.#context.isOrdered(this.name, messages.keyOf(slot))
     const flags = delay === 0 ? 0 : isFree ? FLAG.delayed : FLAG.delayed | FLAG.retried
     this.#shift(slot, Math.min(time + delay, Number.MAX_SAFE_INTEGER), flags)
   }
 
   reject(slot: number, reason: Death, error: Uint8Array, time: LeaderMicros): void {
     // The reason `rejected` means that a handler ran and failed.
-    if (this.isCorrected && reason === 'rejected') {
+    if (this.behaviour.countsRejection && reason === 'rejected') {
       this.messages.attempts.set(slot, this.messages.attempts.get(slot) + 1)
     }
     this.#count('failed')
@@ -342,7 +339,7 @@ export class QueueState implements QueueFacts {
   move(slot: number, key: string, due: LeaderMicros, time: LeaderMicros): void {
     this.order.revoke(slot)
     this.order.remove(slot)
-    if (this.isCorrected) this.#renew(slot, time)
+    if (this.behaviour.hasEditions) this.#renew(slot, time)
     this.messages.rename(slot, key)
     this.#shift(slot, Math.max(due, time), due > time ? FLAG.delayed : 0)
   }
@@ -363,8 +360,8 @@ export class QueueState implements QueueFacts {
     messages.setFlags(slot, FLAG.dead)
     messages.detail(slot, { death: DEATHS.indexOf(reason) + 1, died: time })
     this.restoreDead(slot)
-    if (this.isCorrected) this.#parents.tellDead(this.#parents.of(slot), slot, reason)
-    const bounded = this.isCorrected ? this.#surplus : this.dead
+    if (this.behaviour.tracksChildren) this.#parents.tellDead(this.#parents.of(slot), slot, reason)
+    const bounded = this.behaviour.separatesOverflow ? this.#surplus : this.dead
     while (bounded.size > this.settings.limit) {
       this.forget(bounded.first(), time)
       this.dropped++
@@ -385,8 +382,9 @@ export class QueueState implements QueueFacts {
 
   /** Deletes a dead letter. Its deduplication id is free again: a duplicate would stand for work that never happens. */
   forget(slot: number, time: LeaderMicros): void {
-    if (this.isLossless) this.windows.ended(this.messages.deduplication.get(slot), this.messages.idOf(slot), true)
-    if (this.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
+    if (this.behaviour.isLossless)
+      this.windows.ended(this.messages.deduplication.get(slot), this.messages.idOf(slot), true)
+    if (this.behaviour.isLossless) this.removals.add(this.name, this.messages.idOf(slot), time)
     this.#tellParents(slot, true)
     this.#removeDead(slot)
     this.#remove(slot)
@@ -405,7 +403,7 @@ export class QueueState implements QueueFacts {
     const deduplication = messages.deduplication.get(slot)
     this.#removeDead(slot)
     // Open the deduplication window again, for as long as the message exists.
-    if (this.isCorrected && deduplication !== '' && this.windows.get(deduplication) === undefined)
+    if (this.behaviour.hasExactWindows && deduplication !== '' && this.windows.get(deduplication) === undefined)
       this.windows.open(deduplication, id, NEVER)
     messages.detail(slot, { death: 0, died: 0 })
     messages.attempts.set(slot, 0)
@@ -424,7 +422,7 @@ export class QueueState implements QueueFacts {
       else if (messages.expires.get(slot) <= time) this.die(slot, 'expired', time)
       else this.#shift(slot, messages.dueOf(slot), 0)
     }
-    this.windows.advance(time, (id) => this.isCorrected && this.live.find(id) !== -1)
+    this.windows.advance(time, (id) => this.behaviour.hasExactWindows && this.live.find(id) !== -1)
     this.results.advance(time)
     this.spent.advance(time)
   }
@@ -465,7 +463,7 @@ export class QueueState implements QueueFacts {
   }
 
   #tellParents(slot: number, isRemoved: boolean): void {
-    if (!this.isCorrected) return
+    if (!this.behaviour.tracksChildren) return
     if (isRemoved) this.#parents.tellRemoved(this.#parents.of(slot), this.messages.idOf(slot))
     else this.#parents.tellDone(slot)
   }
@@ -481,7 +479,7 @@ export class QueueState implements QueueFacts {
   /** Counts a settled delivery towards rate limits. */
   #spend(slot: number, time: LeaderMicros): void {
     const { rate, ratePeriodMs, keyRate, keyRatePeriodMs } = this.settings
-    if ((rate === NEVER && keyRate === NEVER) || !this.isCorrected) return
+    if ((rate === NEVER && keyRate === NEVER) || !this.behaviour.storesRates) return
     const key = this.messages.keyOf(slot)
     if (rate !== NEVER) this.spent.spend('', time, rate, ratePeriodMs * 1000)
     if (keyRate !== NEVER && key !== '') this.spent.spend(key, time, keyRate, keyRatePeriodMs * 1000)

@@ -5,16 +5,10 @@ import { decodeHeaders, encodeHeaders } from '../../../../base/binary/headers.ts
 import { Heap } from '../../../../base/collection/heap.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
-import {
-  FIRING_HEADER,
-  JUST_PASSED_MICROS,
-  PATIENCE_MICROS,
-  PLAN_LIMIT,
-  PUNCTUAL_MICROS,
-} from '../../../../contract/model/rules.ts'
+import { FIRING_HEADER, JUST_PASSED_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import {
   decodeDefinition,
   decodeOverlap,
@@ -30,13 +24,12 @@ import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { expectVersion } from '../table/version.ts'
 import { OF_THE_PAST, Schedule } from './entry.ts'
+import { behaviourAt, type ScheduleBehaviour } from './levels.ts'
 
 const VERSION = 1
 /** The format of a schedule with fields that version 0.1.0 does not know. */
 const EXTENDED_VERSION = 2
 const NEVER: LeaderMicros = Number.POSITIVE_INFINITY
-/** Maximum bytes that follow the schedule's id in the id of a firing. */
-const FIRING_TIME_BYTES = 17
 const MOST_PAGE_ENTRIES = 1000
 const MOST_PAGE_BYTES = 1024 * 1024
 /** The approximate size of a schedule's status without its variable fields. */
@@ -120,7 +113,7 @@ export class ScheduleTable implements Table, ScheduleView {
 
   advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
     this.#level = level
-    this.#fireAll(this.#takeDue(time), time, this.#isCorrected ? PATIENCE_MICROS : PUNCTUAL_MICROS)
+    this.#fireAll(this.#takeDue(time), time, this.#behaviour.patience)
   }
 
   /**
@@ -153,8 +146,8 @@ export class ScheduleTable implements Table, ScheduleView {
     for (const schedule of due.sort((a, b) => compareKeys(a.key, b.key))) this.#place(schedule, time)
   }
 
-  get #isCorrected(): boolean {
-    return this.#level >= CORRECTED_LEVEL
+  get #behaviour(): ScheduleBehaviour {
+    return behaviourAt(this.#level)
   }
 
   freeze(): FrozenTable {
@@ -188,26 +181,25 @@ export class ScheduleTable implements Table, ScheduleView {
   #set({ kind, reader, end, time, outcome }: Task): void {
     const overlap = kind === SCHEDULE_COMMAND.schedulePut ? decodeOverlap(reader) : undefined
     const queue = readQueue(reader)
-    // The id of a firing is a deduplication id, whose length is limited too.
-    const id = reader.text(this.#isCorrected ? KEY_LIMIT_BYTES - FIRING_TIME_BYTES : KEY_LIMIT_BYTES)
+    const id = reader.text(this.#behaviour.idLimitBytes)
     const definition = decodeDefinition(reader, overlap)
     expectEnd(reader, end)
     const present = this.#schedules.get(scheduleKey(queue, id))
     outcome.status = STATUS.ok
     outcome.revision = present?.generation ?? 0
     if (present?.isDefinedAs(definition)) return
-    const ended = this.#isCorrected ? this.#ended.size : 0
+    const ended = this.#behaviour.keepsEnded ? this.#ended.size : 0
     if (present === undefined && this.#schedules.size - ended >= this.#limits.schedules) {
       outcome.status = STATUS.full
       return
     }
     const schedule = present ?? this.#add(new Schedule(queue, id, definition))
     const generation = this.#services.revise(time)
-    const goesOn = this.#isCorrected && present?.adjust(definition, generation, time)
+    const goesOn = this.#behaviour.tracksPassedTimes && present?.adjust(definition, generation, time)
     if (!goesOn) {
       schedule.define(definition)
       schedule.begin(generation, time)
-      if (this.#isCorrected) schedule.skipPast(time)
+      if (this.#behaviour.tracksPassedTimes) schedule.skipPast(time)
     }
     this.#place(schedule, time)
     outcome.revision = schedule.generation
@@ -238,13 +230,13 @@ export class ScheduleTable implements Table, ScheduleView {
     if (paused > 1) throw malformed(`the pause of a schedule must be 0 or 1, got ${paused}`)
     outcome.status = schedule === undefined ? STATUS.absent : STATUS.ok
     outcome.revision = schedule?.generation ?? 0
-    if (schedule === undefined || (schedule.ended > 0 && !this.#isCorrected)) return
+    if (schedule === undefined || (schedule.ended > 0 && !this.#behaviour.keepsEnded)) return
     schedule.isPaused = paused === 1
     this.version++
     // An ended schedule can be paused too: if it gets new times, it fires only after it was resumed.
     if (schedule.ended > 0) return
     // When the schedule is resumed, the times that passed during the pause are due. The option `missed` decides which of them fire.
-    if (this.#isCorrected && schedule.nextAt <= time) this.#fireAll([schedule], time, PUNCTUAL_MICROS)
+    if (this.#behaviour.tracksPassedTimes && schedule.nextAt <= time) this.#fireAll([schedule], time, PUNCTUAL_MICROS)
     else this.#place(schedule, time)
   }
 
@@ -289,7 +281,7 @@ export class ScheduleTable implements Table, ScheduleView {
     schedule.ended = this.#services.revise(time)
     schedule.endedEntry = this.#ended.add(schedule, schedule.ended)
     // Keep recently ended schedules: one that is set again must be recognised, or it would fire twice.
-    const through = this.#isCorrected ? time - 2 * JUST_PASSED_MICROS : NEVER
+    const through = this.#behaviour.keepsEnded ? time - 2 * JUST_PASSED_MICROS : NEVER
     while (this.#ended.size > this.#limits.endedSchedules && this.#ended.lowest <= through) {
       const oldest = this.#ended.peek()
       if (oldest === undefined) return

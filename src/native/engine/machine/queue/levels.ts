@@ -1,0 +1,57 @@
+/**
+ * The results of queue commands that differ between the levels of log entries. A node must execute an old entry as the
+ * version did that wrote it, or its replicas would differ. See docs/decisions/0017-log-entries-have-a-level.md.
+ */
+
+import { CORRECTED_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+
+export interface QueueBehaviour {
+  /** Whether commands may have the flags and rules that version 0.1.0 does not know. */
+  readonly hasExtendedFormat: boolean
+  /** Whether a flow learns of each child that ends, and cannot be rescheduled before. */
+  readonly tracksChildren: boolean
+  /** Whether a message that is replaced or moved keeps its id, and gets a new edition. */
+  readonly hasEditions: boolean
+  /** Whether settled deliveries count towards rate limits, so that a new leader knows of them. */
+  readonly storesRates: boolean
+  /** Whether a full queue drops all messages above its limit, and keeps the dead letters of other causes. */
+  readonly separatesOverflow: boolean
+  /** Whether a deduplication id is in use exactly while its window is open or its message lives. */
+  readonly hasExactWindows: boolean
+  readonly countsRejection: boolean
+  /** Whether later firings of a schedule overtake one that waits for its retry. */
+  readonly letsFiringsPass: boolean
+  readonly expiresOnConfigure: boolean
+  /** Whether the limit of queues spares cleanups and checked transactions, and old uploads make room for new ones. */
+  readonly softensLimits: boolean
+  /** Whether a queue that a schedule creates has no rules yet. */
+  readonly firesWithoutRules: boolean
+  /** Whether callers learn of removed messages, and no message is moved beyond its expiry. */
+  readonly isLossless: boolean
+}
+
+function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour {
+  return {
+    hasExtendedFormat: isCorrected,
+    tracksChildren: isCorrected,
+    hasEditions: isCorrected,
+    storesRates: isCorrected,
+    separatesOverflow: isCorrected,
+    hasExactWindows: isCorrected,
+    countsRejection: isCorrected,
+    letsFiringsPass: isCorrected,
+    expiresOnConfigure: isCorrected,
+    softensLimits: isCorrected,
+    firesWithoutRules: isCorrected,
+    isLossless,
+  }
+}
+
+const VERSION_0_1 = behaviourOf(false, false)
+const VERSION_0_2 = behaviourOf(true, false)
+const PRESENT = behaviourOf(true, true)
+
+export function behaviourAt(level: Level): QueueBehaviour {
+  if (level >= LOSSLESS_LEVEL) return PRESENT
+  return level >= CORRECTED_LEVEL ? VERSION_0_2 : VERSION_0_1
+}
