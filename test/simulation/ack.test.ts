@@ -67,7 +67,7 @@ test('a write for the leader takes effect if the followers return in time, and i
 
 test("a write for the leader waits for the leader's disk", async () => {
   const { scene, map, computer } = await begin()
-  scene.cluster.slowDisk(scene.leader, 100)
+  scene.cluster.storageOf(scene.leader).slowDown(100)
   scene.split([scene.leader])
   // Reads keep the leader busy, so that it has many chances to answer too early.
   for (let ms = 1; ms < 100; ms++) computer.at(computer.now() + ms, () => void map.get('a').catch(() => undefined))
@@ -109,7 +109,8 @@ test.each([
 test.each(['leader', 'follower'])('a write for all replicas waits for the slow disk of the %s', async (slow) => {
   const { scene, map } = await begin()
   await scene.settled(map.set('a', 0))
-  for (const node of slow === 'leader' ? [scene.leader] : scene.followers.slice(1)) scene.cluster.slowDisk(node, 200)
+  for (const node of slow === 'leader' ? [scene.leader] : scene.followers.slice(1))
+    scene.cluster.storageOf(node).slowDown(200)
   expect(await durationOf(scene, () => map.set('a', 1, ALL))).toBeGreaterThan(100)
 })
 

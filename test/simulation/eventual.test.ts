@@ -172,7 +172,7 @@ describe('an eventually consistent map on three nodes', () => {
       ['n3', 'n4', 'n5'],
     ] as [NodeId[], NodeId[]]
     const links = some.flatMap((one) => others.flatMap((other) => [[one, other] as const, [other, one] as const]))
-    for (const [from, to] of links) scene.cluster.cut(from, to)
+    for (const [from, to] of links) scene.cluster.network.cut(from, to)
     await scene.pass(5000)
     for (const node of [...some, ...others]) {
       const troupe = at(node)
@@ -186,7 +186,7 @@ describe('an eventually consistent map on three nodes', () => {
         await scene.pass(10)
       }
     }
-    for (const [from, to] of links) scene.cluster.heal(from, to)
+    for (const [from, to] of links) scene.cluster.network.heal(from, to)
     await scene.pass(5000)
     scene.cluster.checkDigests()
     expect(scene.cluster.failure).toBeUndefined()

@@ -59,7 +59,7 @@ test('the full disk of a follower refuses all kinds of writes and is reported, u
   expect(findProblems({ status, events: [], queues: [] })).toMatchObject([{ code: 'DISK_FULL' }])
   expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: false })
 
-  scene.cluster.mendDisk(follower)
+  scene.cluster.storageOf(follower).mend()
   await scene.pass(2000)
   expect(await writeAll()).toEqual(['done', 'done', 'done'])
   expect(scene.events.map(({ type }) => type).filter((type) => type.startsWith('disk'))).toEqual([
@@ -114,7 +114,7 @@ test('a node that has lost its reserve on a full disk serves reads, and writes a
     outcome = await outcomeOf(scene, troupe.map(files).delete('x'.repeat(1000), { timeout: 3000 }))
   expect(outcome).not.toBe('done')
   expect((await scene.settled(troupe.map(files).get('0')))?.value).toBe(VALUE)
-  scene.cluster.mendDisk(scene.leader)
+  scene.cluster.storageOf(scene.leader).mend()
   await scene.pass(3000)
   await write(scene, troupe, 2)
 })
@@ -151,7 +151,7 @@ test('a program that starts on a full disk reads and deletes entities', async ()
 
 test('a node with a reserve still stops when a sync fails', async () => {
   const { scene, troupe } = await begin({ nodes: 1 })
-  scene.cluster.failDisk(scene.leader)
+  scene.cluster.storageOf(scene.leader).failNext()
   await expect(write(scene, troupe, 1)).rejects.toMatchObject({ code: 'DISK_FAILED' })
 })
 

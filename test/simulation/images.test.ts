@@ -268,7 +268,7 @@ test('the disk of a node does not grow while its cold map is overwritten, and th
 test('a node whose disk is full gives up its image and its cold files, and starts from its snapshot', async () => {
   await begin()
   await stop(ALONE)
-  scene.cluster.fillDisk(ALONE, 0)
+  scene.cluster.storageOf(ALONE).leaveRoom(0)
   expect(await start(ALONE)).toEqual(['snapshot'])
   await expectData()
 })
@@ -280,7 +280,7 @@ test('a node that has stopped because its image left no room for a snapshot goes
   await scene.pass(3000)
   chill()
   await scene.pass(5000)
-  scene.cluster.fillDisk(ALONE, 875_000)
+  scene.cluster.storageOf(ALONE).leaveRoom(875_000)
   for (let round = 0; round < 100 && scene.cluster.isRunning(ALONE); round++) {
     const writes = Array.from({ length: 20 }, () => troupe.map(texts).set('k0', 'x'.repeat(1000), { timeout: 500 }))
     await Promise.all([Promise.allSettled(writes), scene.pass(1000)])

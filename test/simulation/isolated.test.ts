@@ -27,14 +27,14 @@ test('when a follower that was cut off for a minute returns, it causes no electi
   expect([cutOff.length, others.length]).toEqual([1, 2])
   for (const node of cutOff)
     for (const other of others) {
-      cluster.cut(node, other)
-      cluster.cut(other, node)
+      cluster.network.cut(node, other)
+      cluster.network.cut(other, node)
     }
   await writeFor(60)
   for (const node of cutOff)
     for (const other of others) {
-      cluster.heal(node, other)
-      cluster.heal(other, node)
+      cluster.network.heal(node, other)
+      cluster.network.heal(other, node)
     }
   await writeFor(20)
   expect(await scene.settled(Promise.all(written))).toHaveLength(800)

@@ -16,9 +16,9 @@ describe('a leader that cannot do its work', () => {
     const { troupe } = scene.application()
     const { leader } = scene
     // After a slow sync, another thread waits for the disk, so the node can still send messages.
-    scene.cluster.slowDisk(leader, 400)
+    scene.cluster.storageOf(leader).slowDown(400)
     await scene.settled(troupe.map(values).set('k', 'before'))
-    scene.cluster.slowDisk(leader, FOR_EVER)
+    scene.cluster.storageOf(leader).slowDown(FOR_EVER)
     await scene.settled(troupe.map(values).set('k', 'after'))
     await scene.pass(4000)
     expect(scene.cluster.status(scene.followers[0] ?? leader)?.groups.map((group) => group.leader)).not.toContain(
@@ -36,7 +36,7 @@ describe('a leader that cannot do its work', () => {
     await writeEverywhere()
     await scene.pass(1000)
     const { leader } = scene
-    for (const node of scene.followers) scene.cluster.cut(node, leader)
+    for (const node of scene.followers) scene.cluster.network.cut(node, leader)
     const began = scene.now
     await writeEverywhere()
     expect(scene.now - began).toBeLessThan(3000)
@@ -65,7 +65,7 @@ describe('a leader that cannot do its work', () => {
     const preferred = scene.leader
     await scene.restart(preferred, 5000)
     await scene.pass(1000)
-    scene.cluster.slowDisk(preferred, FOR_EVER)
+    scene.cluster.storageOf(preferred).slowDown(FOR_EVER)
     await scene.pass(60_000)
     for (let second = 0; second < 20; second++) {
       const { receipt } = await scene.settled(troupe.map(values).set('k', 'after', { timeout: 2500 }))
@@ -131,8 +131,8 @@ describe('a follower', () => {
     const { troupe } = scene.application()
     const { leader } = scene
     const [slow = leader] = scene.followers
-    for (const node of scene.cluster.nodes) scene.cluster.fillDisk(node, 12 * 2 ** 20)
-    scene.cluster.slowLink(leader, slow, 500)
+    for (const node of scene.cluster.nodes) scene.cluster.storageOf(node).leaveRoom(12 * 2 ** 20)
+    scene.cluster.network.slowDown(leader, slow, 500)
     for (let at = 0; at < 500; at++) await scene.settled(troupe.map(values).set(`${at % 10}`, 'x'.repeat(50_000)))
     expect(scene.cluster.isRunning(leader)).toBe(true)
     scene.close()
@@ -149,7 +149,7 @@ describe('a follower', () => {
     for (let at = 0; at < 40; at++) await scene.settled(troupe.map(values).set(`${at}`, 'x'.repeat(100_000)))
     await scene.settled(troupe.map(values).set('tea', 'new'))
     await scene.pass(60_000)
-    scene.cluster.slowLink(leader, late, 5000)
+    scene.cluster.network.slowDown(leader, late, 5000)
     scene.cluster.restart(late)
     const { troupe: near } = scene.application([late])
     const found: unknown[] = []

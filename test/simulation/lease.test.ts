@@ -16,8 +16,8 @@ test.each(PHASES)(
     await scene.pass(3000 + phase)
     expect(lock.signal.aborted).toBe(false)
     for (const follower of followers) {
-      scene.cluster.cut(leader, follower)
-      scene.cluster.cut(follower, leader)
+      scene.cluster.network.cut(leader, follower)
+      scene.cluster.network.cut(follower, leader)
     }
     expect((await scene.settled(next)).token).toBeGreaterThan(lock.token)
     expect(lock.signal.reason).toMatchObject({ code: 'LEASE_LOST' })

@@ -20,8 +20,8 @@ test('when five programs try at the same time to register an actor under one nam
       cluster.nodes.filter((other) => other !== node).map((other) => [node, other] as const),
     )
     for (const [node, other] of pairs) {
-      cluster.cut(node, other)
-      cluster.cut(other, node)
+      cluster.network.cut(node, other)
+      cluster.network.cut(other, node)
     }
     const tries = programs.map((troupe, at) => troupe.actors.register('worker', actors[at] as never, { timeout: 8000 }))
     const ends = await scene.settled(Promise.allSettled(tries))
@@ -30,8 +30,8 @@ test('when five programs try at the same time to register an actor under one nam
     expect(winners[0]?.token).toBeGreaterThan(last)
     last = winners[0]?.token ?? last
     for (const [node, other] of pairs) {
-      cluster.heal(node, other)
-      cluster.heal(other, node)
+      cluster.network.heal(node, other)
+      cluster.network.heal(other, node)
     }
     await scene.settled(Promise.all(actors.map((actor) => actor.stop())))
     await scene.pass(5000)

@@ -61,8 +61,8 @@ test('an isolated leader whose clock is slow answers no read once the other node
   const done = Promise.all([write(), read()])
   await scene.pass(1000)
   for (const other of followers) {
-    cluster.cut(leader, other)
-    cluster.cut(other, leader)
+    cluster.network.cut(leader, other)
+    cluster.network.cut(other, leader)
   }
   const before = written
   await scene.pass(6000)

@@ -6,9 +6,9 @@ import { crdt, defineMap, defineQueue, type Troupe } from '../../src/index.ts'
 import { replaceDamagedCharter } from '../../src/native/engine/cluster/node/join/charter.ts'
 import { planRecovery, type Recovery } from '../../src/native/engine/cluster/rescue/recovery-plan.ts'
 import { examineDirectory, openData } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
-import { CharterFile } from '../../src/native/engine/host/directory/charter-file.ts'
+import { CharterFile } from '../../src/native/engine/host/directory/data-directory.ts'
 import { LOCAL_GROUP } from '../../src/native/engine/host/local-log.ts'
-import { toPromise } from '../../src/native/engine/host/to-promise.ts'
+import { toPromise } from '../../src/native/engine/host/port.ts'
 import { ORIGIN } from '../../src/native/engine/protocol/core.ts'
 import { Scene } from './scene.ts'
 
@@ -133,8 +133,8 @@ test.each(
     await scene.settled(troupe.cluster.split(events, 'm'))
     if (type === 'split') await scene.settled(troupe.cluster.merge(events, 'm'))
     await scene.pass(3000)
-    cluster.cut(node, far)
-    cluster.cut(far, node)
+    cluster.network.cut(node, far)
+    cluster.network.cut(far, node)
     await scene.settled(troupe[`${type}Map`](events, 'm', { timeout: 1500 }).catch(() => {}))
     await scene.pass(500)
     for (const other of cluster.nodes) cluster.crash(other)

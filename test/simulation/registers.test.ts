@@ -174,7 +174,7 @@ describe('Paxos registers in a cluster', () => {
     const [slow = leader] = scene.followers
     const { troupe } = scene.application([leader])
     const map = troupe.map(defineMap<string>('texts', { consensus: 'paxos' }))
-    scene.cluster.slowLink(leader, slow, 500)
+    scene.cluster.network.slowDown(leader, slow, 500)
     for (let at = 0; at < 200; at++) await scene.settled(map.set(String(at % 10), 'x'.repeat(60_000)))
     await scene.settled(troupe.map(defineMap<number>('numbers')).set('a', 1))
     await scene.pass(10_000)

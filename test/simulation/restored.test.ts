@@ -105,7 +105,7 @@ test('if the disk of a follower is replaced by an older copy, its leader may sti
   await write(0, 10)
   cluster.backUp(node)
   scene.split([other])
-  cluster.slowDisk(leader, 1000)
+  cluster.storageOf(leader).slowDown(1000)
   const { troupe } = scene.application([leader])
   const written = troupe.map(map).set('k10', 10)
   await scene.pass(300)
@@ -114,7 +114,7 @@ test('if the disk of a follower is replaced by an older copy, its leader may sti
   cluster.restore(node)
   // The leader's own disk has the entry only when the node runs again, which does not know yet that its disk is older.
   await scene.settled(written)
-  cluster.slowDisk(leader, 0)
+  cluster.storageOf(leader).slowDown(0)
   scene.split([node, other], false)
   scene.split([node], false)
   await scene.pass(6000)
@@ -133,7 +133,7 @@ test('if a shard was created after the directory of a node was copied, the resto
   // The other nodes delete the beginnings of their logs, so the restored one gets a snapshot of the shard map.
   await write(0, 600)
   await scene.pass(3000)
-  cluster.slowDisk(other, 60_000)
+  cluster.storageOf(other).slowDown(60_000)
   await scene.settled(troupe.map(events).set('b', 2))
   cluster.crash(node)
   cluster.restore(node)
@@ -141,7 +141,7 @@ test('if a shard was created after the directory of a node was copied, the resto
   // Only the leader still has the last write, and it is away. The other two must wait for it.
   cluster.crash(leader)
   cluster.crash(other)
-  cluster.slowDisk(other, 0)
+  cluster.storageOf(other).slowDown(0)
   cluster.restart(other)
   await scene.pass(6000)
   cluster.restart(leader)

@@ -105,8 +105,8 @@ export class Scene {
     const others = cluster.nodes.filter((node) => !side.includes(node))
     for (const [one, other] of side.flatMap((node) => others.map((far) => [node as NodeId, far] as const))) {
       for (const [from, to] of [[one, other] as const, [other, one] as const]) {
-        if (isCut) cluster.cut(from, to)
-        else cluster.heal(from, to)
+        if (isCut) cluster.network.cut(from, to)
+        else cluster.network.heal(from, to)
       }
     }
   }

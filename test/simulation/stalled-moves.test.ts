@@ -28,8 +28,8 @@ async function metaLeader(): Promise<NodeId> {
 }
 
 function cut(one: NodeId, other: NodeId): void {
-  scene.cluster.cut(one, other)
-  scene.cluster.cut(other, one)
+  scene.cluster.network.cut(one, other)
+  scene.cluster.network.cut(other, one)
 }
 
 /** All nodes, beginning with the leader of the meta group. */
@@ -85,7 +85,7 @@ const DIRECTIONS = LINKS.flatMap(([one, other]) => [[one, other] as const, [othe
 
 test.each(DIRECTIONS)('merges end while nothing gets from %s to %s', async (from, to) => {
   await begin({}, ['g', 'm', 't'])
-  scene.cluster.cut(from, to)
+  scene.cluster.network.cut(from, to)
   for (const key of ['t', 'm', 'g']) {
     await scene.settled(troupe.cluster.merge(events, key, { timeout: 20_000 }))
     expect(await failingNodes(key)).toEqual([])

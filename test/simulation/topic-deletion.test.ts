@@ -67,10 +67,10 @@ test('a consumer group that reads a topic while it is deleted then reads the new
   const reading = read(topic, 8)
   // The members join just after the deletion has begun, and read before the nodes find a way around the cut.
   await scene.pass(20)
-  for (const [from, to] of [[records, group] as const, [group, records] as const]) cluster.cut(from, to)
+  for (const [from, to] of [[records, group] as const, [group, records] as const]) cluster.network.cut(from, to)
   const deletion = topicAdmin.delete(topic.name, { timeout: 60_000 })
   expect(await scene.settled(reading)).toEqual([0, 1, 2, 3, 4, 5, 6, 7])
-  for (const [from, to] of [[records, group] as const, [group, records] as const]) cluster.heal(from, to)
+  for (const [from, to] of [[records, group] as const, [group, records] as const]) cluster.network.heal(from, to)
   await scene.settled(deletion)
   await publish(topic, 100, 110)
   expect(await scene.settled(read(topic, 10))).toEqual([100, 101, 102, 103, 104, 105, 106, 107, 108, 109])

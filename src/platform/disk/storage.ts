@@ -8,21 +8,24 @@ import type { TroupeError } from '../../base/error.ts'
 import type { GroupId, NodeId } from '../../base/identity.ts'
 import { acceptLoss, decodeCharter, replaceDamagedCharter } from '../../native/engine/cluster/node/join/charter.ts'
 import type { CharterStore } from '../../native/engine/cluster/node/shared/ports.ts'
-import { catchDiskError } from '../../native/engine/host/catch-disk-error.ts'
 import { ImageFiles, makeRoomAfter } from '../../native/engine/host/cold/image-files.ts'
-import { describeLoss } from '../../native/engine/host/describe-loss.ts'
-import { CharterFile } from '../../native/engine/host/directory/charter-file.ts'
-import { claimDirectory, nameFile, readIdentity, saltsOf } from '../../native/engine/host/directory/data-directory.ts'
+import {
+  CharterFile,
+  claimDirectory,
+  nameFile,
+  readIdentity,
+  saltsOf,
+} from '../../native/engine/host/directory/data-directory.ts'
+import { catchDiskError } from '../../native/engine/host/disk-full.ts'
 import type { ReportRepair } from '../../native/engine/host/doubled-file.ts'
 import { MemoryLog } from '../../native/engine/host/log/memory-log.ts'
 import { type LogOptions, openLog } from '../../native/engine/host/log/write-ahead-log.ts'
-import type { LogDevice, SnapshotStore } from '../../native/engine/host/log-device.ts'
+import { describeLoss, type LogDevice, type SnapshotStore } from '../../native/engine/host/log-device.ts'
 import { MemoryPieceStores, PieceFiles, type PieceStores } from '../../native/engine/host/piece-files.ts'
-import type { Disk } from '../../native/engine/host/port.ts'
+import { type Disk, toPromise } from '../../native/engine/host/port.ts'
 import { Reserve } from '../../native/engine/host/reserve.ts'
 import { MemorySnapshots } from '../../native/engine/host/snapshot/memory-snapshots.ts'
 import { SnapshotFiles } from '../../native/engine/host/snapshot/snapshot-files.ts'
-import { toPromise } from '../../native/engine/host/to-promise.ts'
 import type { ColdStore } from '../../native/engine/records/cold-store.ts'
 import { shardsByGroup } from '../../native/format/sharding/shard-map.ts'
 import { RealClock } from '../system/clock.ts'

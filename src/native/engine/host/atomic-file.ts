@@ -1,9 +1,8 @@
 /** A small file that is replaced atomically and protected by a checksum. */
 
 import { TroupeError } from '../../../base/error.ts'
-import { catchDiskError } from './catch-disk-error.ts'
+import { catchDiskError, REMEDY } from './disk-full.ts'
 import type { Disk, Done } from './port.ts'
-import { REMEDY } from './remedy.ts'
 
 const MAGIC = 0x46505254 // 'TRPF'
 const HEAD = 16

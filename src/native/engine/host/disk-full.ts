@@ -1,4 +1,4 @@
-/** Tells a full disk from a broken one. */
+/** The errors of a disk: tells a full disk from a broken one, and names the remedy for a damaged file. */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 
@@ -27,3 +27,23 @@ export function catchLackOfRoom(write: () => void): TroupeError | undefined {
     throw error
   }
 }
+
+/** Runs `action` and returns the disk's error, or undefined on success. Any other error is a bug and is thrown. */
+export function catchDiskError(action: () => void): TroupeError | undefined {
+  try {
+    action()
+    return
+  } catch (error) {
+    if (isTroupeError(error)) return error
+    throw error
+  }
+}
+
+/** Tells how to restore a file that is damaged or missing. */
+export const RESTORE: string =
+  'Restore the file from a copy of the data directory that was made after the node last stopped. While ' +
+  'all other members of a cluster run, this one can also start from a copy of the whole directory that was made before ' +
+  'its last start: they bring it up to date.'
+
+/** Like {@link RESTORE}, for errors that leave all data as it was. */
+export const REMEDY: string = `No data was changed. ${RESTORE}`

@@ -2,8 +2,8 @@
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { AtomicFile, type AtomicFileKind } from './atomic-file.ts'
+import { REMEDY } from './disk-full.ts'
 import type { Disk, Done } from './port.ts'
-import { REMEDY } from './remedy.ts'
 
 /** Called when the copy of a file has to be used. */
 export type ReportRepair = (file: string) => void

@@ -100,3 +100,10 @@ export interface PeerHandler {
   /** Called when a frame has arrived. The handler may keep the bytes. */
   frame(from: NodeId, frame: Uint8Array): void
 }
+
+/** Starts an operation and resolves when its callback reports success, or rejects with its error. */
+export function toPromise(start: (done: Done) => void): Promise<void> {
+  return new Promise((resolve, reject) => {
+    start((error) => (error === undefined ? resolve() : reject(error)))
+  })
+}

@@ -1,12 +1,19 @@
-/** Keeps track of the slabs of one `ValueArena` that are on the disk. */
+/** Keeps track of the slabs of one `ValueArena` that are on the disk, and describes them for an image. */
 
 import { assert, required } from '../../../base/assert.ts'
 import type { Span } from '../../../base/binary/span.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
-import { beginsWith, HeadReader, type PackedHeads, packedBytes, packHeads, sharedBytesOf, touchHead } from './heads.ts'
-import { bitsBytesOf, hasBit, type SavedSlab, setBit, type UsedSlots } from './saved-slab.ts'
-import { classOf, LARGEST_SLOT_BYTES, stageOf } from './size-classes.ts'
-import { type Address, isLarge, REGIONS, SLOT_BITS, type Slab, slotOf } from './slab.ts'
+import {
+  type Address,
+  classOf,
+  isLarge,
+  LARGEST_SLOT_BYTES,
+  REGIONS,
+  SLOT_BITS,
+  type Slab,
+  slotOf,
+  stageOf,
+} from './slab.ts'
 
 /** Memory for the notes about slabs. */
 export interface NoteArena {
@@ -447,4 +454,155 @@ function rowOf(address: Address): number {
 /** The most values of a sparse slab. Free slots take memory for their heads, so a half would be too little. */
 function sparseValuesOf(slots: number): number {
   return ((2 * slots) / 3) | 0
+}
+
+/**
+ * The packed *heads* of a slab, from `start` on: the first bytes of each value, which stay in memory while the slab is on
+ * the disk. Heads are keys, and the keys of a map usually begin alike. So packed heads have the prefix that all of them
+ * share, and then the rest of each one.
+ */
+interface PackedHeads {
+  bytes: Uint8Array
+  start: number
+  headBytes: number
+  sharedBytes: number
+}
+
+/** The size of the buffers in which heads are put together. */
+const CHUNK_BYTES = 4096
+
+/** Returns the length of the prefix that the heads of a slab share. The slab must have a value. */
+function sharedBytesOf({ bytes, used, slotBytes, headBytes, free }: Slab): number {
+  const model = firstOf(free) * slotBytes
+  let shared = headBytes
+  for (let slot = 0; slot < used && shared > 0; slot++) {
+    let same = 0
+    while (same < shared && bytes[slot * slotBytes + same] === bytes[model + same]) same++
+    if (same < shared && !free.has(slot)) shared = same
+  }
+  return shared
+}
+
+function packedBytes(slots: number, { headBytes, sharedBytes }: Omit<PackedHeads, 'bytes' | 'start'>): number {
+  return sharedBytes + slots * (headBytes - sharedBytes)
+}
+
+function packHeads({ bytes, used, slotBytes, free }: Slab, heads: PackedHeads): void {
+  const { bytes: packed, headBytes, sharedBytes } = heads
+  const model = firstOf(free) * slotBytes
+  let end = heads.start
+  for (let at = 0; at < sharedBytes; at++) packed[end++] = bytes[model + at] ?? 0
+  for (let slot = 0; slot < used; slot++) {
+    for (let at = sharedBytes; at < headBytes; at++) packed[end++] = bytes[slot * slotBytes + at] ?? 0
+  }
+}
+
+/** Whether the head of a slot begins with a key, which is at most as long as a head. */
+function beginsWith(heads: PackedHeads, slot: number, { bytes: key, start: from, end }: Span): boolean {
+  const { bytes, start, sharedBytes } = heads
+  const rest = restOf(heads, slot)
+  for (let at = 0; at < end - from; at++) {
+    if (bytes[(at < sharedBytes ? start : rest) + at] !== key[from + at]) return false
+  }
+  return true
+}
+
+/** Loads a head into the processor's cache; see `Prefetch`. */
+function touchHead(heads: PackedHeads, slot: number): number {
+  return (heads.bytes[heads.start] ?? 0) ^ (heads.bytes[restOf(heads, slot) + heads.headBytes - 1] ?? 0)
+}
+
+/** Puts heads together again. It never reuses memory, so a head stays valid. */
+class HeadReader {
+  #chunk: Uint8Array = new Uint8Array(0)
+  #used = 0
+
+  /** Points the span to the head of a slot. */
+  read(heads: PackedHeads, slot: number, span: Span): void {
+    const { bytes, start, headBytes, sharedBytes } = heads
+    if (this.#used + headBytes > this.#chunk.length) {
+      this.#chunk = new Uint8Array(CHUNK_BYTES)
+      this.#used = 0
+    }
+    const chunk = this.#chunk
+    const used = this.#used
+    const rest = restOf(heads, slot)
+    for (let at = 0; at < headBytes; at++) chunk[used + at] = bytes[(at < sharedBytes ? start : rest) + at] ?? 0
+    this.#used += headBytes
+    span.bytes = chunk
+    span.start = used
+    span.end = this.#used
+  }
+}
+
+/** Where the head of a slot would begin if its prefix stood before its rest. */
+function restOf({ start, headBytes, sharedBytes }: PackedHeads, slot: number): number {
+  return start + slot * (headBytes - sharedBytes)
+}
+
+/** Returns the first slot that has a value. */
+function firstOf(free: Slab['free']): number {
+  let first = 0
+  while (free.has(first)) first++
+  return first
+}
+
+/** The slots of a slab that have values. */
+export interface UsedSlots {
+  /** The address of the first slot. */
+  readonly address: Address
+  /** A bit for each slot. */
+  readonly bits: Uint8Array
+}
+
+export interface SavedSlab extends BlockShape, UsedSlots {
+  readonly region: number
+  readonly headBytes: number
+  /** The place of the slab in the cold store. Undefined for a slab in memory. */
+  readonly block: BlockId | undefined
+  /** The prefix of the packed heads of a slab in the cold store. Negative if they have left the memory. */
+  readonly sharedBytes: number
+  /** The content of a slab in memory, or the packed heads of one in the cold store. */
+  readonly bytes: Uint8Array
+}
+
+/** Collects the addresses of values by their slabs. */
+export class SlotCollector {
+  readonly #slotsOf: (address: Address) => number
+  readonly #bits = new Map<Address, Uint8Array>()
+
+  /** @param slotsOf returns how many slots the slab of a value has */
+  constructor(slotsOf: (address: Address) => number) {
+    this.#slotsOf = slotsOf
+  }
+
+  add(address: Address): void {
+    const slot = slotOf(address)
+    const first = (address | 0) - slot
+    let bits = this.#bits.get(first)
+    if (bits === undefined) {
+      bits = new Uint8Array(bitsBytesOf(this.#slotsOf(address)))
+      this.#bits.set(first, bits)
+    }
+    setBit(bits, slot)
+  }
+
+  /** Returns the slabs in the order in which an arena loads them. */
+  sorted(): readonly UsedSlots[] {
+    const rankOf = ({ address }: UsedSlots): number => (isLarge(address) ? ~address : address)
+    return Array.from(this.#bits, ([address, bits]) => ({ address, bits })).sort((a, b) => rankOf(a) - rankOf(b))
+  }
+}
+
+/** The size of so many bits. */
+export function bitsBytesOf(count: number): number {
+  return (count + 7) >> 3
+}
+
+export function hasBit(bits: Uint8Array, at: number): boolean {
+  return ((bits[at >> 3] ?? 0) & (1 << (at & 7))) !== 0
+}
+
+export function setBit(bits: Uint8Array, at: number): void {
+  bits[at >> 3] = (bits[at >> 3] ?? 0) | (1 << (at & 7))
 }

@@ -1,8 +1,7 @@
 /** Chooses the slab of a `ValueArena` that takes a new value. */
 
 import { required } from '../../../base/assert.ts'
-import { classOf, LARGEST_SLOT_BYTES } from './size-classes.ts'
-import { isEmpty, REGIONS, type Slab } from './slab.ts'
+import { classOf, isEmpty, LARGEST_SLOT_BYTES, REGIONS, type Slab } from './slab.ts'
 
 /** A region keeps a slab in memory, so a size class has one region for so many slabs on the disk. */
 const SLABS_OF_REGION = 32

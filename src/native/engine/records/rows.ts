@@ -2,8 +2,7 @@
 
 import { required } from '../../../base/assert.ts'
 import { longLivedBuffer } from '../../../base/binary/shared-memory.ts'
-import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
-import { SLAB_BYTES } from './spare-slabs.ts'
+import { type BlockId, type BlockShape, type ColdStore, SLAB_BYTES } from './cold-store.ts'
 
 /** A whole page is as large as a slab, so that pages and values reuse each other's memory. */
 const PAGE: BlockShape = { slots: 1, slotBytes: SLAB_BYTES }

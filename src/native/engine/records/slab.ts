@@ -1,7 +1,10 @@
-/** The slabs of a `ValueArena` that are in memory, the addresses of their values, and how these are prefetched. */
+/**
+ * The slabs of a `ValueArena` that are in memory, the addresses of their values, and how these are prefetched. Values of
+ * one *size class* share slabs.
+ */
 
+import type { Span } from '../../../base/binary/span.ts'
 import type { BlockShape } from './cold-store.ts'
-import type { SlotSet } from './slot-set.ts'
 
 /**
  * The place of a value in its arena, in 32 bits, signed or unsigned. It is used together with the value's length. The
@@ -74,4 +77,103 @@ function touchSlot(slab: Slab | undefined, slot: number): number {
   let sum = bytes[last] ?? 0
   for (let at = start; at < last; at += CACHE_LINE_BYTES) sum ^= bytes[at] ?? 0
   return sum
+}
+
+/** How many slots a word has. V8 stores such words as small integers on all platforms. */
+const WORD_SLOTS = 30
+
+/**
+ * A bitmap. A list would need 8 bytes for each slot.
+ *
+ * Invariant: the words before `#first` are 0.
+ */
+export class SlotSet {
+  readonly #words: number[]
+  #first = 0
+  #size = 0
+
+  /** An empty set for a slab with so many slots. */
+  constructor(slots: number) {
+    this.#words = Array.from({ length: Math.ceil(slots / WORD_SLOTS) }, () => 0)
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  has(slot: number): boolean {
+    return ((this.#words[(slot / WORD_SLOTS) | 0] ?? 0) & bitOf(slot)) !== 0
+  }
+
+  /** Adds a slot, which must not be in the set. */
+  add(slot: number): void {
+    const at = (slot / WORD_SLOTS) | 0
+    this.#words[at] = (this.#words[at] ?? 0) | bitOf(slot)
+    if (this.#size++ === 0 || at < this.#first) this.#first = at
+  }
+
+  /** Removes the lowest slot, and returns it. Undefined if the set is empty. */
+  take(): number | undefined {
+    if (this.#size === 0) return undefined
+    while (this.#words[this.#first] === 0) this.#first++
+    const word = this.#words[this.#first] ?? 0
+    const lowest = word & -word
+    this.#words[this.#first] = word ^ lowest
+    this.#size--
+    return this.#first * WORD_SLOTS + 31 - Math.clz32(lowest)
+  }
+}
+
+function bitOf(slot: number): number {
+  return 1 << (slot % WORD_SLOTS)
+}
+
+const GRAIN_BYTES = 16
+/** The size of the largest slot in a slab. A larger value has a buffer of its own. */
+export const LARGEST_SLOT_BYTES = 16_384
+
+/** The sizes of slots: each is about an eighth larger than the one before, in steps of at least 16 bytes. */
+export const SLOT_BYTES: readonly number[] = makeSlotSizes()
+/** The size class of a value, indexed by its length in grains, rounded up. */
+const CLASSES: Uint8Array = makeClasses()
+/** For each size class, a view of one buffer with the length of a slot. It holds nothing between two calls. */
+const STAGES: readonly Uint8Array[] = makeStages()
+
+export function classOf(length: number): number {
+  return CLASSES[(length + GRAIN_BYTES - 1) >>> 4] ?? 0
+}
+
+/**
+ * Returns a buffer in which to prepare the slot of a value. Undefined for a large value. V8 copies to shared memory byte
+ * by byte unless both addresses are aligned alike, which is slower than two aligned copies.
+ */
+export function stageOf(length: number): Uint8Array | undefined {
+  return length > LARGEST_SLOT_BYTES ? undefined : STAGES[classOf(length)]
+}
+
+/** Whether two parts of a value need no stage, because they follow each other and are aligned like a slot. */
+export function isStaged(head: Span, rest: Span): boolean {
+  return head.end === rest.start && head.bytes === rest.bytes && ((head.bytes.byteOffset + head.start) & 7) === 0
+}
+
+function makeStages(): readonly Uint8Array[] {
+  const bytes = new Uint8Array(LARGEST_SLOT_BYTES)
+  return SLOT_BYTES.map((length) => bytes.subarray(0, length))
+}
+
+function makeSlotSizes(): readonly number[] {
+  const sizes: number[] = []
+  for (let size = GRAIN_BYTES; size < LARGEST_SLOT_BYTES; ) {
+    sizes.push(size)
+    const step = Math.max(GRAIN_BYTES, 2 ** Math.floor(Math.log2(size / 8)))
+    size += step
+  }
+  return [...sizes, LARGEST_SLOT_BYTES]
+}
+
+function makeClasses(): Uint8Array {
+  const grains = LARGEST_SLOT_BYTES / GRAIN_BYTES
+  return Uint8Array.from({ length: grains + 1 }, (_, grain) =>
+    SLOT_BYTES.findIndex((size) => size >= grain * GRAIN_BYTES),
+  )
 }

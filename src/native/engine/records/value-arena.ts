@@ -3,14 +3,26 @@
 import { assert, required } from '../../../base/assert.ts'
 import { copyBytes, longLivedBuffer } from '../../../base/binary/shared-memory.ts'
 import { commonLength, copySpan, type Span } from '../../../base/binary/span.ts'
-import { ColdSlabs } from './cold-slabs.ts'
-import type { BlockShape, ColdStore } from './cold-store.ts'
+import { ColdSlabs, hasBit, type SavedSlab, type UsedSlots } from './cold-slabs.ts'
+import { type BlockShape, type ColdStore, SLAB_BYTES, type SpareSlabs } from './cold-store.ts'
 import { Regions, ROOMY_SLABS } from './regions.ts'
-import { hasBit, type SavedSlab, type UsedSlots } from './saved-slab.ts'
-import { classOf, isStaged, LARGEST_SLOT_BYTES, SLOT_BYTES, stageOf } from './size-classes.ts'
-import { type Address, isEmpty, isFull, isLarge, SLOT_BITS, SLOT_MASK, type Slab, slotOf, touchValues } from './slab.ts'
-import { SlotSet } from './slot-set.ts'
-import { SLAB_BYTES, type SpareSlabs } from './spare-slabs.ts'
+import {
+  type Address,
+  classOf,
+  isEmpty,
+  isFull,
+  isLarge,
+  isStaged,
+  LARGEST_SLOT_BYTES,
+  SLOT_BITS,
+  SLOT_BYTES,
+  SLOT_MASK,
+  type Slab,
+  SlotSet,
+  slotOf,
+  stageOf,
+  touchValues,
+} from './slab.ts'
 
 /**
  * The size of the first slab (a buffer for many values) of a size class. A further one is larger by the size of all slabs

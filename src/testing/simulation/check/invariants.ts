@@ -7,8 +7,11 @@ import type { Clock } from '../../../base/time.ts'
 import type { Group } from '../../../native/engine/cluster/group/group.ts'
 import type { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
 import { isLocal } from '../../../native/engine/host/local-log.ts'
+import type { Machine } from '../../../native/engine/machine/machine.ts'
 import { SHARD_LIMITS, type ShardLimits } from '../../../native/engine/machine/shard/shard.ts'
+import { SnapshotReader } from '../../../native/engine/machine/shard/snapshot.ts'
 import type { Piece } from '../../../native/engine/machine/table/pieces.ts'
+import { TABLE } from '../../../native/engine/machine/table/table.ts'
 import type { LogIndex, Term } from '../../../native/engine/protocol/core.ts'
 import type { RaftMessage, Role } from '../../../native/engine/protocol/raft/message.ts'
 import { readGroupMessage } from '../../../native/engine/wire/envelope.ts'
@@ -17,7 +20,6 @@ import type { Coverage } from '../world/coverage.ts'
 import type { Scenario } from '../world/scenario.ts'
 import type { Durable, WatchedLog } from '../world/watched-log.ts'
 import { type Election, Ledger, type LedgerReplica, Violation } from './ledger.ts'
-import { leftoverOf } from './leftover.ts'
 import { Shadow } from './shadow.ts'
 
 /** A running node. */
@@ -398,4 +400,39 @@ function seenOf({ core, applied }: Group): Seen {
 function checkPiece(id: NodeId, { id: group, machine }: Group, piece: Piece): void {
   if (machine.readPiece(piece) !== undefined) return
   throw new Violation(`${id} lacks the piece at ${piece.offset} of payload ${piece.upload} of group ${group}`)
+}
+
+/** The most bytes of an empty table, which still stores its counters, and for a day the newest tokens of up to 14 locks. */
+const COUNTERS_BYTES = 640
+
+/** The beginning of the names of maps that are never deleted: they have the results of `once` and latches. */
+const REMEMBERED = 'troupe/'
+
+/** Describes each kind of data that is left in a snapshot, such as `'3 pieces'`. */
+function leftoverOf(machine: Machine): readonly string[] {
+  const counts = new Map<string, number>()
+  const count = (what: string, by = 1): void => void counts.set(what, (counts.get(what) ?? 0) + by)
+  const reader = new SnapshotReader({
+    header() {},
+    // Ignore idle sessions, which are removed when the next client arrives.
+    session() {},
+    expired: () => count('expired sessions'),
+    records: (map, { length }) => void (map.startsWith(REMEMBERED) || count(`records of map ${map}`, length)),
+    section(type, section) {
+      count(`bytes of ${nameOf(type)}`, section.remaining)
+      section.at = section.end
+    },
+    piece: () => count('pieces'),
+  })
+  const frozen = machine.freeze()
+  for (const chunk of frozen.chunks()) reader.push(chunk)
+  reader.finish()
+  frozen.release()
+  return [...counts]
+    .filter(([what, size]) => !(what.startsWith('bytes') && size <= COUNTERS_BYTES))
+    .map(([what, size]) => `${size} ${what}`)
+}
+
+function nameOf(type: number): string {
+  return Object.entries(TABLE).find(([, number]) => number === type)?.[0] ?? `table ${type}`
 }

@@ -6,9 +6,9 @@ import type { Millis } from '../../../base/time.ts'
 import { describeFailure } from '../check/ledger.ts'
 import { Nemesis } from '../fault/nemesis.ts'
 import { Computer } from '../world/computer.ts'
-import { SimulatedNotes } from '../world/note-file.ts'
 import { drawScenario, QUIET, type Scenario, type ScenarioChoice } from '../world/scenario.ts'
 import { SimulatedCluster } from './cluster.ts'
+import { SimulatedNotes } from './program.ts'
 
 /** Where an application runs, and its clock and randomness. */
 export interface ApplicationContext {

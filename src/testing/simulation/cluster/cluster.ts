@@ -22,19 +22,15 @@ import type { Victim } from '../fault/nemesis.ts'
 import { Computer } from '../world/computer.ts'
 import { Coverage } from '../world/coverage.ts'
 import { EventQueue } from '../world/event-queue.ts'
-import { MacrotaskTurn } from '../world/macrotask-turn.ts'
 import { SimulatedNetwork } from '../world/network.ts'
 import type { Scenario } from '../world/scenario.ts'
 import type { OpenStorage, Storage } from '../world/storage.ts'
 import { Trace } from '../world/trace.ts'
-import { ClientConnections } from './client-connections.ts'
-import { SimulatedDeputy } from './deputy.ts'
-import { countEvent } from './event-coverage.ts'
+import { ClientConnections, SimulatedDeputy } from './client-connections.ts'
 import { askMembers, changeVoters, isKnownTo, replaceMember } from './operator.ts'
-import { resourcesOf } from './resources.ts'
 import { Roster } from './roster.ts'
-import { addressOf, directoryOf, EAGER_BALANCE, recoverSite, type Site, settingsOf } from './site.ts'
-import { noteCaughtUp, noteEvent } from './site-events.ts'
+import { addressOf, directoryOf, EAGER_BALANCE, recoverSite, resourcesOf, type Site, settingsOf } from './site.ts'
+import { countEvent, noteCaughtUp, noteEvent } from './site-events.ts'
 
 /** How long a node may take to hand over its leaderships before it stops. */
 const DRAIN_MS: Millis = 3000
@@ -51,11 +47,11 @@ export class SimulatedCluster implements Victim {
   readonly roster: Roster
   /** The first failure of the run, such as a broken promise. */
   failure: unknown
-  /** Called when a node has started and when it has stopped. */
   /** Called with each event of each node. */
   onEvent: (event: NodeEvent) => void = () => undefined
   /** When the nodes that start from now on split and merge range shards. */
   balance: BalanceLimits | undefined
+  /** Called when a node has started and when it has stopped. */
   onNode: { started(node: NodeId): void; stopped(node: NodeId): void } = { started() {}, stopped() {} }
   /**
    * The function that is called before every step: an event anywhere (`node` is undefined), an operation of a node on
@@ -299,22 +295,6 @@ export class SimulatedCluster implements Victim {
     this.#site(node).computer.stepWall(by)
   }
 
-  slowDisk(node: NodeId, byMs: Millis): void {
-    this.#site(node).storage.slowDown(byMs)
-  }
-
-  failDisk(node: NodeId): void {
-    this.#site(node).storage.failNext()
-  }
-
-  fillDisk(node: NodeId, roomBytes: number): void {
-    this.#site(node).storage.leaveRoom(roomBytes)
-  }
-
-  mendDisk(node: NodeId): void {
-    this.#site(node).storage.mend()
-  }
-
   /** Copies the disk of a node. With `isCut`, the copy lacks the end of the node's log. */
   backUp(node: NodeId, isCut = false): void {
     this.#site(node).storage.backUp()
@@ -386,18 +366,6 @@ export class SimulatedCluster implements Victim {
   damage(node: NodeId, isChosen: (file: string) => boolean): number {
     this.#invariants.damaged(node)
     return this.#site(node).storage.damage(isChosen)
-  }
-
-  cut(from: NodeId, to: NodeId): void {
-    this.network.cut(from, to)
-  }
-
-  heal(from: NodeId, to: NodeId): void {
-    this.network.heal(from, to)
-  }
-
-  slowLink(from: NodeId, to: NodeId, bytesPerMs: number | undefined): void {
-    this.network.slowDown(from, to, bytesPerMs)
   }
 
   #begin(site: Site, storage: OpenStorage): void {
@@ -476,3 +444,25 @@ const isData = (file: string): boolean => /^(log-|snapshot-|image-|cold-|charter
 
 /** Thrown at a crash to end the code of the node that is running. */
 class PowerCut extends Error {}
+
+/** Waits for one turn of the real event loop, so that every promise that can settle has settled. */
+export class MacrotaskTurn {
+  readonly #channel = new MessageChannel()
+  #resolve: () => void = () => {}
+
+  constructor() {
+    this.#channel.port1.addEventListener('message', () => this.#resolve())
+    this.#channel.port1.start()
+  }
+
+  pass(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#resolve = resolve
+      this.#channel.port2.postMessage(undefined)
+    })
+  }
+
+  close(): void {
+    this.#channel.port1.close()
+  }
+}

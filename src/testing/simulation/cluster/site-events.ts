@@ -1,8 +1,8 @@
-/** Follows the events of a simulated node, to know whether its data is complete. */
+/** Follows the events of a simulated node: whether its data is complete, and which bugs and rare states they show. */
 
 import type { NodeEvent } from '../../../native/engine/cluster/node/shared/ports.ts'
 import type { Invariants } from '../check/invariants.ts'
-import { bugOf } from '../check/node-events.ts'
+import type { Coverage } from '../world/coverage.ts'
 import type { Site } from './site.ts'
 
 /** Returns the bug that the event reveals; undefined if there is none. */
@@ -23,4 +23,42 @@ export function noteEvent(site: Site, event: NodeEvent, invariants: Invariants):
 export function noteCaughtUp(site: Site, invariants: Invariants): void {
   site.isOutdated = site.isCopy = false
   invariants.recovered(site.id)
+}
+
+/** Counts the rare events of nodes, so that a run can say which of them it has reached. */
+export function countEvent(coverage: Coverage, { id, name }: Site, event: NodeEvent): void {
+  const isTwin = id !== name
+  if (event.type === 'recovered' && event.node === name) coverage.reached('node-recovered')
+  if (event.type === 'repaired') coverage.reached('replica-repaired')
+  if (event.type === 'disconnected') coverage.reached('connection-lost')
+  if (event.type === 'connected' && isTwin) coverage.reached('twin-connected')
+  if (event.type === 'mended') coverage.reached('piece-mended')
+  if (event.type === 'raft' && event.event.type === 'truncated') coverage.reached('tail-truncated')
+}
+
+/**
+ * Returns the bug that an event reveals; undefined if there is none.
+ *
+ * @param mayFail whether the node has a broken disk or no power
+ */
+function bugOf(event: NodeEvent, mayFail: boolean): unknown {
+  switch (event.type) {
+    // The simulated network damages nothing.
+    case 'malformed':
+      return event.error
+    case 'failed':
+      return mayFail ? undefined : event.error
+    // An error with a log index means that the replica has diverged. A repair would hide that bug.
+    case 'damaged':
+      return event.error.details.index === undefined ? undefined : event.error
+    case 'undecided':
+      return `the replicas of group ${event.group} have different states at entry ${event.index}`
+    // The move is repeated, which would hide the bug in its copy.
+    case 'keys-moved':
+      return event.outcome === 'differs'
+        ? `shard ${event.to} got a wrong copy of keys of shard ${event.from}`
+        : undefined
+    default:
+      return undefined
+  }
 }

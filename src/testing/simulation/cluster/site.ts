@@ -3,15 +3,18 @@
 import { hashText } from '../../../base/binary/hash.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
+import type { TimePorts } from '../../../base/time.ts'
 import type { BalanceLimits } from '../../../native/engine/cluster/member/balancer.ts'
 import type { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
+import { MemoryBudget } from '../../../native/engine/cluster/node/shared/memory-budget.ts'
 import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
 import { recoverDirectory } from '../../../native/engine/cluster/rescue/recover-directory.ts'
 import { DEFAULT_COMPACTION } from '../../../native/engine/host/snapshot-policy.ts'
 import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../../native/engine/protocol/raft/config.ts'
 import { LEVEL, type Level } from '../../../native/format/command/level.ts'
 import type { Computer } from '../world/computer.ts'
-import { groupsOf, optionsOf, type Scenario } from '../world/scenario.ts'
+import type { Coverage } from '../world/coverage.ts'
+import { groupsOf, optionsOf, reliefMsOf, type Scenario } from '../world/scenario.ts'
 import { CLUSTER, type OpenStorage, type Storage } from '../world/storage.ts'
 
 /** Lets the few calls and keys of a simulation split and merge range shards. */
@@ -123,4 +126,27 @@ export async function recoverSite(site: Site): Promise<void> {
   const identity = { directory: directoryOf(site), now: site.computer.wallTime(), user: 'operator', host: site.id }
   const salt = 1 + site.random.below(2 ** 32)
   await site.storage.whileStopped((disk) => recoverDirectory({ disk, salt }, identity))
+}
+
+/**
+ * Returns the time ports and the memory budget of a node. In some scenarios, the node moves as much data as possible to
+ * its disk, again and again, as if it had little memory.
+ */
+export function resourcesOf(
+  computer: Computer,
+  scenario: Scenario,
+  coverage: Coverage,
+): TimePorts & { readonly memory: MemoryBudget } {
+  const memory = new MemoryBudget(Number.POSITIVE_INFINITY)
+  const pause = reliefMsOf(scenario)
+  const again = (): void => {
+    if (pause !== undefined) computer.at(computer.now() + pause, relieve)
+  }
+  const relieve = (): void => {
+    const moved = memory.relieve?.(Number.POSITIVE_INFINITY) ?? 0
+    if (moved > 0) coverage.reached('memory-relieved')
+    again()
+  }
+  again()
+  return { clock: computer, scheduler: computer, memory }
 }

@@ -6,8 +6,10 @@ import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { EventQueue } from '../world/event-queue.ts'
+import type { SimulatedNetwork } from '../world/network.ts'
 import { type PartitionKind, partition } from '../world/partition.ts'
 import { EXILE_FAULT, type FaultKind, PIECE_FAULT, PROCESS_FAULTS, type Scenario } from '../world/scenario.ts'
+import type { Storage } from '../world/storage.ts'
 import type { Trace } from '../world/trace.ts'
 
 /** The faults that change which processes a cluster has. */
@@ -28,6 +30,7 @@ export interface Staffing {
 export interface Victim {
   readonly nodes: readonly NodeId[]
   readonly roster: Staffing
+  readonly network: SimulatedNetwork
   isRunning(node: NodeId): boolean
   /** Returns a node that leads at least one group; undefined if there is none. */
   leader(): NodeId | undefined
@@ -54,22 +57,11 @@ export interface Victim {
   pause(node: NodeId): void
   resume(node: NodeId): void
   stepClock(node: NodeId, by: Millis): void
-  /** Makes each sync of the node's disk take longer. */
-  slowDisk(node: NodeId, byMs: Millis): void
-  /** Makes the next sync or write of the node's disk fail, unless the disk is repaired before. */
-  failDisk(node: NodeId): void
-  /** Fills the disk of a node, except for this many bytes. */
-  fillDisk(node: NodeId, roomBytes: number): void
-  /** Repairs the disk of a node, which may be failing, full or unreadable. */
-  mendDisk(node: NodeId): void
+  storageOf(node: NodeId): Storage
   /** Lets the groups that a node leads change which of their replicas vote. */
   changeMembers(node: NodeId, choose: (replicas: readonly NodeId[]) => readonly NodeId[]): void
   /** Damages one bit of each chosen file of a node, and returns the number of these files. */
   damage(node: NodeId, isChosen: (file: string) => boolean): number
-  cut(from: NodeId, to: NodeId): void
-  heal(from: NodeId, to: NodeId): void
-  /** Limits the bytes that pass from one node to another in a millisecond; undefined removes the limit. */
-  slowLink(from: NodeId, to: NodeId, bytesPerMs: number | undefined): void
 }
 
 export interface NemesisPorts {
@@ -202,19 +194,19 @@ export class Nemesis {
         this.#healLater(kind, [node], { for: 5000, heal: () => this.#crashAndRestart(node) })
         break
       case 'slow-disk':
-        victim.slowDisk(node, random.next() * 2000)
-        this.#healLater(kind, [node], { for: 10_000, heal: () => victim.slowDisk(node, 0) })
+        victim.storageOf(node).slowDown(random.next() * 2000)
+        this.#healLater(kind, [node], { for: 10_000, heal: () => victim.storageOf(node).slowDown(0) })
         break
       case 'hanging-disk':
-        victim.slowDisk(node, HANG_MS)
-        this.#healLater(kind, [node], { for: 15_000, heal: () => victim.slowDisk(node, 0) })
+        victim.storageOf(node).slowDown(HANG_MS)
+        this.#healLater(kind, [node], { for: 15_000, heal: () => victim.storageOf(node).slowDown(0) })
         break
       case 'failing-disk':
-        victim.failDisk(node)
+        victim.storageOf(node).failNext()
         this.#mendLater(kind, node)
         break
       case 'full-disk':
-        victim.fillDisk(node, random.below(2 * this.#scenario.segmentBytes))
+        victim.storageOf(node).leaveRoom(random.below(2 * this.#scenario.segmentBytes))
         this.#mendLater(kind, node)
         break
       case 'torn-page':
@@ -229,9 +221,9 @@ export class Nemesis {
   #tear(node: NodeId): void {
     const victim = this.#victim
     const { queue, random } = this.#ports
-    victim.slowDisk(node, 1000)
+    victim.storageOf(node).slowDown(1000)
     queue.at(queue.now() + random.next() * 1000, () => {
-      victim.slowDisk(node, 0)
+      victim.storageOf(node).slowDown(0)
       if (this.#hasStopped) return
       victim.crash(node, 'unreadable')
       this.#healLater('torn-page', [node], { for: 3000, heal: () => victim.restart(node) })
@@ -242,7 +234,7 @@ export class Nemesis {
   #mendLater(kind: FaultKind, node: NodeId): void {
     const victim = this.#victim
     const heal = (): void => {
-      victim.mendDisk(node)
+      victim.storageOf(node).mend()
       victim.restart(node)
     }
     this.#healLater(kind, [node], { for: 10_000, heal })
@@ -310,8 +302,8 @@ export class Nemesis {
     const other = others[random.below(others.length)]
     if (other === undefined) return
     const [from, to] = random.next() < 0.5 ? [node, other] : [other, node]
-    victim.slowLink(from, to, LEAST_BYTES_PER_MS + 30 * random.next())
-    this.#healLater('slow-link', [from, to], { for: 12_000, heal: () => victim.slowLink(from, to, undefined) })
+    victim.network.slowDown(from, to, LEAST_BYTES_PER_MS + 30 * random.next())
+    this.#healLater('slow-link', [from, to], { for: 12_000, heal: () => victim.network.slowDown(from, to, undefined) })
   }
 
   /** Adds a node or removes one. At least three members stay, or as many as have founded the cluster. */
@@ -432,8 +424,8 @@ export class Nemesis {
     const leader = victim.leader()
     if (kind === 'isolated-leader' && leader !== undefined) this.#ports.coverage.reached('minority-leader')
     for (const [from, to] of partition(kind, victim.nodes, leader, random)) {
-      victim.cut(from, to)
-      this.#healLater(kind, [from, to], { for: 12_000, heal: () => victim.heal(from, to) })
+      victim.network.cut(from, to)
+      this.#healLater(kind, [from, to], { for: 12_000, heal: () => victim.network.heal(from, to) })
     }
   }
 

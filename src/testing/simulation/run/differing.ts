@@ -9,20 +9,20 @@ import { planCron } from '../../../base/calendar/cron.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import { SeededRandom } from '../../../base/random.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { FacetDriver } from '../../../contract/contract.ts'
 import { MACHINE_LIMITS } from '../../../native/engine/machine/table/limits.ts'
 import { memoryDriver } from '../../memory/memory.ts'
 import { describeFailure } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
-import { Actor, Consumers, Memories } from '../workload/mixed/actor.ts'
-import { contentsOf } from '../workload/mixed/contents.ts'
-import { Habits } from '../workload/mixed/habits.ts'
+import { Actor, Consumers, Habits, Memories } from '../workload/mixed/actor.ts'
 import { KindCalls } from '../workload/mixed/kind-calls.ts'
+import { fieldsOf, show } from '../workload/mixed/show.ts'
+import { EVERYTHING } from '../workload/mixed/things.ts'
 import { act } from '../workload/mixed/troupe-calls.ts'
 import { Computer } from '../world/computer.ts'
+import { EPOCH } from '../world/event-queue.ts'
 import { drawScenario, QUIET } from '../world/scenario.ts'
-import { Normalizer } from './normalizer.ts'
 
 /** A list of calls. Each number is the seed from which a call is drawn. */
 export interface DifferingProgram {
@@ -370,4 +370,133 @@ class Side {
     if (value === undefined) this.#texts.push(this.#normalizer.text(text))
     else this.#news.push(`${text} ${this.#normalizer.news(value)}`)
   }
+}
+
+/** Records the contents of all maps, queues and topics, all schedules and all locks. */
+async function contentsOf(actor: Actor, tell: (what: string, found: unknown) => void): Promise<void> {
+  const { troupe, patience } = actor
+  const { maps, queues, topics } = EVERYTHING
+  const look = async (what: string, read: () => Promise<unknown>): Promise<void> => {
+    tell(what, await read().catch((error: unknown) => error))
+  }
+  await look('schedules', () => troupe.schedules.list(patience))
+  await look('locks', () => troupe.cluster.locks(patience))
+  for (const map of maps) await look(map.name, () => actor.all(troupe.map(map).scan()))
+  for (const definition of queues) {
+    const queue = troupe.queue(definition)
+    await look(queue.name, () => queue.stats(patience))
+    for (const state of ['waiting', 'delayed', 'dead'] as const) {
+      await look(`${queue.name}, ${state}`, () => actor.all(queue.peek({ state })))
+    }
+  }
+  for (const definition of topics) {
+    const topic = troupe.topic(definition)
+    await look(`${topic.name}, groups`, () => topic.groups(patience))
+    await look(`${topic.name}, partitions`, () => topic.partitions(patience))
+  }
+}
+
+/** The names of fields that a driver chooses freely. Equal values get equal names. */
+const CHOSEN: ReadonlySet<string> = new Set(['id', 'revision', 'token', 'cursor'])
+/** The names of fields whose values no driver promises, or that depend on the duration of a call. */
+const IGNORED: ReadonlySet<string> = new Set([
+  'receipt',
+  'stack',
+  'lastPollMs',
+  'oldestUnsettledMs',
+  'lagMs',
+  'ms',
+  'diedAt',
+  'startedAt',
+  'member',
+  'troupe-parent',
+  'troupe-large',
+])
+const TIMES: ReadonlySet<string> = new Set(['dueAt', 'nextAt', 'time', 'missedTimes', 'until', 'at', 'from'])
+/** Lists in any order. */
+const UNORDERED: ReadonlySet<string> = new Set(['consumers'])
+const DURATIONS: ReadonlySet<string> = new Set(['oldestWaitingMs'])
+
+/**
+ * Makes the answers of two drivers comparable: replaces values that a driver chooses freely, such as ids, by numbers.
+ */
+class Normalizer {
+  readonly #chosen = new Map<string, string>()
+  /** How many values that the driver chose were replaced by names in the current answer. */
+  #named = 0
+
+  /**
+   * Formats the answer to a call, with names in the place of values that the driver chose. The names are numbered
+   * within the call, because concurrent calls end in any order.
+   */
+  answer(value: unknown, call: number): string {
+    this.#named = 0
+    return show(this.#plain(value, '', call), Number.POSITIVE_INFINITY)
+  }
+
+  /**
+   * Formats a result of background work, without the values that a driver has chosen. These cannot be numbered, because
+   * such results arrive in any order.
+   */
+  news(value: unknown): string {
+    return show(this.#plain(value, '', undefined), Number.POSITIVE_INFINITY)
+  }
+
+  /** Replaces ids and other values that a driver chose earlier by the names that `answer` gave them. */
+  text(text: string): string {
+    let named = text
+    for (const [key, name] of this.#chosen) {
+      const value = key.slice(key.indexOf(' ') + 1)
+      if (value.length > 2) named = named.replaceAll(value, name)
+    }
+    return named
+  }
+
+  #plain(value: unknown, name: string, call: number | undefined): unknown {
+    if (CHOSEN.has(name)) return call === undefined ? undefined : this.#nameOf(name, value, call)
+    if (name === 'lastFiring' || name === 'troupe-firing') return this.#firing(String(value))
+    // Rounds a time to periods of ten seconds, because a crash may delay the handler that sends a message. Each period
+    // begins just before a crash can happen.
+    if (typeof value === 'number' && (name === 'sentAt' || name === 'newest'))
+      return `ten seconds ${Math.floor((value - EPOCH + 3800) / 10_000)}`
+    if (typeof value === 'number' && TIMES.has(name)) return `second ${secondOf(value)}`
+    if (typeof value === 'number' && DURATIONS.has(name))
+      return `${Math.floor((value + 1060) / 5000)} times five seconds`
+    if (typeof value !== 'object' || value === null || value instanceof Error) return value
+    if (Array.isArray(value)) {
+      const items = value.map((item) => this.#plain(item, name, call))
+      return UNORDERED.has(name) ? items.map((item) => show(item)).sort() : items
+    }
+    if (Object.getPrototypeOf(value) !== Object.prototype) return value
+    // Ignore the time of the next attempt: restarts of the engine delay the end of a failed attempt, and so the next
+    // one.
+    const hasFailed = ('attempts' in value && value.attempts !== 0) || 'firstError' in value
+    // The message of an error may contain ids, so it is ignored if the error has a code.
+    const isIgnored = (field: string): boolean =>
+      IGNORED.has(field) || (hasFailed && field === 'dueAt') || (field === 'message' && 'code' in value)
+    const fields = fieldsOf(value).filter(([field]) => !isIgnored(field))
+    const sorted = fields.toSorted(([a], [b]) => (a < b ? -1 : 1))
+    return Object.fromEntries(sorted.map(([field, item]) => [field, this.#plain(item, field, call)]))
+  }
+
+  /** Rounds the time in the name of a firing to seconds, because it may depend on the time of a call. */
+  #firing(text: string): string {
+    const at = text.lastIndexOf('@')
+    return at < 0 ? text : `${text.slice(0, at)}@${secondOf(Number(text.slice(at + 1)) / 1000)}`
+  }
+
+  #nameOf(kind: string, value: unknown, call: number): string {
+    const key = `${kind} ${String(value)}`
+    const name = this.#chosen.get(key) ?? `${kind}${call}.${++this.#named}`
+    this.#chosen.set(key, name)
+    return name
+  }
+}
+
+/**
+ * Returns the second in which a time lies. Seconds begin at moments when nothing is due; see
+ * `workload/mixed/durations.ts`.
+ */
+function secondOf(time: WallMillis): number {
+  return Math.floor((time - EPOCH) / 1000 + 0.3)
 }

@@ -113,9 +113,9 @@ class FoundingFaults {
   #isolate(node: NodeId): () => void {
     const cluster = this.#cluster
     const others = cluster.nodes.filter((other) => other !== node)
-    for (const other of others) cluster.cut(node, other)
+    for (const other of others) cluster.network.cut(node, other)
     return () => {
-      for (const other of others) cluster.heal(node, other)
+      for (const other of others) cluster.network.heal(node, other)
     }
   }
 

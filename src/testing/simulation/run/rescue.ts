@@ -21,8 +21,7 @@ import { Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
 import { type Program, Programs } from '../cluster/program.ts'
 import { Nemesis } from '../fault/nemesis.ts'
-import { attempt } from '../workload/attempt.ts'
-import { hasSteppedClocks } from '../workload/workload.ts'
+import { attempt, hasSteppedClocks } from '../workload/workload.ts'
 import { QUIET, type Scenario } from '../world/scenario.ts'
 import { runAlone } from './restoration.ts'
 
@@ -137,8 +136,8 @@ async function loseAllButOne(cluster: SimulatedCluster, known: Known): Promise<N
     cluster.crash(site.id)
     if (site.id !== survivor) site.stage = 'gone'
   }
-  cluster.mendDisk(survivor)
-  cluster.slowDisk(survivor, 0)
+  cluster.storageOf(survivor).mend()
+  cluster.storageOf(survivor).slowDown(0)
   return survivor
 }
 

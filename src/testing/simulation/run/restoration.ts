@@ -6,8 +6,7 @@ import type { Millis } from '../../../base/time.ts'
 import { Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
 import { type Program, Programs } from '../cluster/program.ts'
-import { attempt } from '../workload/attempt.ts'
-import type { Restored, SavedBackup } from '../workload/workload.ts'
+import { attempt, type Restored, type SavedBackup } from '../workload/workload.ts'
 import { QUIET, type Scenario } from '../world/scenario.ts'
 
 const START_MS: Millis = 3000

@@ -13,8 +13,7 @@ import type { Millis } from '../../../base/time.ts'
 import { judgeMishaps, Life, type Mishap } from '../check/actor.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { FaultKind, Scenario } from '../world/scenario.ts'
-import { attempt } from './attempt.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, type Workload, type WorkloadPorts } from './workload.ts'
 
 const MEMBERS = 5
 const PAUSE_MS: Millis = 200

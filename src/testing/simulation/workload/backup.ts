@@ -9,9 +9,6 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import { BackupEncoder, TITLE } from '../../../native/client/backup/format.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
 import {
   CALL,
   changeLeaderless,
@@ -26,7 +23,16 @@ import {
   storeStep,
   tokens,
 } from './saved-data.ts'
-import { hasSteppedClocks, type Restored, type SavedBackup, type Workload, type WorkloadPorts } from './workload.ts'
+import {
+  attempt,
+  auditor,
+  hasSteppedClocks,
+  producer,
+  type Restored,
+  type SavedBackup,
+  type Workload,
+  type WorkloadPorts,
+} from './workload.ts'
 
 const TOKENS = 8
 const PAUSE_MS: Millis = 150

@@ -7,8 +7,6 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkBank, type Transfer } from '../check/bank.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
-import { attempt } from './attempt.ts'
-import { type Audited, auditor } from './auditor.ts'
 import {
   ATTEMPTS,
   account,
@@ -21,8 +19,7 @@ import {
   type Teller,
   teller,
 } from './bank-entities.ts'
-import { producer } from './producer.ts'
-import { clocksLie, type Workload, type WorkloadPorts } from './workload.ts'
+import { type Audited, attempt, auditor, clocksLie, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const HOSTS = 3
 const TELLERS = ['a', 'b', 'c', 'd', 'e', 'f']

@@ -18,10 +18,7 @@ import {
 } from '../check/deletion.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { type Attempt, attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { type Attempt, attempt, auditor, producer, untilEmpty, type Workload, type WorkloadPorts } from './workload.ts'
 
 const QUEUE = 'mortals'
 const TOPIC = defineTopic('mortals', { partitions: 3 })
@@ -283,11 +280,7 @@ function auditorOf(log: Log): Program {
     const { driver, sleep } = context
     await sleep(AFTERMATH_MS)
     for (let number = 0; !(await send(`probe.${number}`, newRules(log), context, log)); number++) await sleep(100)
-    for (;;) {
-      const found = await attempt(driver.queueAdmin.stats(QUEUE, { timeout: CALL_MS }))
-      if (found.outcome === 'ok' && found.value.waiting + found.value.delayed + found.value.leased === 0) break
-      await sleep(200)
-    }
+    await untilEmpty(context, () => driver.queueAdmin.stats(QUEUE, { timeout: CALL_MS }))
     while (!(await publish(context, log.topic.events.length, log))) await sleep(100)
     while (!(await readAll(context, log))) await sleep(100)
   })

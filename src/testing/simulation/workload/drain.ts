@@ -9,10 +9,7 @@ import { checkDrains, type DrainEvent, type DrainRecord, type JobRecord, type Ru
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
 import { groupsOf } from '../world/scenario.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, untilEmpty, type Workload, type WorkloadPorts } from './workload.ts'
 
 /** The queue of the workload. Its lease is so long that the run fails if a drain does not return a message at once. */
 const jobs = defineQueue<string>('drained', { order: 'none', lease: 600_000, maxAttempts: 10_000 })
@@ -147,12 +144,8 @@ function groupOf(id: string, groups: number): GroupId {
 }
 
 function auditorOf(log: Log): Program {
-  return auditor(log, async (troupe, { sleep }) => {
-    for (let number = 0; !(await send(`probe.${number}`, troupe, log)); number++) await sleep(100)
-    for (;;) {
-      const found = await attempt(troupe.queue(jobs).stats({ timeout: CALL_MS }))
-      if (found.outcome === 'ok' && found.value.waiting + found.value.delayed + found.value.leased === 0) return
-      await sleep(200)
-    }
+  return auditor(log, async (troupe, context) => {
+    for (let number = 0; !(await send(`probe.${number}`, troupe, log)); number++) await context.sleep(100)
+    await untilEmpty(context, () => troupe.queue(jobs).stats({ timeout: CALL_MS }))
   })
 }

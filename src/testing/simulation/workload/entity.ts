@@ -10,10 +10,7 @@ import { complete, fail, giveUp, History, type RegisterCall, type RegisterReply 
 import { checkLinearizable } from '../check/linearizability.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt } from './attempt.ts'
-import { type Audited, auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { type Audited, attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const HOSTS = 4
 const IDS = ['a', 'b', 'c', 'd', 'e', 'f']

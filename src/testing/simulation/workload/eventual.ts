@@ -9,10 +9,7 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkEventual, type EventualEvent } from '../check/eventual.ts'
 import type { ProgramContext } from '../cluster/program.ts'
-import { type Attempt, attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { type Attempt, attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const WRITERS = 5
 const KEYS = ['a', 'b', 'c']

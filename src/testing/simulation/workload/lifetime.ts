@@ -19,10 +19,7 @@ import type {
 } from '../check/lifetime-events.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import { clocksLie, lagOf, type Workload, type WorkloadPorts } from './workload.ts'
+import { attempt, auditor, clocksLie, lagOf, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const SENDERS = 3
 const CONSUMERS = 2

@@ -11,8 +11,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { FencedRecord, GrantRecord, LockEvent } from '../check/lock.ts'
 import type { ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { type Attempt, attempt } from './attempt.ts'
-import type { Audited } from './auditor.ts'
+import { type Attempt, type Audited, attempt } from './workload.ts'
 
 /** The pause between two checks of the lock's signal. */
 export const CHECK_MS: Millis = 25

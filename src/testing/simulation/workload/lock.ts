@@ -7,11 +7,8 @@ import type { Lock } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkLocks } from '../check/lock.ts'
 import type { ProgramContext } from '../cluster/program.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
 import { CALL_MS, CHECK_MS, type HoldParts, LockHold, type LockLog, registers, type Share } from './lock-hold.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CANDIDATES = 4
 /** The names of two locks, and of an office that is elected. */

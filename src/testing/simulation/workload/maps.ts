@@ -9,10 +9,8 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { FaultKind } from '../world/scenario.ts'
-import { attempt } from './attempt.ts'
 import { isEventual, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from './map-kinds.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CALL = { timeout: 5000 }
 const ANCHOR = 'all/anchor'

@@ -14,10 +14,17 @@ import { checkQueue, type DeathRecord, type DeliveryRecord, type QueueEvent, typ
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
 import { PIECE_FAULT, type Scenario } from '../world/scenario.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import { clocksLie, lagOf, refusalsOf, type Workload, type WorkloadPorts } from './workload.ts'
+import {
+  attempt,
+  auditor,
+  clocksLie,
+  lagOf,
+  producer,
+  refusalsOf,
+  untilEmpty,
+  type Workload,
+  type WorkloadPorts,
+} from './workload.ts'
 
 const SENDERS = 2
 const CONSUMERS = 3
@@ -381,14 +388,9 @@ function auditorOf({ queue, refusals }: Shape, log: QueueLog): Program {
       if (sent.outcome === 'ok') log.accepted(record, sent.value.id, sent.value.isDuplicate)
       else record.outcome = sent.outcome
     }
-    while (!(await isEmpty(driver, queue))) await sleep(200)
+    await untilEmpty(context, () => driver.queueAdmin.stats(queue.name, { timeout: CALL_MS }))
     while (!(await attempt(findDead(driver, queue, log))).outcome.startsWith('ok')) await sleep(200)
   })
-}
-
-async function isEmpty({ queueAdmin }: ProgramContext['driver'], { name }: NamedQueue): Promise<boolean> {
-  const found = await attempt(queueAdmin.stats(name, { timeout: CALL_MS }))
-  return found.outcome === 'ok' && found.value.waiting + found.value.delayed + found.value.leased === 0
 }
 
 async function findDead({ messages }: ProgramContext['driver'], { name }: NamedQueue, log: QueueLog): Promise<void> {

@@ -10,10 +10,7 @@ import type { Millis } from '../../../base/time.ts'
 import { checkRange, type RangeEvent, type Watching } from '../check/range.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { type Attempt, attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { type Attempt, attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const ADDERS = 4
 const KEYS = 40

@@ -9,10 +9,7 @@ import { defineTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CALL = { timeout: 5000 } as const
 const LONGEST_WORK_MS: Millis = 600

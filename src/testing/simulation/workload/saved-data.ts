@@ -5,7 +5,7 @@ import { defineMap } from '../../../api/data/map/map.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
 import { defineTopic, type TopicRecord } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { attempt } from './attempt.ts'
+import { attempt } from './workload.ts'
 
 export const CALL = { timeout: 5000 } as const
 /** Makes a message so large that it is sent in several pieces. */

@@ -8,8 +8,7 @@ import type { ScheduleTime } from '../../../api/message/schedule/schedule.ts'
 import { checkSchedules, type ScheduleEvent, type SchedulePromise } from '../check/schedule.ts'
 import type { Program } from '../cluster/program.ts'
 import { EPOCH } from '../world/event-queue.ts'
-import { attempt } from './attempt.ts'
-import { clocksLie, type Workload, type WorkloadPorts } from './workload.ts'
+import { attempt, clocksLie, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CALL_MS = 5000
 const SETTERS = 3

@@ -8,9 +8,8 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt } from './attempt.ts'
 import { CALL_MS, orderedWorkload, type Scheme } from './range.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, type Workload, type WorkloadPorts } from './workload.ts'
 
 /** The names begin alike, so that a wrong border between two tenants shows. */
 const TENANTS = ['a', 'a-b', 'a0', 'b'] as const

@@ -10,10 +10,7 @@ import { decodeGroupState, GROUP_MAP } from '../../../native/format/command/topi
 import { type BatchRecord, checkTopic, type PublishRecord, type TopicEvent } from '../check/topic.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import { refusalsOf, type Workload, type WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, refusalsOf, type Workload, type WorkloadPorts } from './workload.ts'
 
 const PUBLISHERS = 2
 const GROUP = 'billing'

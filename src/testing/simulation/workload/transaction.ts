@@ -13,9 +13,7 @@ import type { Millis } from '../../../base/time.ts'
 import { checkTransactions, type OrderRecord, type TransactionEvent } from '../check/transaction.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, auditor, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CUSTOMERS = 2
 const WORKERS = 2

@@ -8,10 +8,7 @@ import type { Transaction } from '../../../api/message/transaction.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ProgramContext } from '../cluster/program.ts'
-import { attempt } from './attempt.ts'
-import { auditor } from './auditor.ts'
-import { producer } from './producer.ts'
-import type { Workload, WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CALL_MS: Millis = 5000
 const PAUSE_MS: Millis = 100

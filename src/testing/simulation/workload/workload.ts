@@ -1,11 +1,12 @@
-/** Defines a workload: programs that use a simulated cluster, and a check of what they saw. */
+/** Defines a workload: programs that use a simulated cluster, and a check of what they saw. Has their common parts. */
 
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Election } from '../check/ledger.ts'
 import type { SimulatedCluster } from '../cluster/cluster.ts'
-import type { Program } from '../cluster/program.ts'
+import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { FaultKind, Scenario } from '../world/scenario.ts'
 
@@ -82,4 +83,86 @@ export interface WorkloadPorts {
   readonly random: SeededRandom
   readonly coverage: Coverage
   readonly elections: readonly Election[]
+}
+
+/** The state that the programs of a workload share with their auditor. */
+export interface Audited {
+  /** The names of the programs that have not returned. */
+  readonly working: Set<string>
+  isAudited: boolean
+}
+
+type Audit = (troupe: Troupe, context: ProgramContext) => Promise<void>
+
+/**
+ * Creates the auditor of a workload.
+ *
+ * @param audit runs once, after the other programs have returned
+ * @param observe runs repeatedly before that
+ */
+export function auditor(log: Audited, audit: Audit, observe: Audit = (_, { sleep }) => sleep(100)): Program {
+  return {
+    name: 'auditor',
+    isSpared: true,
+    async run(troupe, context) {
+      while (!context.closing.aborted || log.working.size > 0) await observe(troupe, context)
+      await audit(troupe, context)
+      log.isAudited = true
+    },
+  }
+}
+
+interface ProducerPlan {
+  /** The names of producers that have not finished. */
+  readonly working: Set<string>
+  /** The mean pause between two calls. Pauses are exponentially distributed. */
+  readonly pauseMs: Millis
+  /** Makes the call. `number` counts from 0 in each start of the program. */
+  readonly make: (context: ProgramContext, number: number, troupe: Troupe) => Promise<unknown>
+}
+
+/** Creates a program that repeats a call, with a random pause after each, until the faults are over. */
+export function producer(name: string, { working, pauseMs, make }: ProducerPlan): Program {
+  return {
+    name,
+    async run(troupe, context) {
+      const { random, closing, sleep } = context
+      working.add(name)
+      for (let number = 0; !closing.aborted; number++) {
+        await make(context, number, troupe)
+        await sleep(-pauseMs * Math.log(1 - random.next()))
+      }
+      working.delete(name)
+    },
+  }
+}
+
+/** Error codes that faults can cause. */
+const FAULT_CODES = ['NO_QUORUM', 'OUTCOME_UNKNOWN', 'TIMEOUT', 'UNREACHABLE', 'OVERLOADED'] as const
+
+export type Attempt<Value> =
+  | { readonly outcome: 'ok'; readonly value: Value }
+  /** The call has failed. `'failed'` means that it certainly had no effect. */
+  | { readonly outcome: 'failed' | 'unknown'; readonly code: string }
+
+/** Makes a call, and returns its outcome. Rejects with errors that neither faults can cause nor `codes` names. */
+export async function attempt<Value>(call: Promise<Value>, ...codes: readonly string[]): Promise<Attempt<Value>> {
+  try {
+    return { outcome: 'ok', value: await call }
+  } catch (error) {
+    if (!isTroupeError(error) || ![...FAULT_CODES, ...codes].includes(error.code)) throw error
+    return { outcome: error.outcome === 'failed' ? 'failed' : 'unknown', code: error.code }
+  }
+}
+
+/** Waits until a queue has no live messages. */
+export async function untilEmpty(
+  { sleep }: ProgramContext,
+  stats: () => Promise<Record<'waiting' | 'delayed' | 'leased', number>>,
+): Promise<void> {
+  for (;;) {
+    const found = await attempt(stats())
+    if (found.outcome === 'ok' && found.value.waiting + found.value.delayed + found.value.leased === 0) return
+    await sleep(200)
+  }
 }

@@ -1,22 +1,29 @@
 /** Delivers the messages of a shard's queues to consumers, each under a lease that only the shard's leader knows. */
 
-import { ByteReader, malformed } from '../../../../base/binary/bytes.ts'
-import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import type { Millis, Timer } from '../../../../base/time.ts'
+import { lossRecord } from '../../../../contract/convention/message.ts'
+import type { ConsumerStatus } from '../../../../contract/model/status.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import {
   ANONYMOUS,
+  anonymousCommand,
+  COMMAND,
   COMMAND_HEAD_BYTES,
   type CommandHead,
   isCommitted,
   NO_SESSION,
   readHead,
+  STATUS,
 } from '../../../format/command/command.ts'
-import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { encodeRetry, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import {
   type Claim,
   type ConsumeRequest,
   type ConsumersRequest,
   type ExtendRequest,
+  type HeldFacts,
+  type HeldPage,
   RELEASE_ALL,
   readSettleRequest,
 } from '../../../format/wire/delivery.ts'
@@ -24,26 +31,13 @@ import { REPLY } from '../../../format/wire/request.ts'
 import type { QueueView } from '../../machine/table/leader-view.ts'
 import type { Allowance } from '../stream/allowance.ts'
 import { leaderHint } from '../stream/refusal.ts'
-import type { ReplyTarget, Source } from '../stream/source.ts'
-import { Claims } from './claims.ts'
-import { Consumer, type Lease } from './consumer.ts'
-import { DeliveryLeases } from './delivery-leases.ts'
-import { consumerFacts, heldFacts } from './holders.ts'
-import type { LeaderTime } from './leader-time.ts'
-import { lossOf } from './loss.ts'
-import { refuse, statusReply, textOf } from './replies.ts'
-import { Rotation } from './rotation.ts'
-import { Settlement } from './settlement.ts'
+import type { Source } from '../stream/source.ts'
+import { Consumer, type Lease, Settlement } from './consumer.ts'
+import { Claims, DeliveryLeases } from './delivery-leases.ts'
+import { DueTimer, type LeaderPorts, type TimerPorts } from './leader-time.ts'
 
-export interface DeliveryPorts extends TimePorts {
-  readonly time: LeaderTime
-  /** Whether this replica leads the group, and has executed everything that was committed before. */
-  isActive(): boolean
+export interface DeliveryPorts extends LeaderPorts {
   queues(): QueueView
-  term(): number
-  /** Makes sure that the replies are sent soon. */
-  touch(): void
-  propose(target: ReplyTarget, id: number, command: Uint8Array): void
 }
 
 const LEASE_LIMIT_MS: Millis = 86_400_000
@@ -507,5 +501,111 @@ export class Deliveries {
     rotation.opening.set(Number.POSITIVE_INFINITY)
     this.#rotations.delete(rotation.queue)
     this.#dirty = this.#dirty.filter((other) => other !== rotation)
+  }
+}
+
+/** Makes the command that counts the failed attempt and makes the message available again. */
+function lossOf({ consumer, message }: Lease): Uint8Array {
+  const { name, queue, isClosed } = consumer
+  const error = lossRecord(name, isClosed)
+  return anonymousCommand(QUEUE_COMMAND.retry, (writer) => encodeRetry(writer, { queue, id: message }, 0, error))
+}
+
+/**
+ * Encodes the refusal of a command: a `refuse` with the same head. If the command has run before, its session returns
+ * the first answer. Otherwise the session records the refusal.
+ */
+function refuse(command: Uint8Array): Uint8Array {
+  const refused = command.slice(0, COMMAND_HEAD_BYTES)
+  refused[0] = COMMAND.refuse
+  return refused
+}
+
+function statusReply(isDone: boolean): Uint8Array {
+  const reply = new ByteWriter(9)
+  reply.u8(isDone ? STATUS.ok : STATUS.fenced)
+  reply.u53(0)
+  return reply.take()
+}
+
+function textOf(reason: string): Uint8Array {
+  const writer = new ByteWriter(16)
+  writer.text(reason)
+  return writer.take()
+}
+
+/** The most messages in one answer of `heldFacts`. */
+const PAGE_LIMIT = 1000
+
+/**
+ * Describes the consumers of a queue.
+ *
+ * @param queue `''` for all queues: each consumer then comes with its `queue`
+ */
+function consumerFacts(
+  queue: string,
+  consumers: Iterable<Consumer>,
+  leases: Iterable<Lease>,
+  now: Millis,
+): readonly ConsumerStatus[] {
+  const oldest = new Map<Consumer, Lease>()
+  for (const lease of leases) if (!oldest.has(lease.consumer)) oldest.set(lease.consumer, lease)
+  return Array.from(consumers, (consumer) => ({
+    ...consumer.facts(now, oldest.get(consumer)),
+    ...(queue === '' ? { queue: consumer.queue } : {}),
+  }))
+}
+
+/** Returns the messages of a queue that consumers hold, in the order of their ids. */
+function heldFacts(
+  queue: string,
+  { after, limit }: HeldPage,
+  leases: Iterable<Lease>,
+  now: Millis,
+): readonly HeldFacts[] {
+  const held: Lease[] = []
+  for (const lease of leases) if (lease.consumer.queue === queue && lease.sentId > after) held.push(lease)
+  const page = held.sort((a, b) => a.sentId - b.sentId).slice(0, Math.min(limit, PAGE_LIMIT))
+  return page.map(({ sentId, attempt, consumer, begunAt }) => ({
+    id: sentId,
+    attempt,
+    consumer: consumer.name,
+    ...(begunAt === undefined ? {} : { begunMs: now - begunAt }),
+  }))
+}
+
+/** The consumers of one queue in this shard, which take turns. */
+class Rotation {
+  readonly queue: string
+  readonly consumers: Consumer[] = []
+  isDirty = false
+  /** The timer that fires when the queue's rate limit allows the next message. */
+  readonly opening: DueTimer
+  #turn = 0
+
+  /** @param opened called when the queue's rate limit allows the next message */
+  constructor(queue: string, ports: TimerPorts, opened: (rotation: Rotation) => void) {
+    this.queue = queue
+    this.opening = new DueTimer(ports, () => opened(this))
+  }
+
+  next(): Consumer | undefined {
+    const { consumers } = this
+    for (let tried = 0; tried < consumers.length; tried++) {
+      this.#turn = (this.#turn + 1) % consumers.length
+      const consumer = consumers[this.#turn]
+      if (consumer?.hasRoom === true) return consumer
+    }
+    return undefined
+  }
+
+  /** Whether there is a consumer that is alive and not yet listed as waiting for room. */
+  get wantsMore(): boolean {
+    return this.consumers.some((consumer) => !consumer.isSilent && !consumer.allowance.isWaiting(consumer))
+  }
+
+  /** Lists the consumers as waiting, so that they get messages when they have room again. */
+  wait(): void {
+    for (const consumer of this.consumers) if (!consumer.isSilent) consumer.allowance.wait(consumer)
   }
 }

@@ -7,7 +7,7 @@ import { required } from '../../../../base/assert.ts'
 import { type Pauses, pauseLength } from '../../../../base/backoff.ts'
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { FIRST_POINT, includesPoint, pointOf } from '../../../../base/key/key-interval.ts'
-import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import type { Millis, Timer } from '../../../../base/time.ts'
 import { STATUS } from '../../../format/command/command.ts'
 import {
   copyCommand,
@@ -25,7 +25,7 @@ import type { Machine, VisitedChange } from '../../machine/machine.ts'
 import type { MapKey } from '../../machine/table/leader-view.ts'
 import type { CopyPace } from '../../protocol/raft/config.ts'
 import { lacksMemory } from '../stream/refusal.ts'
-import type { ReplyTarget } from '../stream/source.ts'
+import type { LeaderPorts } from './leader-time.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
 /**
@@ -81,14 +81,9 @@ class EveryMap extends Map<string, unknown> {
 }
 const EVERY_MAP = new EveryMap()
 
-export interface DivisionPorts extends TimePorts {
+export interface DivisionPorts extends Omit<LeaderPorts, 'time'> {
   readonly machine: Machine
   readonly shards: ShardSender
-  /** Whether this replica leads the group, and has executed everything that was committed before. */
-  isActive(): boolean
-  term(): number
-  touch(): void
-  propose(target: ReplyTarget, id: number, command: Uint8Array): void
 }
 
 export class Division {

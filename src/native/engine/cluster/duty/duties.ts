@@ -1,33 +1,26 @@
 /** The duties of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules and the outbox. */
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
-import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import type { Millis, Timer } from '../../../../base/time.ts'
 import { readConsumeRequest, readConsumersRequest, readExtendRequest } from '../../../format/wire/delivery.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import { readSubscribeRequest } from '../../../format/wire/subscription.ts'
 import type { Machine } from '../../machine/machine.ts'
-import { refusal } from '../stream/refusal.ts'
-import type { ReplyTarget, Source } from '../stream/source.ts'
+import { unknownOperation } from '../stream/refusal.ts'
+import type { Source } from '../stream/source.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
 import { Division } from './division.ts'
-import type { LeaderTime } from './leader-time.ts'
+import type { LeaderPorts } from './leader-time.ts'
 import { LeaseKeeper } from './leases.ts'
 import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
 import { Planner } from './planner.ts'
 import { Subscriptions } from './subscriptions.ts'
 
-export interface DutyPorts extends TimePorts {
-  readonly time: LeaderTime
+export interface DutyPorts extends LeaderPorts {
   readonly machine: Machine
   readonly shards: ShardSender
-  /** Whether this replica leads the group, and has executed everything that was committed before. */
-  isActive(): boolean
-  term(): number
   isWatched(map: string, key: string): boolean
-  /** Makes sure that the replies are sent soon. */
-  touch(): void
-  propose(target: ReplyTarget, id: number, command: Uint8Array): void
 }
 
 /** Pause before a leader proposes what it could not propose during a handover. */
@@ -35,8 +28,8 @@ const RETRY_MS: Millis = 100
 
 export class Duties {
   readonly #ports: DutyPorts
-  readonly #deliveries: Deliveries
-  readonly #leases: LeaseKeeper
+  readonly deliveries: Deliveries
+  readonly leases: LeaseKeeper
   readonly #candidates: Candidates
   readonly #subscriptions: Subscriptions
   readonly #planner: Planner
@@ -48,8 +41,8 @@ export class Duties {
   constructor(ports: DutyPorts) {
     this.#ports = ports
     const { machine } = ports
-    this.#deliveries = new Deliveries({ queues: () => machine.view.queues, ...ports })
-    this.#leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
+    this.deliveries = new Deliveries({ queues: () => machine.view.queues, ...ports })
+    this.leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
     this.#candidates = new Candidates({ leases: () => machine.view.leases, ...ports })
     this.#subscriptions = new Subscriptions({ topics: () => machine.view.topics, ...ports })
     this.#planner = new Planner({ schedules: () => machine.view.schedules, ...ports })
@@ -62,52 +55,32 @@ export class Duties {
     const reader = new ByteReader(bytes)
     switch (operation) {
       case OPERATION.consume:
-        this.#deliveries.open(source, id, readConsumeRequest(reader))
+        this.deliveries.open(source, id, readConsumeRequest(reader))
         break
       case OPERATION.settle:
-        this.#deliveries.settle(source, id, bytes)
+        this.deliveries.settle(source, id, bytes)
         break
       case OPERATION.extend:
-        this.#deliveries.extend(source, id, readExtendRequest(reader))
+        this.deliveries.extend(source, id, readExtendRequest(reader))
         break
       case OPERATION.subscribe:
         this.#subscriptions.open(source, id, readSubscribeRequest(reader))
         break
       case OPERATION.consumers:
-        this.#deliveries.tellConsumers(source, id, readConsumersRequest(reader))
+        this.deliveries.tellConsumers(source, id, readConsumersRequest(reader))
         break
       case OPERATION.lost:
-        this.#deliveries.lose(source, id, readConsumeRequest(reader))
+        this.deliveries.lose(source, id, readConsumeRequest(reader))
         break
       default:
-        source.reply(
-          id,
-          REPLY.refused,
-          refusal(
-            'UNSUPPORTED',
-            `a node runs an older version, which does not know operation ${operation}: upgrade all nodes`,
-          ),
-        )
+        source.reply(id, REPLY.refused, unknownOperation(operation))
     }
-  }
-
-  /** Extends leases. Call this only once a majority has confirmed this leader. */
-  keepAlive(source: Source, id: number, leases: readonly number[]): void {
-    this.#leases.keepAlive(source, id, leases)
-  }
-
-  get hasUnsettled(): boolean {
-    return this.#deliveries.hasUnsettled
-  }
-
-  pause(until: Millis): void {
-    this.#deliveries.pause(until)
   }
 
   /** Does the work that follows when log entries were applied, or when this replica has come to lead. */
   advance(): void {
-    this.#deliveries.advance()
-    this.#leases.advance()
+    this.deliveries.advance()
+    this.leases.advance()
     this.#candidates.advance()
     this.#subscriptions.advance()
     this.#planner.advance()
@@ -127,8 +100,8 @@ export class Duties {
   }
 
   stepDown(): void {
-    this.#deliveries.stepDown()
-    this.#leases.stepDown()
+    this.deliveries.stepDown()
+    this.leases.stepDown()
     this.#candidates.stepDown()
     this.#subscriptions.stepDown()
     this.#planner.stepDown()

@@ -84,7 +84,7 @@ export class LeaseKeeper {
     }
   }
 
-  /** Extends leases, and answers with the ids of those that do not exist. */
+  /** Extends leases, and answers with the ids of the missing ones. Call this once a majority has confirmed the leader. */
   keepAlive(source: Source, id: number, leases: readonly number[]): void {
     if (!this.#ports.isActive()) {
       source.reply(id, REPLY.notLeader, leaderHint(undefined))

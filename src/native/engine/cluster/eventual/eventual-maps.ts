@@ -21,13 +21,13 @@ import {
 } from '../../../format/wire/eventual.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
-import type { HintEvent } from '../../protocol/eventual/hints.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
 import { PlainWrite, readPlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
 import { Replica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
+import type { NodeMeters } from '../group/execution.ts'
 import { NODE_OUT_OF_MEMORY, refusal, refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import { type JournalLog, LogJournal } from './log-journal.ts'
@@ -76,12 +76,7 @@ export interface EventualPorts extends TimePorts {
   isFull(): boolean
   /** Returns the refusal of a write that adds so many bytes, if a disk has no room for them. */
   readonly diskRefusal?: (bytes: number) => Uint8Array | undefined
-  /** Called regularly with the number of keys whose values are in conflict. */
-  conflicted(keys: number): void
-  /** Called when a comparison has brought changes of keys that this node had missed. */
-  repaired(keys: number): void
-  /** Counts the hints for nodes that are away. */
-  hinted(event: HintEvent, hints: number): void
+  readonly meters?: Pick<NodeMeters, 'conflicted' | 'repaired' | 'hinted'> | undefined
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   schedule(): void
   /** Runs a task, and stops the node if the task throws. */
@@ -146,8 +141,8 @@ export class EventualMaps {
       self: ports.self,
       type: FRAME.eventual,
       send: (to, frame) => ports.send(to as NodeId, frame),
-      repaired: (keys) => ports.repaired(keys),
-      hinted: (event, hints) => ports.hinted(event, hints),
+      repaired: (keys) => ports.meters?.repaired(keys),
+      hinted: (event, hints) => ports.meters?.hinted(event, hints),
     })
     if (this.#replica.seen.size > 0) this.#arm()
   }
@@ -458,7 +453,7 @@ export class EventualMaps {
     this.#settle()
     this.#currentAt = Math.max(this.#currentAt, Math.min(now, this.#confirmedAt))
     this.#replica.review(now, Math.min(now, this.#confirmedAt))
-    this.#ports.conflicted(this.#replica.aging.conflicts.size)
+    this.#ports.meters?.conflicted(this.#replica.aging.conflicts.size)
     this.#store()
   }
 }

@@ -1,18 +1,25 @@
 /** Copies the state of a shard for backups, and hands the copies out in parts. */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { bytesIn } from '../../../../base/binary/span.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
-import { writeInterval } from '../../../../base/key/key-interval.ts'
+import {
+  includesPoint,
+  indexOfPoint,
+  type KeyInterval,
+  pointOf,
+  writeInterval,
+} from '../../../../base/key/key-interval.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import { writeRecord } from '../../../format/command/interval.ts'
 import { COPY_ANSWER, type CopyRequest, readCopyRequest } from '../../../format/wire/copy.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { FrozenState, Machine } from '../../machine/machine.ts'
-import { encodePiece } from '../../machine/shard/snapshot.ts'
+import { checkSnapshot, encodePiece } from '../../machine/shard/snapshot.ts'
 import type { Piece } from '../../machine/table/pieces.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
-import { ownedRecords } from './owned-records.ts'
 
 /** A part ends once it has this many bytes. Its last frame can add 2 MiB. */
 const PART_BYTES = 512 * 1024
@@ -212,4 +219,32 @@ function pieceOf(piece: Piece, { machine, shards: { shard } }: CopyPorts): Uint8
     `the leader of shard ${shard} has a damaged large message on its disk: let another node lead with ` +
       `'troupe transfer --shard ${shard} --to NODE', and repeat the backup`,
   )
+}
+
+const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
+
+/**
+ * Yields the records of the keys that a range shard owns, in parts of about `partBytes`; see `writeRecord`. Its other
+ * keys are moving.
+ */
+function* ownedRecords(
+  frozen: FrozenState,
+  owned: readonly KeyInterval[],
+  partBytes: number,
+): Generator<Uint8Array, void> {
+  const part = new ByteWriter(partBytes)
+  const reader = checkSnapshot((map, records) => {
+    for (const record of records) {
+      const key = bytesIn(record.key)
+      const point = pointOf(map, DECODER.decode(key))
+      const interval = owned[indexOfPoint(owned, point)]
+      if (interval !== undefined && includesPoint(interval, point))
+        writeRecord(part, { map, key }, { revision: record.revision, value: bytesIn(record.value) })
+    }
+  })
+  for (const frame of frozen.chunks()) {
+    reader.push(frame)
+    if (part.length >= partBytes) yield part.copy()
+  }
+  if (part.length > 0) yield part.copy()
 }

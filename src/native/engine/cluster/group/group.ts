@@ -16,11 +16,10 @@ import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
 import { readLeases } from '../duty/leases.ts'
 import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
-import { ColdReads } from './cold-reads.ts'
 import { Containment } from './containment.ts'
 import { Execution, type NodeMeters } from './execution.ts'
 import type { Question } from './piece-repair.ts'
-import { OVERLOADED_READS, type Read, Reads } from './reads.ts'
+import { ColdReads, OVERLOADED_READS, type Read, Reads } from './reads.ts'
 import { ShardReplica } from './shard-replica.ts'
 import { Standstill } from './standstill.ts'
 
@@ -335,7 +334,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       source.reply(request.id, REPLY.refused, refusal('NO_QUORUM', message))
       return
     }
-    this.shard(request.shard)?.answers.answerLocally(source, request, age)
+    this.shard(request.shard)?.answerLocally(source, request, age)
   }
 
   /** Deletes the copies for backups that can hold old values, because the node needs the memory. */
@@ -347,8 +346,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   pauseDeliveries(until: Millis): boolean {
     let hasUnsettled = false
     for (const { duties } of this.#shards) {
-      duties.pause(until)
-      hasUnsettled ||= duties.hasUnsettled
+      duties.deliveries.pause(until)
+      hasUnsettled ||= duties.deliveries.hasUnsettled
     }
     return hasUnsettled
   }
@@ -494,8 +493,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       const shard = this.shard(read.shard)
       if (shard === undefined) return
       const mayWait = this.#mayPreload(shard) && read.operation === OPERATION.query
-      if (mayWait && this.#coldReads.add(shard.machine, read, () => shard.answers.answer(read))) return
-      shard.answers.answer(read)
+      if (mayWait && this.#coldReads.add(shard.machine, read, () => shard.answer(read))) return
+      shard.answer(read)
     })
   }
 

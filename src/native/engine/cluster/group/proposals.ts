@@ -8,14 +8,13 @@ import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts
 import { decodeCommandReply, STATUS } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { REPLY } from '../../../format/wire/request.ts'
-import type { TracedKey } from '../../../format/wire/trace.ts'
+import { type TracedKey, writeStageTimes } from '../../../format/wire/trace.ts'
 import type { ReplySink } from '../../machine/machine.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
-import { leaderHint, refusal } from '../stream/refusal.ts'
+import { leaderHint, NO_BYTES, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { Watches } from '../stream/watches.ts'
-import { answerUntraced, Stages } from './stages.ts'
 
 /** The clients that wait for the replies to one log entry's commands, in the order of the commands. */
 export interface Waiters {
@@ -31,7 +30,6 @@ interface Placed extends Waiters {
   readonly term: number
 }
 
-const NO_BYTES = new Uint8Array(0)
 const OVERLOADED = refusal(
   'OVERLOADED',
   'too many writes of this shard wait for the confirmation of a majority; slow down and try again',
@@ -148,4 +146,64 @@ function ignoreReply(): void {}
 export function replyToAll(waiters: Waiters, status: number, bytes: Uint8Array): void {
   for (let at = 0; at < waiters.ids.length; at++) waiters.sources[at]?.reply(waiters.ids[at] ?? 0, status, bytes)
   waiters.stages?.abandon()
+}
+
+/** Answers a request of the kind `trace` without durations, because they are not known. */
+function answerUntraced(target: ReplyTarget, id: number): void {
+  target.reply(id, REPLY.answered, NO_BYTES)
+}
+
+/** Measures how long each stage of a log entry takes, for the traced requests in it. */
+class Stages {
+  /** The traced writes of keys, by their positions in the entry. */
+  readonly keys: Map<number, TracedKey> = new Map()
+  readonly #begun: Millis
+  readonly #requests: { readonly target: ReplyTarget; readonly id: number }[] = []
+  #index: LogIndex = Number.POSITIVE_INFINITY
+  #placed: Millis = 0
+  #synced: Millis = Number.POSITIVE_INFINITY
+  #committed: Millis = 0
+
+  constructor(now: Millis) {
+    this.#begun = now
+  }
+
+  add(target: ReplyTarget, id: number): void {
+    this.#requests.push({ target, id })
+  }
+
+  /** Notes that the entry has a place in the log, and is on its way to the disk and to the followers. */
+  placed(index: LogIndex, now: Millis): void {
+    this.#index = index
+    this.#placed = now
+  }
+
+  /** Notes that this node's disk has confirmed the log up to `index`. */
+  synced(index: LogIndex, now: Millis): void {
+    if (index >= this.#index) this.#synced = Math.min(this.#synced, now)
+  }
+
+  /** Notes that a majority has the entry, and that its execution begins. */
+  committed(now: Millis): void {
+    this.#committed = now
+  }
+
+  /** Notes that the entry is executed, and tells the requesters how long each stage took. */
+  executed(now: Millis): void {
+    // This node's disk may confirm an entry only after the followers have made it committed. Then no time counts for
+    // the replication.
+    const synced = Math.min(this.#synced, this.#committed)
+    const times = writeStageTimes({
+      gatherMs: this.#placed - this.#begun,
+      syncMs: synced - this.#placed,
+      replicateMs: this.#committed - synced,
+      executeMs: now - this.#committed,
+    })
+    for (const { target, id } of this.#requests) target.reply(id, REPLY.answered, times)
+  }
+
+  /** Answers the requesters without saying how long the stages took, because the entry was refused or this node no longer leads. */
+  abandon(): void {
+    for (const { target, id } of this.#requests) answerUntraced(target, id)
+  }
 }

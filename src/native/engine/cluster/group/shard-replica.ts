@@ -1,28 +1,33 @@
 /** One shard of this node's replica of a group: its state machine, its proposals, and what it does for applications. */
 
+import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
-import type { TimePorts } from '../../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { nameShard } from '../../../format/command/batch.ts'
-import { COMMAND } from '../../../format/command/command.ts'
+import { COMMAND, STATUS } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
+import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import { readTracedKey } from '../../../format/wire/trace.ts'
 import type { Machine } from '../../machine/machine.ts'
+import type { Piece } from '../../machine/table/pieces.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
 import { Duties } from '../duty/duties.ts'
-import { LeaderTime } from '../duty/leader-time.ts'
+import { DueTimer, LeaderTime } from '../duty/leader-time.ts'
+import { readLeases } from '../duty/leases.ts'
 import type { ShardSender } from '../duty/outbox-relay.ts'
-import { DueTimer } from '../duty/timers.ts'
-import { CLOSED_SHARD, leaderHint } from '../stream/refusal.ts'
+import { CLOSED_SHARD, leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Watches } from '../stream/watches.ts'
 import { Acks, TOO_MANY_HELD } from './acks.ts'
-import { Answers, refuseFailed } from './answers.ts'
+import { reasonOf } from './containment.ts'
 import { Copies } from './copies.ts'
-import type { Question } from './piece-repair.ts'
+import { PieceRepair, type Question } from './piece-repair.ts'
 import { Proposals } from './proposals.ts'
+import type { Read } from './reads.ts'
 import type { Standstill } from './standstill.ts'
 import type { Traffic } from './traffic.ts'
 
@@ -62,7 +67,6 @@ export class ShardReplica {
   readonly machine: Machine
   readonly duties: Duties
   readonly watches: Watches
-  readonly answers: Answers
   readonly proposals: Proposals = new Proposals()
   readonly time: LeaderTime
   readonly copies: Copies
@@ -71,6 +75,7 @@ export class ShardReplica {
   /** Undefined unless this replica leads a range shard that the cluster may split. */
   traffic: Traffic | undefined = undefined
   readonly #ports: ShardPorts
+  readonly #repair: PieceRepair
   readonly #dueTimer: DueTimer
   #isDue = false
   /** Whether the work that only a leader does rests, because the shard is being restored from a backup. */
@@ -105,12 +110,7 @@ export class ShardReplica {
       isStandingStill: () => standstill.has(this.shard),
       release: () => standstill.end(this.shard),
     })
-    this.answers = new Answers({
-      copy: (source, id, bytes) => this.copies.answer(source, id, bytes),
-      asked: (query) => this.traffic?.query(query),
-      keepAlive: (source, id, leases) => this.duties.keepAlive(source, id, leases),
-      ...parts,
-    })
+    this.#repair = new PieceRepair(parts)
   }
 
   /** Whether this replica leads the shard, and has executed everything that was committed before. */
@@ -164,6 +164,64 @@ export class ShardReplica {
     } catch (error) {
       refuseFailed(source, request.id, error)
     }
+  }
+
+  /** Answers a read, once the entries that it must see are applied. */
+  answer(read: Read): void {
+    try {
+      this.#answer(read)
+    } catch (error) {
+      refuseFailed(read.source, read.id, error)
+    }
+  }
+
+  /** Answers a read from the present state of this replica. The answer begins with the state's age. */
+  answerLocally(source: Source, { id, query }: { readonly id: number; readonly query: Uint8Array }, age: Millis): void {
+    if (this.machine.isClosed) {
+      source.reply(id, REPLY.refused, CLOSED_SHARD)
+      return
+    }
+    const writer = new ByteWriter()
+    writer.f64(age)
+    try {
+      writer.raw(this.machine.query(query, source.scratch))
+      source.reply(id, REPLY.answered, writer.take())
+    } catch (error) {
+      refuseFailed(source, id, error)
+    }
+  }
+
+  /** Repairs a piece for a snapshot. Returns false, and never calls `done`, if the shard has no such piece. */
+  mend({ upload, offset }: Piece, done: () => void): boolean {
+    const writer = new ByteWriter()
+    writer.u8(QUEUE_QUERY.piece)
+    // A shard finds an upload without the name of its queue.
+    encodePieceName(writer, '', upload, offset)
+    const query = writer.copy()
+    const lost = this.machine.lostPiece(query)
+    if (lost !== undefined) this.#repair.mend(lost, query, done, true)
+    return lost !== undefined
+  }
+
+  #answer({ source, id, operation, bytes }: Read): void {
+    const { machine } = this
+    if (machine.isClosed) {
+      source.reply(id, REPLY.refused, CLOSED_SHARD)
+      return
+    }
+    if (operation === OPERATION.keepAlive) {
+      this.duties.leases.keepAlive(source, id, readLeases(bytes))
+      return
+    }
+    if (operation === OPERATION.copy) {
+      this.copies.answer(source, id, bytes)
+      return
+    }
+    this.traffic?.query(bytes)
+    const answer = machine.query(bytes, source.scratch)
+    const lost = answer[0] === STATUS.absent ? machine.lostPiece(bytes) : undefined
+    if (lost === undefined) source.reply(id, REPLY.answered, answer)
+    else this.#repair.mend(lost, bytes, () => source.reply(id, REPLY.answered, machine.query(bytes)))
   }
 
   /** Measures the write that this connection has just sent, for a trace. */
@@ -249,4 +307,20 @@ export class ShardReplica {
     this.watches.stepDown()
     this.duties.stepDown()
   }
+}
+
+/**
+ * Refuses a request that threw an error. The request has changed no state, so the group goes on. If it has failed to
+ * execute buffered writes, their table throws at each later use. Rethrows a `TroupeError`.
+ */
+function refuseFailed(source: ReplyTarget, id: number, error: unknown): void {
+  if (isTroupeError(error)) throw error
+  source.reply(
+    id,
+    REPLY.refused,
+    refusal(
+      'INTERNAL',
+      `the node failed to answer this request, which is a bug in Troupe. Please report it: ${reasonOf(error)}`,
+    ),
+  )
 }

@@ -8,17 +8,15 @@ import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
 import { CORRECTED_LEVEL } from '../../../format/command/level.ts'
-import { ownerOf, type ShardMap } from '../../../format/sharding/shard-map.ts'
+import type { Placed } from '../../../format/sharding/placement.ts'
+import { ownerOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import type { Member, MemberList } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
+import type { Groups } from '../group/groups.ts'
 import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, proposeShardMap } from '../group/meta.ts'
-import { abandonedMember } from './abandonment.ts'
-import { Absences } from './absences.ts'
-import { activate, awaitLevel } from './activation.ts'
+import { Absences, abandonedMember } from './absences.ts'
 import { Bridge, type BridgePorts } from './bridge.ts'
-import { checkDeparture, checkHeirs } from './departure.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
-import { withLeaders } from './leaders.ts'
 import { sameMember, withCopies, withDeparture, withRemovals } from './list.ts'
 import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
@@ -309,4 +307,173 @@ export class Members {
 
 function unknownNode(node: string, members: readonly NodeId[]): TroupeError {
   return new TroupeError('NOT_FOUND', `the cluster has no member '${node}': its members are ${members.join(', ')}`)
+}
+
+interface ActivationPorts {
+  readonly groups: Groups
+  readonly isAlive: (node: NodeId) => boolean
+  /** Whether a member runs another version than this node, or the cluster does not use this version's level yet. */
+  readonly introductions: { readonly isMixed: boolean }
+}
+
+/**
+ * Raises the level because an operator asks for it. Throws if a member is down or not upgraded.
+ *
+ * @param without a member that is down, and whose version does not count
+ */
+export function activate(ports: ActivationPorts, without: NodeId | undefined): MemberProgress {
+  if (without !== undefined && ports.isAlive(without))
+    throw new TroupeError('CONFLICT', `${without} is up, so its version counts: upgrade it, or stop it`)
+  if (ports.groups.raiseLevel(without)) return { isDone: false, replicas: 0 }
+  if (!ports.introductions.isMixed) return { isDone: true, replicas: 0 }
+  throw obstacle(ports, without, 'CONFLICT', (node) => `or run \`troupe activate --without ${node}\``)
+}
+
+/**
+ * Lets the members agree on their level before a change that needs it. Throws if they cannot.
+ *
+ * @param lost a member that never comes back, so that its version does not count
+ */
+export function awaitLevel(ports: ActivationPorts, lost: NodeId | undefined): MemberProgress {
+  if (ports.groups.isLevelHeld) {
+    const command = lost === undefined ? 'troupe activate' : `troupe activate --without ${lost}`
+    throw new TroupeError('UNSUPPORTED', `the new version is not activated yet: run \`${command}\` first`)
+  }
+  if (ports.groups.raiseLevel(lost)) return { isDone: false, replicas: 0 }
+  throw obstacle(ports, lost, 'NO_QUORUM', () => 'or replace it')
+}
+
+function obstacle(
+  { groups, isAlive }: ActivationPorts,
+  ignored: NodeId | undefined,
+  code: 'CONFLICT' | 'NO_QUORUM',
+  otherwise: (node: NodeId) => string,
+): TroupeError {
+  const away = groups.members.filter((node) => node !== ignored && !isAlive(node))
+  const [first] = away
+  if (first === undefined) return new TroupeError('UNSUPPORTED', 'a node runs an older version: upgrade it first')
+  return new TroupeError(
+    code,
+    `the members have not agreed on their version yet, which needs all of them: start ${away.join(', ')}, ${otherwise(first)}`,
+  )
+}
+
+interface Departure {
+  readonly present: readonly NodeId[]
+  /** How many replicas each group should have. */
+  readonly copies: number
+  readonly fewerCopies: boolean
+  readonly isAlive: (node: NodeId) => boolean
+}
+
+/** Throws if the cluster would stop or lose data without these nodes. */
+export function checkDeparture(names: readonly string[], { present, copies, fewerCopies, isAlive }: Departure): void {
+  const node = names.join(', ')
+  const left = present.filter((other) => !names.includes(other))
+  if (left.length === 0) {
+    const what =
+      names.length === 1
+        ? 'is the last member, and has the only copy'
+        : 'are the last members, and have the only copies'
+    throw new TroupeError('CONFLICT', `${node} ${what} of all data: let another node join first`)
+  }
+  const lost = left.filter((other) => !isAlive(other))
+  if (names.some((name) => isAlive(name as NodeId)) && left.length - lost.length < Math.min(left.length, 2)) {
+    throw new TroupeError(
+      'CONFLICT',
+      `without ${node}, the cluster would stop, because ${lost.join(', ')} cannot be reached: start ${lost[0]} first, ` +
+        `or run \`troupe replace ${lost[0]}\` if it is lost`,
+    )
+  }
+  if (left.length >= copies || fewerCopies) return
+  const fewer = left.length === 1 ? '1 copy' : `${left.length} copies`
+  const risk = left.length < 3 ? ', and stops when another node fails' : ` instead of ${copies}`
+  throw new TroupeError(
+    'CONFLICT',
+    `without ${node}, the cluster has only ${fewer} of its data${risk}: add a node first, ` +
+      'or accept it with `troupe leave --fewer-copies`',
+  )
+}
+
+/**
+ * Throws if a node that is to leave has replicas which only a missing member can take over.
+ *
+ * @param state the plan as if the node was leaving
+ */
+export function checkHeirs(state: ClusterState, name: string): void {
+  const node = name as NodeId
+  const { groups } = nextShardMap(state) ?? state.shardMap
+  const heirs = groups
+    .filter(({ group }) => state.holders(group).includes(node))
+    .flatMap(({ group, replicas }) =>
+      replicas.filter((other) => state.isAway(other) && !state.holders(group).includes(other)),
+    )
+  const [heir] = heirs.toSorted()
+  if (heir === undefined) return
+  throw new TroupeError(
+    'CONFLICT',
+    `${node} cannot leave before ${heir} has taken over some of its data, and ${heir} cannot be reached: ` +
+      `start ${heir}, or run \`troupe replace ${heir}\` if it is lost`,
+  )
+}
+
+interface NodeStates {
+  readonly isAlive: (node: NodeId) => boolean
+  readonly leaderOf: (group: GroupId) => NodeId | undefined
+}
+
+/**
+ * Returns a shard map in which other nodes should lead; undefined if that is so already. Throws if no node can take
+ * over. A node also hands over the groups that it leads in place of a lost node.
+ */
+export function withLeaders(
+  shardMap: ShardMap,
+  change: LeaderChange,
+  { isAlive, leaderOf }: NodeStates,
+): ShardMap | undefined {
+  const { to } = change
+  const node = 'node' in change ? change.node : undefined
+  const groups = [...shardMap.groups]
+  const load = new Map<NodeId, number>()
+  const count = (node: NodeId, by: number): unknown => load.set(node, (load.get(node) ?? 0) + by)
+  for (const { leader } of groups) count(leader, 1)
+  const chosen = 'shard' in change ? groupOf(shardMap, change.shard) : undefined
+  let isChanged = false
+  for (const [at, placed] of groups.entries()) {
+    const { group, leader: before, replicas } = placed
+    const isLost = !isAlive(before)
+    const leads = before === node || (isLost && leaderOf(group) === node)
+    if ('shard' in change ? group !== chosen || (before === to && !isLost) : !leads) continue
+    const others = replicas.filter((other) => other !== node && other !== before && isAlive(other))
+    const least = others.toSorted((one, other) => (load.get(one) ?? 0) - (load.get(other) ?? 0))[0]
+    const next = others.find((other) => other === to) ?? ('shard' in change ? undefined : least)
+    if (next === undefined) throw noSuccessor(shardMap, placed, change)
+    count(before, -1)
+    count(next, 1)
+    groups[at] = { ...placed, leader: next }
+    isChanged = true
+  }
+  return isChanged ? { ...shardMap, epoch: shardMap.epoch + 1, groups } : undefined
+}
+
+function groupOf(shardMap: ShardMap, shard: number): number {
+  const group = ownerOf(shardMap, shard)
+  if (group !== undefined) return group
+  const others = shardMap.ranges === undefined ? '' : ', and `troupe status` lists those of ranges and tenants'
+  const known = `its shards are 0 to ${shardMap.shards.length - 1}${others}`
+  throw new TroupeError('NOT_FOUND', `the cluster has no shard ${shard}: ${known}`)
+}
+
+function noSuccessor(shardMap: ShardMap, { group, replicas }: Placed, change: LeaderChange): TroupeError {
+  const shard = 'shard' in change ? change.shard : shardsByGroup(shardMap).get(group)?.[0]
+  if ('node' in change) {
+    return new TroupeError(
+      'CONFLICT',
+      `no other node than ${change.node} can lead shard ${shard} now: start the other nodes that have replicas of this shard, or add a node`,
+    )
+  }
+  const { to } = change
+  const why = replicas.includes(to as NodeId) ? 'cannot be reached' : 'has no replica of this shard'
+  const others = replicas.filter((node) => node !== to).join(', ')
+  return new TroupeError('CONFLICT', `${to} cannot lead shard ${shard}, because it ${why}: choose one of ${others}`)
 }

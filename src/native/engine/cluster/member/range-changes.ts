@@ -5,18 +5,20 @@ import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import { comparePoints, indexOfPoint, type KeyPoint, pointOf } from '../../../../base/key/key-interval.ts'
 import { isRanged } from '../../../../base/key/ranged-name.ts'
-import { outsideTenants, tenantOf } from '../../../../base/key/tenant.ts'
+import { intervalOfTenant, outsideTenants, tenantOf } from '../../../../base/key/tenant.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
-import type { MemberProgress, RangeChange } from '../../../../contract/model/member.ts'
+import type { MemberProgress, PlaceChange, RangeChange } from '../../../../contract/model/member.ts'
 import { digestText, type Handover, ownCommand } from '../../../format/command/interval.ts'
 import {
   borderAt,
   moveOf,
   type Room,
+  shardOfTenant,
   withFirstRange,
   withMerge,
   withoutMove,
+  withPlace,
   withSplit,
   withTaken,
 } from '../../../format/sharding/range-plan.ts'
@@ -30,7 +32,6 @@ import type { ShardReplica } from '../group/shard-replica.ts'
 import { type BalanceLimits, Balancer, type UnsplitEvent } from './balancer.ts'
 import { refusePaused } from './moves.ts'
 import type { MemberRequests, RangeReport } from './request.ts'
-import { placeTenant } from './tenant-changes.ts'
 
 /** A move of keys from one shard to another has ended, begins again, or is given up for lack of memory. */
 export interface MovedEvent {
@@ -300,4 +301,47 @@ function lackOfRoom({ ranges = NO_RANGES }: ShardMap, next: ShardMap): string | 
     return `the ordered keys of a cluster may have at most ${MOST_RANGES} intervals, and have that many`
   if (encodeShardMap(next).length <= MOST_BYTES) return undefined
   return `the shard map, which has all placed tenants and split keys, may have at most ${MOST_BYTES} bytes`
+}
+
+interface PlacePorts {
+  readonly isAlive: (node: NodeId) => boolean
+  readonly leaderOf: (group: GroupId) => NodeId | undefined
+}
+
+interface PlaceStep extends MemberProgress {
+  /** The shard map to propose; undefined if it stays. */
+  readonly next: ShardMap | undefined
+}
+
+/** Plans the next step that brings a tenant to its new place. Throws if it cannot get there now. */
+function placeTenant(
+  { tenant, node, isWaiting }: PlaceChange,
+  { shardMap, room }: { readonly shardMap: ShardMap; readonly room: Room },
+  { isAlive, leaderOf }: PlacePorts,
+): PlaceStep {
+  const home = node as NodeId | undefined
+  const canLead = home === undefined || (isAlive(home) && room.nodes.some(({ node: one }) => one === home))
+  if (!canLead)
+    throw new TroupeError(
+      'CONFLICT',
+      `${home} cannot lead ${tenant}, because it cannot be reached or leaves the cluster: start it, or choose another node`,
+    )
+  const present = shardOfTenant(shardMap, tenant) ?? splitOf(shardMap, tenant)
+  const isKnown = present?.home === home
+  if (isWaiting && !isKnown)
+    throw new TroupeError(
+      'CONFLICT',
+      `another request has placed ${tenant} on ${present?.home ?? 'any node'} meanwhile: see \`troupe placements\``,
+    )
+  const first = home === undefined ? undefined : withFirstRange(shardMap, room)
+  const next = first ?? withPlace(shardMap, { tenant, home }, room)
+  const isThere = home === undefined || (present !== undefined && leaderOf(present.group) === home)
+  const isServing = present === undefined || splitOf(shardMap, tenant) === undefined
+  return { next, isDone: next === undefined && isKnown && isThere && isServing, replicas: isKnown ? 1 : 0 }
+}
+
+/** The new shard that is to take the keys of a tenant. */
+function splitOf({ ranges = NO_RANGES }: ShardMap, tenant: string): RangeShard | undefined {
+  const { from } = intervalOfTenant(tenant)
+  return ranges.moves.find((move) => move.home !== undefined && comparePoints(move.from, from) === 0)
 }

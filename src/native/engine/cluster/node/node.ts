@@ -1,6 +1,6 @@
 /**
- * A node: it hosts a replica of each group that the shard map assigns to it, and serves applications. This file creates
- * its parts, each from earlier ones. `shared/context.ts` says how they work together.
+ * A node: it hosts a replica of each group that the shard map assigns to it, and serves applications.
+ * `shared/context.ts` says how its parts work together.
  */
 
 import { type GroupId, META_GROUP } from '../../../../base/identity.ts'
@@ -35,117 +35,68 @@ import { NodeStorage } from './store/storage.ts'
 
 export class ClusterNode {
   readonly settings: NodeSettings
-  /** The parts that need no leader, for figures and checks. */
-  readonly leaderless: Leaderless
   readonly #context: NodeContext
-  readonly #transport: Transport
-  readonly #groups: Groups
-  readonly #introductions: Introductions
-  readonly #leaders: Leaders
-  readonly #requests: OwnRequests
-  readonly #storage: NodeStorage
-  readonly #recovery: NodeRecovery
-  readonly #members: Members
-  readonly #inspection: Inspection
-  readonly #router: Router
+  readonly #parts: ReturnType<typeof createParts>
 
-  constructor(nodePorts: NodePorts, settings: NodeSettings) {
-    const context = new NodeContext(nodePorts, settings, { flush: () => this.#flush(), review: () => this.#review() })
-    const { ports } = context
-    const { level = LEVEL, copies = DEFAULT_COPIES } = settings
-    const charter = new StoredCharter(ports)
-    const transport = new Transport(context)
-    const { liveness } = transport
-    const groups = new Groups(
-      context.host,
-      { ...ports, charter, liveness },
-      { ...settings, level },
-      this.#handlers(ports),
-    )
-    const introductions = new Introductions(context, { charter, transport, groups })
-    const readiness = new Readiness(transport)
-    const leaders = new Leaders(groups, { liveness, readiness }, settings.node)
-    const requests = new OwnRequests(context, transport, leaders)
-    const core = { charter, transport, liveness, groups, introductions, readiness, leaders, requests }
-
-    const storage = new NodeStorage(context, core)
-    const { disk } = storage
-    const comparisons = new Comparisons({ ...ports, ...core }, settings.compaction?.compareMs)
-    const leaderless = new Leaderless(context, { ...core, storage })
-    const health = new Health(context, core)
-    const recovery = new NodeRecovery(context, { ...core, leaderless })
-    const leadership = new Leadership(context, { ...core, leaderless })
-    const replicas = new Replicas(context, { groups, disk, leadership })
-    const members = new Members({ ...settings, ...ports, ...core, copies })
-    const inspection = new Inspection(context, core)
-    const router = new Router(context, { ...core, settings, disk, leaderless, members, inspection })
-
-    // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.
-    context.add([transport, introductions, readiness, health, router, storage, comparisons])
-    context.add([recovery, leadership, members, leaderless, replicas])
-
+  constructor(ports: NodePorts, settings: NodeSettings) {
+    const context = new NodeContext(ports, settings, { flush: () => this.#flush(), review: () => this.#review() })
+    this.#parts = createParts(context, this.#handlers(context.ports))
     this.settings = settings
-    this.leaderless = leaderless
     this.#context = context
-    this.#transport = transport
-    this.#groups = groups
-    this.#introductions = introductions
-    this.#leaders = leaders
-    this.#requests = requests
-    this.#storage = storage
-    this.#recovery = recovery
-    this.#members = members
-    this.#inspection = inspection
-    this.#router = router
   }
 
   /** Connects to the other members, and serves as soon as the cluster is founded. */
   start(): void {
-    this.#transport.start()
-    this.#recovery.start()
-    this.#introductions.start()
+    this.#parts.transport.start()
+    this.#parts.recovery.start()
+    this.#parts.introductions.start()
     this.#context.ports.guard(() => this.#review())
   }
 
   accept(channel: Channel): void {
-    this.#router.accept(channel)
+    this.#parts.router.accept(channel)
   }
 
   get isFounded(): boolean {
-    return this.#introductions.isFounded
+    return this.#parts.introductions.isFounded
   }
 
   /** Whether every replica of this node has all entries that it had confirmed, as far as the node knows. */
   get isWhole(): boolean {
-    return !this.#introductions.isRecovering(this.settings.node)
+    return !this.#parts.introductions.isRecovering(this.settings.node)
   }
 
   /** Which part of its log this node has executed since its start, from 0 to 1. */
   get loaded(): number {
-    return this.#groups.loaded
+    return this.#parts.groups.loaded
+  }
+
+  /** The parts that need no leader, for figures and checks. */
+  get leaderless(): Leaderless {
+    return this.#parts.leaderless
   }
 
   get groups(): ReadonlyMap<GroupId, Group> {
-    return this.#groups.all
+    return this.#parts.groups.all
   }
 
   status(): ClusterStatus {
-    return this.#router.status()
+    return this.#parts.router.status()
   }
 
   /** Handles a request to change the members. Throws if it must be refused, or if this node does not lead the meta group. */
   changeMembers(request: MemberRequest): MemberProgress {
-    return this.#router.changeMembers(request)
+    return this.#parts.router.changeMembers(request)
   }
 
   /** Counts the calls at this node for `sampleMs`, and measures how far away the other nodes are. */
   measure(sampleMs: Millis, done: (measured: Measured) => void): void {
-    this.#inspection.measure(sampleMs, done)
+    this.#parts.inspection.measure(sampleMs, done)
   }
 
   /** Transfers each leadership to another node that can take it. Calls `done` after that, or after `timeoutMs`. */
   drain(timeoutMs: Millis, done: () => void): void {
-    this.#leaders.drain(this.#context, timeoutMs, done)
+    this.#parts.leaders.drain(this.#context, timeoutMs, done)
   }
 
   /** Stops the node at once, without handing over leaderships: call `drain` before. */
@@ -160,28 +111,28 @@ export class ClusterNode {
       context.isTopologyStale = false
       for (const part of context.parts) part.topologyChanged?.()
     }
-    this.#storage.disk.glance()
-    this.leaderless.flush()
-    this.#router.flush()
-    this.#transport.flush()
+    this.#parts.storage.disk.glance()
+    this.#parts.leaderless.flush()
+    this.#parts.router.flush()
+    this.#parts.transport.flush()
   }
 
   #review(): void {
-    this.#introductions.disbandIfRemoved()
-    const reviewed = this.#groups.takeReviewed()
+    this.#parts.introductions.disbandIfRemoved()
+    const reviewed = this.#parts.groups.takeReviewed()
     const isUnsettled = this.#context.parts.map((part) => part.review?.(reviewed)).includes(true)
-    this.#context.reviewAfter(isUnsettled ? UNSETTLED_MS : this.#storage.snapshotter.reviewMs)
+    this.#context.reviewAfter(isUnsettled ? UNSETTLED_MS : this.#parts.storage.snapshotter.reviewMs)
   }
 
   /** Nearly every part needs the replicas, so these calls of the replicas are the only ones that name later parts. */
   #handlers({ fatal }: PartPorts): GroupHandlers {
     return {
-      send: (to, group, message) => this.#transport.send(to, group, message),
-      sendSnapshot: (group, to, term) => this.#storage.exchange.send(group.id, to, term),
-      sendToLeader: (shard, command, target, id) => this.#router.sendToLeader(shard, command, target, id),
-      ask: (to, shard, question) => this.#requests.ask(to, shard, question),
-      commonLevel: (lost) => this.#introductions.commonLevel(lost),
-      decided: (shardMap, level, members) => this.#introductions.decided(shardMap, level, members),
+      send: (to, group, message) => this.#parts.transport.send(to, group, message),
+      sendSnapshot: (group, to, term) => this.#parts.storage.exchange.send(group.id, to, term),
+      sendToLeader: (shard, command, target, id) => this.#parts.router.sendToLeader(shard, command, target, id),
+      ask: (to, shard, question) => this.#parts.requests.ask(to, shard, question),
+      commonLevel: (lost) => this.#parts.introductions.commonLevel(lost),
+      decided: (shardMap, level, members) => this.#parts.introductions.decided(shardMap, level, members),
       leadershipChanged: ({ id }) => this.#groupChanged(id),
       applied: (group) => this.#applied(group),
       observe: (event) => this.#observe(event),
@@ -191,22 +142,55 @@ export class ClusterNode {
 
   #groupChanged(id: GroupId): void {
     this.#context.isTopologyStale = true
-    this.#members.touch(id)
+    this.#parts.members.touch(id)
   }
 
   #applied(group: Group): void {
-    if (this.#members.hasNextStep(group)) this.#context.reviewAfter(0)
+    if (this.#parts.members.hasNextStep(group)) this.#context.reviewAfter(0)
     if (group.id !== META_GROUP) return
-    this.#groups.reviewMeta()
-    this.leaderless.acceptors.review()
+    this.#parts.groups.reviewMeta()
+    this.#parts.leaderless.acceptors.review()
   }
 
   #observe(event: GroupEvent): void {
-    if (event.type === 'mended') this.#groups.mendedPieces++
+    if (event.type === 'mended') this.#parts.groups.mendedPieces++
     this.#context.ports.observe(event)
     if (event.type !== 'raft') return
-    if (event.event.type === 'forgot') this.#recovery.outdated()
+    if (event.event.type === 'forgot') this.#parts.recovery.outdated()
     if (event.event.type === 'reconfigured') this.#groupChanged(event.group)
-    if (event.event.type === 'recovered') this.#recovery.arrived(event.group)
+    if (event.event.type === 'recovered') this.#parts.recovery.arrived(event.group)
   }
+}
+
+/** Creates the parts of a node, each from earlier ones. */
+function createParts(context: NodeContext, handlers: GroupHandlers) {
+  const { ports, settings } = context
+  const { level = LEVEL, copies = DEFAULT_COPIES } = settings
+  const charter = new StoredCharter(ports)
+  const transport = new Transport(context)
+  const { liveness } = transport
+  const groups = new Groups(context.host, { ...ports, charter, liveness }, { ...settings, level }, handlers)
+  const introductions = new Introductions(context, { charter, transport, groups })
+  const readiness = new Readiness(transport)
+  const leaders = new Leaders(groups, { liveness, readiness }, settings.node)
+  const requests = new OwnRequests(context, transport, leaders)
+  const core = { charter, transport, liveness, groups, introductions, readiness, leaders, requests }
+
+  const storage = new NodeStorage(context, core)
+  const { disk } = storage
+  const comparisons = new Comparisons({ ...ports, ...core }, settings.compaction?.compareMs)
+  const leaderless = new Leaderless(context, { ...core, storage })
+  const health = new Health(context, core)
+  const recovery = new NodeRecovery(context, { ...core, leaderless })
+  const leadership = new Leadership(context, { ...core, leaderless })
+  const replicas = new Replicas(context, { groups, disk, leadership })
+  const members = new Members({ ...settings, ...ports, ...core, copies })
+  const inspection = new Inspection(context, core)
+  const router = new Router(context, { ...core, settings, disk, leaderless, members, inspection })
+
+  // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.
+  context.add([transport, introductions, readiness, health, router, storage, comparisons])
+  context.add([recovery, leadership, members, leaderless, replicas])
+
+  return { ...core, storage, leaderless, recovery, members, inspection, router }
 }

@@ -3,22 +3,37 @@
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import { type Random, randomId } from '../../../../base/random.ts'
-import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import { type RegisterAnswer, readRegisterCall, readRegisterListCall } from '../../../format/wire/register.ts'
+import type { Millis, TimePorts, Timer, WallMillis } from '../../../../base/time.ts'
+import {
+  type Change,
+  type ListedRegister,
+  type RegisterAnswer,
+  type RegisterCall,
+  type RegisterListCall,
+  readRegisterCall,
+  readRegisterListCall,
+  writeRegisterAnswer,
+  writeRegisterPage,
+} from '../../../format/wire/register.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import type { LocalStore } from '../../host/local-store.ts'
-import { isRegister } from '../../protocol/paxos/acceptor.ts'
-import { type Acceptor, type Acceptors, allAcceptors, hasLife, quorumSize } from '../../protocol/paxos/acceptors.ts'
+import { isRegister, Registers } from '../../protocol/paxos/acceptor.ts'
+import {
+  type Acceptor,
+  type Acceptors,
+  allAcceptors,
+  firstFloor,
+  hasLife,
+  quorumSize,
+} from '../../protocol/paxos/acceptors.ts'
+import type { KeyPage } from '../../protocol/paxos/listing.ts'
 import type { PaxosMessage } from '../../protocol/paxos/message.ts'
 import { Paxos } from '../../protocol/paxos/paxos.ts'
-import type { Outcome } from '../../protocol/paxos/request.ts'
-import { readAcceptors, readPaxosMessage, writePaxosMessage } from '../../wire/paxos.ts'
+import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
+import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
-import { NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
+import { NO_BYTES, NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
-import { ACCEPTORS, LIFE, storeAcceptors, storeLife } from './kept-registers.ts'
-import { RegisterCaller } from './register-caller.ts'
-import { RegisterLists } from './register-lists.ts'
 
 export interface RegistersPorts extends TimePorts {
   readonly self: NodeId
@@ -347,4 +362,189 @@ export class PaxosRegisters {
       }),
     )
   }
+}
+
+/** The most registers of an answer, which has at most 64 KiB for each. */
+const PAGE_REGISTERS = 100
+/** The most keys of an answer without values, which has at most 4 KiB for each. */
+const PAGE_KEYS = 1000
+
+/** How often a node without acceptors looks whether it knows that there are none. */
+const LOOK_MS: Millis = 20
+/** The most calls that wait for that. */
+const WAITING_LIMIT = 1024
+
+interface ListPorts extends TimePorts {
+  /** The last time at which the cluster certainly had no acceptors; -Infinity if this node knows of no such time. */
+  unusedAt(): Millis
+  readonly guard: (task: () => void) => void
+  /** Asks for a call of `flush` at the end of this turn of the event loop. */
+  readonly schedule: () => void
+}
+
+/** Answers calls that list registers with their values. */
+class RegisterLists {
+  readonly #core: Paxos
+  readonly #ports: ListPorts
+  #waiting = 0
+
+  constructor(core: Paxos, ports: ListPorts) {
+    this.#core = core
+    this.#ports = ports
+  }
+
+  answer(source: ReplyTarget, id: number, call: RegisterListCall, since: Millis = this.#ports.clock.now()): void {
+    const now = this.#ports.clock.now()
+    const deadline = since + call.waitMs
+    const refuse = (): void => source.reply(id, REPLY.refused, NO_QUORUM)
+    const done = (outcome: KeyPage | 'no-quorum'): void => {
+      if (outcome === 'no-quorum') refuse()
+      else if (call.isBare) answered(outcome, outcome.keys.map(bareRegister))
+      else this.#read(outcome, deadline, (registers) => answered(outcome, registers))
+    }
+    const answered = ({ next }: KeyPage, registers: readonly ListedRegister[] | undefined): void => {
+      if (registers === undefined) {
+        refuse()
+        return
+      }
+      const writer = new ByteWriter()
+      writeRegisterPage(writer, { registers, next })
+      source.reply(id, REPLY.answered, writer.take())
+    }
+    const limit = Math.min(call.limit, call.isBare ? PAGE_KEYS : PAGE_REGISTERS)
+    if (this.#core.acceptors !== undefined) this.#core.list({ ...call, limit, deadline, done }, now)
+    // Without acceptors, no register was ever written. But this node may just not have heard of them.
+    else if (this.#ports.unusedAt() >= since) answered({ keys: [], next: undefined }, [])
+    else if (now >= deadline || this.#waiting >= WAITING_LIMIT) refuse()
+    else this.#later(() => this.answer(source, id, call, since))
+    this.#ports.schedule()
+  }
+
+  #later(task: () => void): void {
+    const { clock, scheduler, guard } = this.#ports
+    this.#waiting++
+    scheduler.at(clock.now() + LOOK_MS, () => {
+      this.#waiting--
+      guard(task)
+    })
+  }
+
+  /** Reads the registers. Calls `done` with those that have a value; with undefined if one could not be read. */
+  #read({ keys }: KeyPage, deadline: number, done: (found: readonly ListedRegister[] | undefined) => void): void {
+    const outcomes: Outcome[] = []
+    let left = keys.length
+    const finish = (): void => {
+      const isMissing = outcomes.some((outcome) => typeof outcome === 'string')
+      done(isMissing ? undefined : keys.flatMap((key, at) => registerOf(key, outcomes[at])))
+      this.#ports.schedule()
+    }
+    if (left === 0) finish()
+    for (const [at, key] of keys.entries()) {
+      const read = (outcome: Outcome): void => {
+        outcomes[at] = outcome
+        left--
+        if (left === 0) finish()
+      }
+      this.#core.submit({ key, change: { type: 'get' }, deadline, done: read }, this.#ports.clock.now())
+    }
+    this.#ports.schedule()
+  }
+}
+
+function registerOf(id: string, outcome: Outcome | undefined): readonly ListedRegister[] {
+  if (typeof outcome !== 'object' || outcome.value === undefined) return []
+  return [{ ...bareRegister(id), revision: outcome.revision, value: outcome.value }]
+}
+
+function bareRegister(id: string): ListedRegister {
+  const end = id.indexOf('\0')
+  return { map: id.slice(0, end), key: id.slice(end + 1), revision: 0, value: NO_BYTES }
+}
+
+const NO_QUORUM: Uint8Array = refusal(
+  'NO_QUORUM',
+  'too few of the nodes that store registers can be reached, and nothing has changed: start missing nodes, or repair the network',
+)
+
+const UNKNOWN = { status: 'unknown', revision: 0, value: undefined } as const
+
+interface Caller {
+  readonly source: ReplyTarget
+  readonly id: number
+  readonly now: Millis
+  readonly durability: RegisterAnswer['durability']
+  /** How many nodes a quorum has now. */
+  readonly copies: () => number
+  /** Called after the answer. */
+  ended(): void
+}
+
+/** The call of an application for a register, which waits for its answer. */
+class RegisterCaller implements RegisterRequest {
+  readonly key: string
+  readonly change: Change
+  readonly deadline: Millis
+  readonly #caller: Caller
+
+  constructor({ map, key, change, waitMs }: RegisterCall, caller: Caller) {
+    // Separate map and key by a character that no name of a map has.
+    this.key = `${map}\0${key}`
+    this.change = change
+    this.deadline = caller.now + waitMs
+    this.#caller = caller
+  }
+
+  done(outcome: Outcome): void {
+    const { source, id, durability, copies } = this.#caller
+    if (outcome === 'no-quorum') source.reply(id, REPLY.refused, NO_QUORUM)
+    else {
+      const answer = outcome === 'unknown' ? UNKNOWN : outcome
+      const writer = new ByteWriter(16 + (answer.value?.length ?? 0))
+      writeRegisterAnswer(writer, { ...answer, durability, copies: copies() })
+      source.reply(id, REPLY.answered, writer.take())
+    }
+    this.#caller.ended()
+  }
+}
+
+/** The store's key of the random number that a node has as an acceptor. */
+const LIFE = '\0life'
+/** The store's key of the acceptors that a node follows. */
+const ACCEPTORS = '\0acceptors'
+
+/** How much later the next epoch or round is than the one that the node knows: the lost nodes may have known later ones. */
+const LATER = 2 ** 20
+
+/**
+ * Makes a node the only acceptor of the registers that it has, even if it was not one of the acceptors any more. Each
+ * register skips the revisions that the lost nodes may have given it.
+ *
+ * @param acceptor the node, with a random number that no acceptor has used before
+ */
+export function keepRegisters(store: LocalStore, acceptor: Acceptor, now: WallMillis): Acceptors {
+  const stored = store.get(ACCEPTORS)
+  const first = firstFloor(now)
+  // A node that has lost its store does not know the epoch of the meta group. The clock is ahead of any epoch.
+  const { epoch, floor } = stored === undefined ? { epoch: first, floor: 0 } : readAcceptors(new ByteReader(stored))
+  const acceptors = { epoch: epoch + LATER, present: [acceptor], next: [], floor: Math.max(first, floor + LATER) }
+  const registers = new Registers(store)
+  for (const key of registers.keys()) {
+    const round = Math.max(acceptors.floor, registers.refusedRound(key) + LATER)
+    registers.promise(key, { round, proposer: 0 })
+  }
+  storeLife(store, acceptor.life)
+  storeAcceptors(store, acceptors)
+  return acceptors
+}
+
+function storeLife(store: LocalStore, life: number): void {
+  const writer = new ByteWriter(8)
+  writer.u53(life)
+  store.set(LIFE, writer.take())
+}
+
+function storeAcceptors(store: LocalStore, acceptors: Acceptors): void {
+  const writer = new ByteWriter()
+  writeAcceptors(writer, acceptors)
+  store.set(ACCEPTORS, writer.take())
 }

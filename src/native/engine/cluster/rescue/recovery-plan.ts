@@ -3,12 +3,13 @@
 import { dateAt } from '../../../../base/calendar/date.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
 import { FIRST_POINT, type KeyInterval, withInterval, withoutInterval } from '../../../../base/key/key-interval.ts'
-import { allRanges, intervalsOf } from '../../../format/sharding/ranges.ts'
+import { assignCommand, retakeCommand, sealCommand } from '../../../format/command/interval.ts'
+import { withoutMove, withTaken } from '../../../format/sharding/range-plan.ts'
+import { allRanges, intervalsOf, NO_RANGES } from '../../../format/sharding/ranges.ts'
 import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import { LoggedStore } from '../../host/local-store.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { Registers } from '../../protocol/paxos/acceptor.ts'
-import { withoutLostMoves } from './recover-ranges.ts'
 import { type IdleDirectory, readData, readOwner } from './repair-directory.ts'
 import { copiesOf, lastPositionOf, lastWriteOf, ownedIntervals, registersIn, type StoredData } from './stored-data.ts'
 
@@ -78,4 +79,32 @@ function lostKeysOf({ ranges }: ShardMap, whole: ReadonlySet<GroupId>, data: Sto
     lost = taken.reduce(withoutInterval, missing).reduce(withInterval, lost)
   }
   return lost
+}
+
+/**
+ * Ends the moves of which the node lacks a shard. Such a move cannot go on, and the node's shard map may not say how far
+ * it had come. Its keys belong to the shard whose group is among `groups`.
+ */
+export function withoutLostMoves(map: ShardMap, groups: ReadonlySet<GroupId>): ShardMap {
+  const kept = new Set(allRanges(map.ranges).flatMap(({ shard, group }) => (groups.has(group) ? shard : [])))
+  let settled = map
+  for (const { number, source, shard } of map.ranges?.moves ?? []) {
+    if (!kept.has(shard)) settled = withoutMove(settled, number) ?? settled
+    else if (!kept.has(source)) settled = withTaken(settled, number) ?? settled
+  }
+  return settled
+}
+
+/**
+ * Returns the commands that give a range shard the intervals of the shard map. The two replicas of a move may have come
+ * to different steps. So the source seals the interval, and serves it again once it learns that the target has not taken it.
+ */
+export function assignments(map: ShardMap | undefined, group: GroupId): readonly Uint8Array[] {
+  const { shards, moves } = map?.ranges ?? NO_RANGES
+  const shard = allRanges(map?.ranges).find((range) => range.group === group)?.shard
+  if (shard === undefined) return []
+  const intervals = intervalsOf(shards, shard)
+  const arriving = moves.find((move) => move.shard === shard)
+  if (arriving !== undefined) return [retakeCommand(arriving, intervals)]
+  return [assignCommand(intervals), ...moves.filter((move) => move.source === shard).map(sealCommand)]
 }

@@ -21,9 +21,7 @@ import type { FrozenState } from '../../machine/machine.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Group } from '../group/group.ts'
-import { Drains, IdleWait } from './drains.ts'
-import { activityOf, isRunning, logBytesOf, writable } from './groups.ts'
-import { GroupHolding } from './holding.ts'
+import { activityOf, Drains, IdleWait, isRunning, logBytesOf, writable } from './groups.ts'
 import { Imager } from './imager.ts'
 import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
@@ -211,8 +209,10 @@ export class Snapshotter {
     const { core, applied, machine } = group
     const snapshot = this.#newest(group)
     const demand = this.#damaged.has(group) ? 'damaged' : asked
-    const { mapBytes, backlogBytes } = machine
     const logged = { bytes: core.bytes(snapshot.index, applied.index), entries: applied.index - snapshot.index }
+    const { backlogBytes } = machine
+    // Adding up many maps takes long, and their size does not matter for a short log.
+    const mapBytes = logged.bytes < share ? 0 : machine.mapBytes
     const keepsCovered = snapshot.index > core.first.index
     const isDraining = demand === undefined && this.#drains.isDraining(group)
     const facts = { share, snapshot, logged, keepsCovered, mapBytes, backlogBytes, isDraining, demand } as const
@@ -381,4 +381,48 @@ function firstWithin({ core, applied }: Group, bytes: number): LogIndex {
   let index = core.first.index
   while (core.bytes(index, applied.index) > bytes) index++
   return index
+}
+
+interface HoldingPorts extends Pick<Holding, 'save'> {
+  saved(): Holding['saved']
+  isSaving(): boolean
+}
+
+const NOTHING: Holding['saved'] = { bytes: 0, dataBytes: 0 }
+
+/** Shows a replica to the sweeps of the disk. */
+class GroupHolding implements Holding {
+  readonly #group: Group
+  readonly #ports: HoldingPorts
+  /** The size of the machine's data, and the entry after which it was counted. Most groups are idle. */
+  #counted = { index: -1, bytes: 0 }
+
+  constructor(group: Group, ports: HoldingPorts) {
+    this.#group = group
+    this.#ports = ports
+  }
+
+  /** Includes the entries that are not executed yet, because they may add data. */
+  get dataBytes(): number {
+    if (!this.isWell) return this.saved.dataBytes
+    const { applied, core, machine } = this.#group
+    if (applied.index !== this.#counted.index) this.#counted = { index: applied.index, bytes: machine.savedBytes }
+    return this.#counted.bytes + core.bytes(applied.index, core.last.index)
+  }
+
+  get saved(): Holding['saved'] {
+    return isRunning(this.#group) ? this.#ports.saved() : NOTHING
+  }
+
+  get isWell(): boolean {
+    return isRunning(this.#group) && this.#group.isLoaded
+  }
+
+  get isSaving(): boolean {
+    return this.#ports.isSaving()
+  }
+
+  save(hasShrunk: boolean): void {
+    this.#ports.save(hasShrunk)
+  }
 }

@@ -84,3 +84,8 @@ export function leaderHint(leader: NodeId | undefined): Uint8Array {
   writer.text(leader ?? '')
   return writer.take()
 }
+
+export function unknownOperation(operation: number): Uint8Array {
+  const message = `a node runs an older version, which does not know operation ${operation}: upgrade all nodes`
+  return refusal('UNSUPPORTED', message)
+}

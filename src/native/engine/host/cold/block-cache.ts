@@ -1,7 +1,6 @@
 /** Keeps the blocks of cold data that a reader comes back to, so that their values need no read of their own. */
 
-import type { BlockId } from '../../records/cold-store.ts'
-import { SLAB_BYTES } from '../../records/spare-slabs.ts'
+import { type BlockId, SLAB_BYTES } from '../../records/cold-store.ts'
 
 /** The cache has room for one of so many blocks on the disk. That holds a region of a shard with a third of all blocks. */
 const PART = 32

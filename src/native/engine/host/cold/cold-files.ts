@@ -5,18 +5,17 @@ import { BytePool } from '../../../../base/binary/byte-pool.ts'
 import { ByteWriter, malformed, viewOf, wordAt } from '../../../../base/binary/bytes.ts'
 import { xxHash32 } from '../../../../base/binary/xxhash.ts'
 import { TroupeError } from '../../../../base/error.ts'
-import type { BlockId, BlockShape, ColdStore } from '../../records/cold-store.ts'
+import { type BlockId, type BlockShape, type ColdStore, SLAB_BYTES, SpareSlabs } from '../../records/cold-store.ts'
 import type { Address } from '../../records/slab.ts'
-import { SLAB_BYTES, SpareSlabs } from '../../records/spare-slabs.ts'
 import { ValueArena } from '../../records/value-arena.ts'
-import { catchDiskError } from '../catch-disk-error.ts'
+import { catchDiskError } from '../disk-full.ts'
 import type { Disk, DiskFile } from '../port.ts'
 import { BlockCache, type CachedBlock } from './block-cache.ts'
-import { findDamaged } from './block-check.ts'
 import {
   blockAt,
   CHECKSUM_BYTES,
   checksumsBytesOf,
+  findDamaged,
   type KeptBlock,
   PART_BYTES,
   type Part,

@@ -1,14 +1,17 @@
-/** A data directory belongs to one node of one cluster for ever, and counts the node's starts. */
+/**
+ * A data directory belongs to one node of one cluster for ever, and counts the node's starts. Its file `charter` stores
+ * what the node has agreed with the other members.
+ */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { isNodeId, type NodeId } from '../../../../base/identity.ts'
+import { AtomicFile } from '../atomic-file.ts'
+import { REMEDY } from '../disk-full.ts'
 import { DoubledFile, missing, type ReportRepair } from '../doubled-file.ts'
 import { beginHead, hasHead } from '../log/head.ts'
 import { segmentNumbers } from '../log/segments.ts'
-import type { Disk } from '../port.ts'
-import { REMEDY } from '../remedy.ts'
-import { toPromise } from '../to-promise.ts'
+import { type Disk, type Done, toPromise } from '../port.ts'
 
 /**
  * The format of the whole data directory. Increase it with every change that gives older logs or snapshots another
@@ -107,4 +110,39 @@ function decode(content: Uint8Array): Identity {
   // Version 0.1.0 stored only the number of starts.
   const count = reader.remaining === 0 ? 0 : reader.u32()
   return { cluster, node, generation, starts: Array.from({ length: count }, () => reader.u53()) }
+}
+
+const CHARTER_REMEDY =
+  'No data was changed. Restore the file from a backup. Or remove it and name a running member in `join`: the node ' +
+  'gets its content from there.'
+
+/** Writes charters, one at a time. Of the charters that arrive meanwhile, only the newest is written. */
+export class CharterFile {
+  readonly #file: AtomicFile
+  #isWriting = false
+  #waiting: { readonly bytes: Uint8Array; readonly done: Done[] } | undefined
+
+  constructor(disk: Disk) {
+    this.#file = new AtomicFile(disk, { name: 'charter', format: 1, remedy: CHARTER_REMEDY })
+  }
+
+  read(): Uint8Array | undefined {
+    return this.#file.read()
+  }
+
+  replace(bytes: Uint8Array, done: Done): void {
+    this.#waiting = { bytes, done: [...(this.#waiting?.done ?? []), done] }
+    if (!this.#isWriting) this.#next()
+  }
+
+  #next(): void {
+    const next = this.#waiting
+    this.#waiting = undefined
+    this.#isWriting = next !== undefined
+    if (next === undefined) return
+    this.#file.replace(next.bytes, (error) => {
+      for (const done of next.done) done(error)
+      this.#next()
+    })
+  }
 }

@@ -5,8 +5,9 @@
  * damages a sector with confirmed bytes. All numbers are little-endian.
  */
 
-import { putU53, u53At, viewOf, wordAt } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, putU53, u53At, viewOf, wordAt } from '../../../../base/binary/bytes.ts'
 import { hashNumber } from '../../../../base/binary/hash.ts'
+import type { NodeId } from '../../../../base/identity.ts'
 import type { EntryKind } from '../../protocol/raft/message.ts'
 
 export const FORMAT_VERSION = 1
@@ -198,4 +199,10 @@ export function isEntry(kind: number): boolean {
 export function entryKind(kind: number): EntryKind {
   if (kind === RECORD.command) return 'command'
   return kind === RECORD.empty ? 'empty' : 'configuration'
+}
+
+export function encodeVote(vote: NodeId | undefined): Uint8Array {
+  const writer = new ByteWriter(96)
+  writer.text(vote ?? '')
+  return writer.take()
 }

@@ -4,9 +4,8 @@ import { assert } from '../../../../base/assert.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import { type LogIndex, type LogPosition, ORIGIN, type Term } from '../../protocol/core.ts'
 import type { RecoveredEntry, RecoveredGroup } from '../log-device.ts'
-import { EntryTable } from './entry-table.ts'
+import { EntryTable, type Usage } from './entry-table.ts'
 import { nextChain, RECORD } from './format.ts'
-import type { Usage } from './usage.ts'
 
 /**
  * Invariant: the table begins right after `start`. The exception is recovery from a log whose oldest segments are gone:

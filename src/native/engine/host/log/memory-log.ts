@@ -5,10 +5,9 @@ import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
 import type { LogDevice, RecoveredGroup } from '../log-device.ts'
-import { LogContent } from './content.ts'
+import { LogContent, Staging } from './content.ts'
 import { type EntryRange, readEntries } from './entries.ts'
 import type { Checksum } from './format.ts'
-import { Staging } from './staging.ts'
 
 export interface MemoryLogOptions {
   readonly checksum: Checksum

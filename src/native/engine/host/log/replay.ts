@@ -40,12 +40,6 @@ export function readCheckpoint(payload: Uint8Array): Checkpoint {
   return { term, vote, last: { index, term: reader.u53() }, lastChain: reader.u32() }
 }
 
-export function encodeVote(vote: NodeId | undefined): Uint8Array {
-  const writer = new ByteWriter(96)
-  writer.text(vote ?? '')
-  return writer.take()
-}
-
 /**
  * Rebuilds the view of the log. This can start at any segment, because each begins with a checkpoint. The other records
  * of the first batch were staged before or after the checkpoint was taken, so they may repeat what it already says.

@@ -5,24 +5,67 @@ import type { GroupId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
-import { catchDiskError } from '../catch-disk-error.ts'
-import type { LogDevice, Loss, LostState, RecoveredGroup } from '../log-device.ts'
-import type { Done } from '../port.ts'
-import { toPromise } from '../to-promise.ts'
+import { catchDiskError, catchLackOfRoom } from '../disk-full.ts'
+import type { GroupStart, LogDevice, LogRoom, Loss, LostState, RecoveredGroup } from '../log-device.ts'
+import { type Disk, type Done, toPromise } from '../port.ts'
 import { Batch } from './batch.ts'
-import type { LogContent } from './content.ts'
+import { type LogContent, Staging } from './content.ts'
 import type { Place } from './damage.ts'
 import { type EntryRange, readEntries, type StoredRecord, verifyEntries } from './entries.ts'
 import { type Checksum, FORMAT_VERSION, isEntry, RECORD, type RecordHead } from './format.ts'
 import { beginHead, type LogEnd, LogHead, NO_NOTE } from './head.ts'
-import type { LogOptions } from './options.ts'
-import { type RecoveredLog, recoverLog } from './recovery.ts'
+import { type RecoveredLog, recoverLog, type TornTail } from './recovery.ts'
 import { encodeCheckpoint } from './replay.ts'
-import { Room } from './room.ts'
 import { FIRST_BYTES, type Segment, Segments, segmentName } from './segments.ts'
-import { Staging } from './staging.ts'
 
-export type { LogOptions }
+export interface LogOptions {
+  /** Called when recovery drops a write that a crash interrupted and that was never confirmed. */
+  readonly dropped?: (tail: TornTail) => void
+  readonly disk: Disk
+  /** Limits the size of new files. With it, the log has a `room`. Default: a full disk ends the log. */
+  readonly reserve?: { readonly segmentBytes: number } | undefined
+  /**
+   * Called after each segment, which takes 0.1 s to read, to let other tasks run. `part` says how much of the log has
+   * been read, from 0 to 1. Default: reads everything at once.
+   */
+  readonly yieldTurn?: (part: number) => Promise<void>
+  /**
+   * Returns the groups whose state before their log is lost, because their snapshots are damaged. Called before the log
+   * changes anything.
+   */
+  readonly check?: (groups: Iterable<GroupStart>) => readonly LostState[]
+  /**
+   * When writes reach the disk. `'os'`: the operating system chooses when to write, so a power failure loses the last
+   * acknowledged writes.
+   */
+  readonly durability: 'disk' | 'os'
+  /** A random number above 0 that no earlier start had. It tells new batches from old ones in recycled segments. */
+  readonly salt: number
+  /**
+   * The salts of earlier starts. A segment whose beginning is damaged is recognised by them. Default: only those that
+   * other segments have.
+   */
+  readonly salts?: readonly number[]
+  /**
+   * Called, before anything is changed, when data is damaged. Resolves once the node has durably noted which groups
+   * have lost entries; the log then continues with the rest. Default: the log is not opened if a group has lost any.
+   */
+  readonly accept?: (loss: Loss) => Promise<void>
+  /** Whether the directory was taken over from a process that may only be suspended and could continue. */
+  readonly isSeized?: boolean
+  /** The size of a segment, at least 4 KiB; default 64 MiB. */
+  readonly segmentBytes?: number
+  /**
+   * How many bytes of payloads are kept in memory, for state machines and for followers that are a little behind;
+   * default 16 MiB, of which large payloads get at most 2 MiB.
+   */
+  readonly cacheBytes?: number
+  /**
+   * The size above which the log asks groups for snapshots, by `groupsToCompact`, if it also exceeds twice its needed
+   * bytes; default 256 MiB.
+   */
+  readonly limitBytes?: number
+}
 
 const MEBIBYTE = 1024 * 1024
 const SEGMENT_BYTES = 64 * MEBIBYTE
@@ -81,9 +124,13 @@ function withLostStates({ loss, content }: RecoveredLog, lostStates: readonly Lo
   return { error: loss?.error ?? first.error, groups: [...groups.values()] }
 }
 
-class WriteAheadLog implements LogDevice {
+class WriteAheadLog implements LogDevice, LogRoom {
   readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
-  readonly room: Room | undefined
+  readonly room: LogRoom | undefined
+  loggedBytes = 0
+  isBlocked = false
+  /** Whether the next batch begins a new segment, so that the current one can be freed. */
+  #isMoving = false
   readonly #durability: 'disk' | 'os'
   readonly #limitBytes: number
   readonly #content: LogContent
@@ -129,14 +176,7 @@ class WriteAheadLog implements LogDevice {
     const { segmentBytes: bytes = SEGMENT_BYTES, isSeized = false } = options
     const segments = { bytes, isSeized, reserve: options.reserve, isSynced: options.durability === 'disk' }
     this.#segments = new Segments(options.disk, segments, recovered.segments)
-    this.room =
-      options.reserve &&
-      new Room({
-        segments: this.#segments,
-        end: () => this.#end,
-        stagedBytes: () => this.#staged.size,
-        checkpointBytes: () => this.#checkpoint(new Batch()).size,
-      })
+    this.room = options.reserve && this
     this.#salt = options.salt
     this.#head = new LogHead(options.disk, options.salt, lacksEnd(recovered))
     this.#staging = new Staging(this.#content, {
@@ -189,7 +229,7 @@ class WriteAheadLog implements LogDevice {
   }
 
   get isDirty(): boolean {
-    return !this.#staged.isEmpty || this.#areTasksDue || this.room?.isMoving === true
+    return !this.#staged.isEmpty || this.#areTasksDue || this.#isMoving
   }
 
   stage(group: GroupId, write: RaftWrite): void {
@@ -291,8 +331,35 @@ class WriteAheadLog implements LogDevice {
   review(now: Millis): void {
     if (!this.#isClosing) this.#failure ??= catchDiskError(() => this.#segments.review(now))
     if (this.room === undefined || this.#isClosing) return
-    this.room.isBlocked = false
+    this.isBlocked = false
     this.#areTasksDue = this.#tasks.length > 0
+  }
+
+  get stagedBytes(): number {
+    return this.#staged.size
+  }
+
+  get usedBytes(): number {
+    return this.#segments.bytes - this.#segments.current.file.size + this.#end
+  }
+
+  claim(): boolean {
+    const fits = this.#end + this.#staged.size <= this.#segments.current.file.size
+    if (this.isBlocked || (fits && !this.#isMoving)) return !this.isBlocked
+    const refusal = catchLackOfRoom(() =>
+      this.#segments.provide(this.#staged.size + this.#checkpoint(new Batch()).size),
+    )
+    if (refusal === undefined) return true
+    this.#isMoving = false
+    this.isBlocked = !fits
+    return fits
+  }
+
+  shrink(isRepeated: boolean): void {
+    // Something keeps the older files, such as an uncommitted entry. Each new file would stay behind them.
+    if (isRepeated && this.#end < this.usedBytes / 4) return
+    this.#isMoving = true
+    this.#segments.shrink()
   }
 
   groupsToCompact(wastedBytes = 0): readonly GroupId[] {
@@ -314,7 +381,7 @@ class WriteAheadLog implements LogDevice {
     if (this.#isClosing) return
     this.#isClosing = true
     // A marker says what all groups have, and that would include the writes that are lost now.
-    const isMarkable = this.#staged.isEmpty && this.room?.isBlocked !== true
+    const isMarkable = this.#staged.isEmpty && !this.isBlocked
     this.#staged.clear()
     this.#closed = () => {
       this.#segments.close()
@@ -338,11 +405,11 @@ class WriteAheadLog implements LogDevice {
 
   #append(batch: Batch): void {
     const { current } = this.#segments
-    if (this.#end + batch.size <= current.file.size && this.room?.isMoving !== true) {
+    if (this.#end + batch.size <= current.file.size && !this.#isMoving) {
       this.#write(batch, current)
       return
     }
-    if (this.room !== undefined) this.room.isMoving = false
+    this.#isMoving = false
     const whole = this.#checkpoint(batch)
     const next = this.#segments.next(whole.size)
     this.#end = 0
@@ -366,7 +433,7 @@ class WriteAheadLog implements LogDevice {
     const bytes = batch.seal(header, this.#checksum, (head, offset) => this.#place(head, segment.number, at + offset))
     segment.file.write(at, bytes)
     this.#end = at + bytes.length
-    if (this.room !== undefined) this.room.loggedBytes += bytes.length
+    this.loggedBytes += bytes.length
   }
 
   /**

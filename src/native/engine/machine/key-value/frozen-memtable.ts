@@ -1,9 +1,10 @@
+/** The content of a map at one moment, which a snapshot or an image reads while the map goes on changing. */
+
 import { assert } from '../../../../base/assert.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
-import { RecordMap } from '../../records/record-map.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 
@@ -159,5 +160,48 @@ export class FrozenMemtable {
   #keyOf(record: RecordNumber): Span {
     const { records, values } = this.content
     return values.head(records.address(record), records.keyLength(record), spanOf(NO_BYTES))
+  }
+}
+
+/** How many neighbouring records share a `Map`. V8 limits each to 2^24 entries. */
+const SPAN = 2 ** 22
+
+/** A value for each of any number of records, beyond the limit of one `Map`. */
+export class RecordMap<Value> {
+  readonly #maps: (Map<RecordNumber, Value> | undefined)[] = []
+  readonly #span: number
+
+  constructor(span: number = SPAN) {
+    this.#span = span
+  }
+
+  get(record: RecordNumber): Value | undefined {
+    return this.#maps[this.#placeOf(record)]?.get(record)
+  }
+
+  has(record: RecordNumber): boolean {
+    return this.#maps[this.#placeOf(record)]?.has(record) === true
+  }
+
+  set(record: RecordNumber, value: Value): void {
+    const at = this.#placeOf(record)
+    this.#maps[at] ??= new Map()
+    this.#maps[at].set(record, value)
+  }
+
+  delete(record: RecordNumber): void {
+    this.#maps[this.#placeOf(record)]?.delete(record)
+  }
+
+  clear(): void {
+    this.#maps.length = 0
+  }
+
+  *[Symbol.iterator](): Generator<readonly [RecordNumber, Value]> {
+    for (const map of this.#maps) yield* map ?? []
+  }
+
+  #placeOf(record: RecordNumber): number {
+    return Math.floor(record / this.#span)
   }
 }

@@ -5,9 +5,9 @@
 
 import { assert } from '../../../../base/assert.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/cold-slabs.ts'
 import type { KeepBlock } from '../../records/cold-store.ts'
 import { ABSENT, packRecord, RECORD_WORDS } from '../../records/record-store.ts'
-import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/saved-slab.ts'
 import type { FrozenMemtable, MemtableContent } from './frozen-memtable.ts'
 
 /** The kinds of parts, in their order. Change `IMAGE_LAYOUT` with any of them, or with the memory that they describe. */

@@ -11,7 +11,6 @@ import { CORRECTED_LEVEL } from '../../../format/command/level.ts'
 import type { LeaseView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type Renewal, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
-import { readAttach, readFence, readLease, readLetGo } from './body.ts'
 import { Fences } from './fence.ts'
 import { type Claim, Lock } from './lock.ts'
 import { type AttachedKey, encodeLeases, type LeaseState, readLeases } from './snapshot.ts'
@@ -492,4 +491,30 @@ function settle(outcome: Outcome, status: number, number: number): Outcome {
   outcome.status = status
   outcome.revision = number
   return outcome
+}
+
+function readLease(reader: ByteReader): number {
+  const lease = reader.u53()
+  if (lease === 0) throw malformed('the id of a lease must be positive')
+  return lease
+}
+
+function readLetGo(reader: ByteReader): { readonly name: string; readonly lease: number; readonly to: number } {
+  return { name: reader.text(KEY_LIMIT_BYTES), lease: readLease(reader), to: reader.u53() }
+}
+
+function readFence(reader: ByteReader): {
+  readonly name: string
+  readonly token: number
+  readonly isHome: boolean
+} {
+  const name = reader.text(KEY_LIMIT_BYTES)
+  const token = reader.u53()
+  const home = reader.u8()
+  if (home > 1) throw malformed(`the flag "home" of a fence must be 0 or 1, got ${home}`)
+  return { name, token, isHome: home === 1 }
+}
+
+function readAttach(reader: ByteReader): { readonly map: string; readonly key: string; readonly lease: number } {
+  return { map: reader.text(KEY_LIMIT_BYTES), key: reader.text(KEY_LIMIT_BYTES), lease: readLease(reader) }
 }

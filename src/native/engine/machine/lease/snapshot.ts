@@ -1,7 +1,7 @@
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES, LOCK_VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { expectVersion } from '../table/version.ts'
+import { expectVersion } from '../table/table.ts'
 import type { Claim, Lock } from './lock.ts'
 
 /**

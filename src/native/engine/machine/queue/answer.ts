@@ -1,5 +1,8 @@
+/** Answers the queries about queues and their messages. */
+
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { QueueCounts } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { writeOutcome } from '../../../format/command/child-loss.ts'
 import { expectQueryEnd, STATUS } from '../../../format/command/command.ts'
@@ -10,10 +13,8 @@ import {
   WAS_REMOVED,
   writeOptional,
 } from '../../../format/command/queue.ts'
-import type { QueueFacts } from './facts.ts'
 import { FLAG, PLACE } from './messages.ts'
-import { QueueState } from './state.ts'
-import { countsOf, NO_MESSAGES, oldestWaiting } from './survey.ts'
+import { type QueueFacts, QueueState } from './state.ts'
 import type { Uploads } from './uploads.ts'
 
 const PEEKED: readonly string[] = ['waiting', 'delayed']
@@ -207,4 +208,64 @@ function encodeDone(reply: ByteWriter, id: number, result: Uint8Array): void {
 function begin(reply: ByteWriter, status: number, number = 0): void {
   reply.u8(status)
   reply.u53(number)
+}
+
+export const NO_MESSAGES: QueueCounts = { waiting: 0, delayed: 0, leased: 0, dead: 0 }
+
+export function countsOf({ live, delayed, order, dead }: QueueState): QueueCounts {
+  return { waiting: live.size - delayed - order.held, delayed, leased: order.held, dead: dead.size }
+}
+
+/**
+ * Finds when the oldest waiting message was sent; 0 if none waits; undefined if it is not among the first `most`
+ * messages.
+ */
+export function oldestWaiting(
+  { live, delayed, order, messages }: QueueState,
+  most: number = Number.POSITIVE_INFINITY,
+): LeaderMicros | undefined {
+  if (live.size <= delayed + order.held) return 0
+  let oldest: LeaderMicros | undefined
+  let left = most
+  live.forEach(0, (slot) => {
+    const isWaiting = messages.place[slot] === PLACE.inLine && !messages.delayed.get(slot)
+    if (isWaiting) oldest = messages.timeOf(slot)
+    left--
+    return !isWaiting && left > 0
+  })
+  return oldest
+}
+
+export function totalOf(queues: Iterable<QueueState>): QueueCounts {
+  const total = { ...NO_MESSAGES }
+  for (const queue of queues) {
+    const { waiting, delayed, leased, dead } = countsOf(queue)
+    total.waiting += waiting
+    total.delayed += delayed
+    total.leased += leased
+    total.dead += dead
+  }
+  return total
+}
+
+/** Returns the `limit` queues with the most messages, and how many these are. */
+export function sizesOf(queues: Iterable<QueueState>, limit: number): Map<string, number> {
+  let fullest: QueueState[] = []
+  let least = -1
+  for (const queue of queues) {
+    if (sizeOf(queue) <= least) continue
+    fullest.push(queue)
+    if (fullest.length < 2 * limit) continue
+    fullest = fullestOf(fullest, limit)
+    least = sizeOf(fullest.at(-1))
+  }
+  return new Map(fullestOf(fullest, limit).map((queue) => [queue.name, sizeOf(queue)]))
+}
+
+function fullestOf(queues: readonly QueueState[], limit: number): QueueState[] {
+  return [...queues].sort((a, b) => sizeOf(b) - sizeOf(a)).slice(0, limit)
+}
+
+function sizeOf(queue: QueueState | undefined): number {
+  return queue === undefined ? 0 : queue.live.size + queue.dead.size
 }

@@ -1,20 +1,42 @@
 /** Executes the commands of queues. Each command is read completely and checked before anything changes. */
 
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
-import { KEY_LIMIT_BYTES, PROGRESS_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import {
+  CHILD_RESULT_LIMIT_BYTES,
+  KEY_LIMIT_BYTES,
+  PROGRESS_LIMIT_BYTES,
+  VALUE_LIMIT_BYTES,
+} from '../../../../base/limit.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { DEATHS, decodeSettings, oneOf, QUEUE_COMMAND } from '../../../format/command/queue.ts'
-import { acknowledgeAll, sendAll } from './bundle.ts'
-import { executeArrival, executeLoss } from './child.ts'
-import { executeForget } from './dead-letter.ts'
-import type { CommandExecution, Execution } from './execution.ts'
+import { deadChildError } from '../../../format/command/child-error.ts'
+import { readLoss } from '../../../format/command/child-loss.ts'
+import { expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
+import { BUNDLE_LIMIT, DEATHS, decodeSettings, oneOf, QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { flowNameOf } from './flow.ts'
 import type { IdList } from './ids.ts'
 import { FLAG } from './messages.ts'
-import { capped, type OutgoingMessage, readFlowHead, readMessage } from './read-message.ts'
+import { capped, type OutgoingMessage, readBody, readFlowHead, readMessage } from './read-message.ts'
 import type { QueueState } from './state.ts'
+
+/** How a command is executed (see `Table`): `run` checks and executes, `check` only checks, `apply` only executes. */
+export interface Execution {
+  readonly mode: 'run' | 'check' | 'apply'
+  readonly time: LeaderMicros
+  readonly outcome: Outcome
+}
+
+/** A command for a queue, with its circumstances. One object is reused for every command. */
+export interface CommandExecution extends Execution {
+  mode: Execution['mode']
+  time: LeaderMicros
+  outcome: Outcome
+  end: number
+  /** The shard that emitted the command, if it came from an outbox. */
+  source: number
+  /** Whether the queue exists, or the shard may create one more. */
+  hasRoom: boolean
+}
 
 const NEVER: number = Number.POSITIVE_INFINITY
 const DEATH_NAMES: readonly string[] = DEATHS
@@ -395,4 +417,107 @@ function redrive(state: QueueState, limit: number, death: number, time: LeaderMi
   })
   for (const slot of slots) state.redrive(slot, time)
   return slots.length
+}
+
+function sendAll(state: QueueState, reader: ByteReader, execution: CommandExecution): boolean {
+  const { time, outcome, end } = execution
+  const message = readMessage(reader, time, undefined, state.behaviour.hasExtendedFormat)
+  const bodies = [message.body]
+  while (reader.at < end) expectRoom(bodies.push(readBody(reader)))
+  expectEnd(reader, end)
+  if (message.deduplication !== '') throw malformed('messages that are sent together cannot have a deduplication id')
+  outcome.status = statusOfSend(state, message, bodies.length, execution)
+  if (outcome.status !== STATUS.ok) return false
+  for (const body of bodies) {
+    message.body = body
+    outcome.revision = state.send(message, time)
+  }
+  return true
+}
+
+function statusOfSend(
+  { settings, live }: QueueState,
+  { isSpread }: OutgoingMessage,
+  count: number,
+  { mode, hasRoom }: CommandExecution,
+): number {
+  if (mode !== 'run') return STATUS.unsupported
+  if (isSpread === true && settings.single) return STATUS.elsewhere
+  return hasRoom && live.size + count <= settings.limit ? STATUS.ok : STATUS.full
+}
+
+function acknowledgeAll(state: QueueState, reader: ByteReader, execution: CommandExecution): boolean {
+  const { mode, time, outcome, end } = execution
+  const ids = [reader.u53()]
+  while (reader.at < end) expectRoom(ids.push(reader.u53()))
+  expectEnd(reader, end)
+  if (mode !== 'run') outcome.status = STATUS.unsupported
+  else outcome.status = ids.some((id) => state.findHeld(id) === -1) ? STATUS.fenced : STATUS.ok
+  if (outcome.status !== STATUS.ok) return false
+  for (const id of ids) {
+    // Find the message again, because its id may occur twice.
+    const slot = state.findHeld(id)
+    if (slot !== -1) state.finish(slot, time)
+  }
+  return true
+}
+
+function expectRoom(messages: number): void {
+  if (messages > BUNDLE_LIMIT) throw malformed(`a command may send or acknowledge at most ${BUNDLE_LIMIT} messages`)
+}
+
+function executeArrival(
+  state: QueueState,
+  reader: ByteReader,
+  { mode, time, outcome, end }: CommandExecution,
+): boolean {
+  const flow = reader.text(KEY_LIMIT_BYTES)
+  const child = reader.u16()
+  const result = reader.blob(CHILD_RESULT_LIMIT_BYTES)
+  expectEnd(reader, end)
+  const slot = state.findFlow(flow)
+  const isThere = slot !== -1
+  outcome.status = isThere ? STATUS.ok : STATUS.absent
+  if (mode === 'check' || !isThere) return false
+  outcome.revision = state.arrive(slot, child, result.slice(), time)
+  return true
+}
+
+/** Executes `childLost`. Only an outbox sends this command, so it is never a part of a transaction. */
+function executeLoss(
+  state: QueueState,
+  reader: ByteReader,
+  { mode, time, outcome, end, source }: CommandExecution,
+): boolean {
+  const flow = reader.text(KEY_LIMIT_BYTES)
+  const child = reader.u16()
+  const isFatal = reader.u8() === 1
+  const loss = { ...readLoss(reader), shard: source }
+  expectEnd(reader, end)
+  const slot = state.findFlow(flow)
+  outcome.status = mode !== 'run' ? STATUS.unsupported : slot === -1 ? STATUS.absent : STATUS.ok
+  if (outcome.status !== STATUS.ok) return false
+  if (isFatal) state.failFlow(slot, child, deadChildError(loss), time)
+  else outcome.revision = state.arrive(slot, child, loss, time)
+  return true
+}
+
+/**
+ * Executes `forget`, which deletes a dead letter. A transaction that also sends the message to another queue moves it
+ * there.
+ */
+function executeForget(state: QueueState, reader: ByteReader, { mode, time, outcome, end }: CommandExecution): boolean {
+  const id = reader.u53()
+  const died = reader.u53()
+  expectEnd(reader, end)
+  const slot = state.dead.find(id)
+  const details = state.messages.details.get(slot)
+  // A flow cannot be moved, because it would run elsewhere without its children.
+  const isMovedFlow = mode !== 'run' && details?.flow !== undefined
+  const isThere = slot !== -1 && details?.died === died && !isMovedFlow
+  outcome.status = isThere ? STATUS.ok : mode === 'check' ? STATUS.fenced : STATUS.absent
+  if (mode === 'check' || !isThere) return false
+  outcome.revision = id
+  state.forget(slot, time)
+  return true
 }

@@ -2,13 +2,13 @@
 
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
-import type { BodyStore } from './bodies.ts'
+import { Rows } from '../../records/rows.ts'
+import type { Address } from '../../records/slab.ts'
+import { ValueArena } from '../../records/value-arena.ts'
 import { resized, roomFor, SparseBits, SparseColumn, SparseTexts } from './column.ts'
 import { DueHeap } from './due.ts'
 import type { Flow } from './flow.ts'
-import { KeyNames } from './keys.ts'
 import { Lines } from './line.ts'
-import { FIELD, FLAGS_SHIFT, MessageRows, newRows } from './message-rows.ts'
 import type { Uploads } from './uploads.ts'
 
 /**
@@ -64,6 +64,56 @@ export interface NewMessage {
   readonly flow?: Flow | undefined
   /** The number of the upload, for a message whose payload came in pieces. */
   readonly upload?: number | undefined
+}
+
+/** The position of each field in a row. `marks` has the priority in its lowest byte, and the flags above it. */
+const FIELD = { id: 0, time: 2, address: 4, length: 5, key: 6, marks: 7 } as const
+const ROW_WORDS = 8
+const FLAGS_SHIFT = 8
+
+function newRows(cold: ColdStore | undefined): Rows {
+  return new Rows(ROW_WORDS, cold)
+}
+
+/** The fields that every message has, in one row for each slot. */
+export class MessageRows {
+  readonly rows: Rows
+
+  constructor(rows: Rows) {
+    this.rows = rows
+  }
+
+  idOf(slot: number): number {
+    return this.rows.double(slot, FIELD.id)
+  }
+
+  /** When the message was sent. */
+  timeOf(slot: number): LeaderMicros {
+    return this.rows.double(slot, FIELD.time)
+  }
+
+  /** The address of the message's body. */
+  addressOf(slot: number): Address {
+    return this.rows.word(slot, FIELD.address)
+  }
+
+  /** The length of the message's body. */
+  lengthOf(slot: number): number {
+    return this.rows.word(slot, FIELD.length)
+  }
+
+  /** The number of the message's key; see `KeyNames`. */
+  keyNumberOf(slot: number): number {
+    return this.rows.word(slot, FIELD.key)
+  }
+
+  priorityOf(slot: number): number {
+    return this.rows.word(slot, FIELD.marks) & 0xff
+  }
+
+  flagsOf(slot: number): number {
+    return this.rows.word(slot, FIELD.marks) >>> FLAGS_SHIFT
+  }
 }
 
 /**
@@ -223,5 +273,129 @@ export class Messages extends MessageRows {
     this.#size--
     // An empty queue must have nothing in the cold store, because it may be dropped at any time.
     if (this.#size === 0 && this.rows.isLong) this.clear()
+  }
+}
+
+/** The number of the key `''`, which stands for messages without a key. */
+export const NO_KEY = 0
+
+/** A key keeps its number while the queue has a message with this key. Afterwards another key can get the number. */
+class KeyNames {
+  readonly #numbers: Map<string, number> = new Map()
+  readonly #names: string[] = ['']
+  /** How many messages each key has, by the key's number. */
+  #counts: Uint32Array = new Uint32Array(1)
+  readonly #free: number[] = []
+
+  /** The number that follows the highest number of a key. */
+  get end(): number {
+    return this.#names.length
+  }
+
+  /** Counts one more message of this key, and returns the key's number. */
+  take(name: string): number {
+    if (name === '') return NO_KEY
+    let number = this.#numbers.get(name)
+    if (number === undefined) {
+      number = this.#free.pop() ?? this.#names.length
+      this.#numbers.set(name, number)
+      this.#names[number] = name
+      if (number >= this.#counts.length) {
+        this.#counts = resized(this.#counts, new Uint32Array(roomFor(number, this.#counts.length)))
+      }
+    }
+    this.#counts[number] = (this.#counts[number] ?? 0) + 1
+    return number
+  }
+
+  /** Counts one message of this key less. Without any message, the key's number becomes free. */
+  release(number: number): void {
+    if (number === NO_KEY) return
+    const count = (this.#counts[number] ?? 0) - 1
+    this.#counts[number] = count
+    if (count > 0) return
+    this.#numbers.delete(this.name(number))
+    this.#names[number] = ''
+    this.#free.push(number)
+  }
+
+  name(number: number): string {
+    return this.#names[number] ?? ''
+  }
+
+  all(): readonly string[] {
+    return this.#names.slice()
+  }
+}
+
+/** The store of message bodies. Callers must not assume that bodies are in memory. */
+export interface BodyStore {
+  put(body: Uint8Array): Address
+  /** Returns the body at an address as a view, valid until the next change. */
+  get(address: Address, length: number): Uint8Array
+  delete(address: Address, length: number): void
+  /** Keeps deleted bodies readable until `thaw` was called once for each `freeze`. */
+  freeze(): void
+  thaw(): void
+}
+
+export class MemoryBodies implements BodyStore {
+  readonly #arena: ValueArena
+  /** The addresses of bodies that were deleted while the store was frozen. */
+  #departed: Address[] = []
+  #frozen = 0
+  #isDiscarded = false
+  #bytes = 0
+  /** The number of bodies that were not deleted. */
+  count = 0
+
+  constructor(cold?: ColdStore) {
+    this.#arena = new ValueArena(cold)
+  }
+
+  /** The size of all bodies that were not deleted. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Moves bodies to the cold store; see `ValueArena.chill`. */
+  chill(bytes: number): number {
+    return this.#arena.chill(bytes)
+  }
+
+  /** Deletes everything from the cold store, once the last `thaw` was called. The store must not be used any more. */
+  discard(): void {
+    this.#isDiscarded = true
+    if (this.#frozen === 0) this.#arena.discard()
+  }
+
+  put(body: Uint8Array): Address {
+    this.#bytes += body.length
+    this.count++
+    return this.#arena.put(body)
+  }
+
+  get(address: Address, length: number): Uint8Array {
+    return this.#arena.view(address, length)
+  }
+
+  delete(address: Address, length: number): void {
+    this.#bytes -= length
+    this.count--
+    if (this.#frozen > 0) this.#departed.push(address)
+    else this.#arena.free(address)
+  }
+
+  freeze(): void {
+    this.#frozen++
+  }
+
+  thaw(): void {
+    this.#frozen--
+    if (this.#frozen > 0) return
+    const departed = this.#departed
+    this.#departed = []
+    for (const address of departed) this.#arena.free(address)
+    if (this.#isDiscarded) this.#arena.discard()
   }
 }

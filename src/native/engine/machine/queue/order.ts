@@ -7,9 +7,8 @@ import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { resized, roomFor } from './column.ts'
-import { NO_KEY } from './keys.ts'
 import { Lines } from './line.ts'
-import { FLAG, type Messages, PLACE } from './messages.ts'
+import { FLAG, type Messages, NO_KEY, PLACE } from './messages.ts'
 import { openingOf, RateLimits, type SpentRates, spentAt, unknownAt } from './rate.ts'
 
 const PRIORITIES = 10

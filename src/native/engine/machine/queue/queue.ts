@@ -19,20 +19,26 @@ import {
   type Table,
   type Task,
 } from '../table/table.ts'
-import { answerOverview, answerPiece, answerQuery, answerQueues } from './answer.ts'
-import { MemoryBodies } from './bodies.ts'
-import type { QueueContext } from './context.ts'
-import { executeCommand, purge, sendMessage } from './execute.ts'
-import type { CommandExecution, Execution } from './execution.ts'
-import { findDeduplicated } from './firing.ts'
+import {
+  answerOverview,
+  answerPiece,
+  answerQuery,
+  answerQueues,
+  countsOf,
+  NO_MESSAGES,
+  oldestWaiting,
+  sizesOf,
+  totalOf,
+} from './answer.ts'
+import { type CommandExecution, type Execution, executeCommand, purge, sendMessage } from './execute.ts'
 import { behaviourAt } from './levels.ts'
+import { MemoryBodies } from './messages.ts'
 import type { LeaderNotices } from './order.ts'
 import type { OutgoingMessage } from './read-message.ts'
 import { QueueRegistry } from './registry.ts'
 import { Removals } from './removals.ts'
 import { FrozenQueue, freezeRemovals, freezeUploads, frozenFacts, loadSection } from './snapshot.ts'
-import { QueueState } from './state.ts'
-import { countsOf, NO_MESSAGES, oldestWaiting, sizesOf, totalOf } from './survey.ts'
+import { findDeduplicated, type QueueContext, QueueState } from './state.ts'
 import { checkPiece, Uploads } from './uploads.ts'
 
 /** How long the deduplication id of a schedule's message is remembered. */

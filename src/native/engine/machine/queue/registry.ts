@@ -7,9 +7,7 @@ import type { QueueRules } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { differing } from '../../../format/command/command.ts'
 import { QUEUE_SETTINGS } from '../../../format/command/queue.ts'
-import type { QueueContext } from './context.ts'
-import type { QueueFacts } from './facts.ts'
-import { QueueState } from './state.ts'
+import { type QueueContext, type QueueFacts, QueueState } from './state.ts'
 
 /** How many recent settings are remembered, so that queues with equal settings share one object. */
 const SHARED_LIMIT = 8

@@ -3,26 +3,64 @@
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import type { QueueTraffic } from '../../../../contract/model/measures.ts'
-import type { QueueRules } from '../../../../contract/model/rules.ts'
+import { type QueueRules, DEFAULT_QUEUE_RULES, FIRING_HEADER } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
-import { parentsIn } from '../../../format/command/flow-parent.ts'
+import { parentsIn, headerIn } from '../../../format/command/flow-parent.ts'
 import { DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
-import type { QueueContext } from './context.ts'
-import { DeadList } from './dead-list.ts'
 import { Windows } from './deduplication.ts'
-import { NEW_QUEUE, type QueueFacts } from './facts.ts'
-import { isFiring } from './firing.ts'
 import { arrived, type Flow, flowNameOf, lost } from './flow.ts'
 import { IdList } from './ids.ts'
 import { behaviourAt, type QueueBehaviour } from './levels.ts'
-import { FLAG, Messages, type NewMessage } from './messages.ts'
-import { DeliveryOrder } from './order.ts'
-import { Parents } from './parents.ts'
+import { FLAG, Messages, type NewMessage, type BodyStore } from './messages.ts'
+import { DeliveryOrder, type LeaderNotices } from './order.ts'
+import { Parents, type ParentPorts } from './parents.ts'
 import { SpentRates } from './rate.ts'
 import { Results } from './results.ts'
 import type { Uploads } from './uploads.ts'
+import type { Level } from '../../../format/command/level.ts'
+import type { ColdStore } from '../../records/cold-store.ts'
+import type { MachineLimits } from '../table/limits.ts'
+import type { Removals } from './removals.ts'
+
+export interface QueueContext {
+  /** The level of the log entry that is being executed. */
+  level: Level
+  /** Whether this replica leads the shard. Only metrics may depend on it. */
+  isLeader: boolean
+  readonly nextId: (time: LeaderMicros) => number
+  /** Notifies callers that wait for the result of a message. */
+  readonly announce: (queue: string, id: number, time: LeaderMicros) => void
+  readonly parents: ParentPorts
+  /** Whether the messages of a schedule keep their order: see `ShardServices.isOrdered`. */
+  readonly isOrdered: (queue: string, schedule: string) => boolean
+  readonly notices: LeaderNotices
+  readonly bodies: BodyStore
+  readonly cold?: ColdStore | undefined
+  readonly uploads: Uploads
+  readonly removals: Removals
+  readonly limits: MachineLimits
+}
+
+/** The properties of a queue, without its messages. */
+export interface QueueFacts {
+  readonly name: string
+  readonly settings: QueueRules
+  readonly isPaused: boolean
+  /** Whether somebody has set the queue's rules. */
+  readonly hasRules: boolean
+  /** The number of dead letters that were deleted to make room for others. */
+  readonly dropped: number
+  readonly traffic?: QueueTraffic
+}
+
+const NEW_QUEUE: Omit<QueueFacts, 'name'> = {
+  settings: DEFAULT_QUEUE_RULES,
+  isPaused: false,
+  hasRules: true,
+  dropped: 0,
+}
 
 /** How many bytes of an error are kept with its message. */
 const ERROR_LIMIT_BYTES = 4096
@@ -502,5 +540,67 @@ export class QueueState implements QueueFacts {
     const lastError = error.slice(0, ERROR_LIMIT_BYTES)
     const firstError = this.messages.details.get(slot)?.firstError ?? lastError
     this.messages.detail(slot, { firstError, lastError })
+  }
+}
+
+/** Finds the slot of the live message with this deduplication id; -1 if there is none. */
+export function findDeduplicated(
+  { live, windows }: { readonly live: IdList; readonly windows: Windows },
+  deduplicationId = '',
+): number {
+  return deduplicationId === '' ? -1 : live.find(windows.get(deduplicationId)?.id ?? 0)
+}
+
+/**
+ * Whether the message comes from a schedule. Later firings do not wait for its retry, unless the schedule is ordered.
+ */
+function isFiring(messages: Messages, slot: number): boolean {
+  const firing = messages.deduplication.get(slot)
+  return firing !== '' && headerIn(messages.body(slot), FIRING_HEADER) === firing
+}
+
+/** The dead letters of a queue, which are found by id and by deduplication id. */
+class DeadList extends IdList {
+  readonly #messages: Messages
+  /**
+   * The ids of the dead letters, grouped by deduplication id. No command depends on this index, so it is built only for
+   * the first search.
+   */
+  #named: Map<string, Set<number>> | undefined
+
+  constructor(messages: Messages) {
+    super()
+    this.#messages = messages
+  }
+
+  override add(id: number, slot: number): void {
+    super.add(id, slot)
+    if (this.#named !== undefined) this.#name(this.#named, id, slot)
+  }
+
+  override remove(id: number): boolean {
+    const name = this.#named === undefined ? '' : this.#messages.deduplication.get(this.find(id))
+    const ids = this.#named?.get(name)
+    ids?.delete(id)
+    if (ids?.size === 0) this.#named?.delete(name)
+    return super.remove(id)
+  }
+
+  /** Returns the newest dead letter with this deduplication id; 0 if there is none. */
+  newest(deduplication: string): number {
+    if (this.#named === undefined) {
+      this.#named = new Map()
+      for (const slot of this.slots()) this.#name(this.#named, this.#messages.idOf(slot), slot)
+    }
+    let newest = 0
+    for (const id of this.#named.get(deduplication) ?? []) newest = Math.max(newest, id)
+    return newest
+  }
+
+  #name(named: Map<string, Set<number>>, id: number, slot: number): void {
+    const name = this.#messages.deduplication.get(slot)
+    if (name === '') return
+    const ids = named.get(name) ?? new Set()
+    named.set(name, ids.add(id))
   }
 }

@@ -21,8 +21,7 @@ import {
 } from '../../../format/command/schedule.ts'
 import type { ScheduleView, UnplannedSchedule } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
-import { type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
-import { expectVersion } from '../table/version.ts'
+import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { OF_THE_PAST, Schedule } from './entry.ts'
 import { behaviourAt, type ScheduleBehaviour } from './levels.ts'
 

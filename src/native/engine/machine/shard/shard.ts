@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { crc32 } from '../../../../base/binary/crc.ts'
+import { FRAME_HEADER_BYTES } from '../../../../base/binary/frame.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import { BatchReader, type LeaderMicros } from '../../../format/command/batch.ts'
 import {
@@ -22,21 +23,30 @@ import { CORRECTED_LEVEL, expectLevel, FIRST_LEVEL, LEVEL, type Level } from '..
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { readRestore } from '../../../format/command/restore.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
-import type { ColdStore } from '../../records/cold-store.ts'
-import { KeyHash } from '../../records/key-hash.ts'
+import type { ColdStore, KeepBlock } from '../../records/cold-store.ts'
+import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { ChangeLog } from '../key-value/changes.ts'
+import { ImageWriter } from '../key-value/image.ts'
 import { KeyValue } from '../key-value/key-value.ts'
 import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
 import { TABLE, type Table, type Task, tableOf } from '../table/table.ts'
-import { runCarried, runRelayed } from './foreign.ts'
-import { encodeImage } from './image.ts'
+import { laneNameOf, type OutboxTable } from './outbox.ts'
 import { ShardRestore } from './restore.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
 import { Sessions } from './sessions.ts'
-import { digestOf, encodeBeginning, encodeSessions, encodeSnapshot, SnapshotReader } from './snapshot.ts'
+import {
+  digestOf,
+  encodeBeginning,
+  encodeSessions,
+  encodeSnapshot,
+  type FrozenContent,
+  type FrozenMap,
+  SNAPSHOT_FRAME,
+  SnapshotReader,
+} from './snapshot.ts'
 import { Tables } from './tables.ts'
 
 export interface ShardLimits extends MachineLimits {
@@ -490,5 +500,88 @@ export class Shard implements Machine {
     reply.u8(this.#outcome.status)
     reply.u53(this.#outcome.revision)
     return reply.bytes
+  }
+}
+
+/** The task of the outer command. The inner one sees its `source`. */
+type OuterTask = Task & { source?: number }
+
+/** Runs the inner command, and sets the outcome of the task. */
+type Run = (kind: number, reader: ByteReader, end: number) => void
+
+/** Executes a command from the outbox of a shard whose log entries are below level 3; see `OutboxTable`. */
+function runRelayed(task: OuterTask, outbox: OutboxTable, run: Run): void {
+  const { reader, end, outcome } = task
+  const shard = reader.u32()
+  const sequence = reader.u53()
+  const kind = reader.u8()
+  const source = { shard, name: laneNameOf(kind, reader) }
+  task.source = shard
+  const next = outbox.nextOf(source)
+  if (sequence !== next || outbox.exceedsLimit(source)) {
+    outcome.status = sequence < next ? STATUS.duplicate : STATUS.conflict
+    outcome.revision = next
+    return
+  }
+  run(kind, reader, end)
+  if (outcome.status === STATUS.full) return
+  outbox.admit(source)
+  outcome.status = STATUS.ok
+  outcome.revision = sequence
+}
+
+/** Executes a command from the outbox of another shard, once and in the order of its lane; see `Inbox`. */
+function runCarried(task: OuterTask, { inbox }: OutboxTable, run: Run): void {
+  const { reader, end, outcome } = task
+  const shard = reader.u32()
+  inbox.settle(shard, reader.u53())
+  const sequence = reader.u53()
+  const previous = reader.u53()
+  const kind = reader.u8()
+  const source = { shard, name: laneNameOf(kind, reader) }
+  task.source = shard
+  if (!inbox.isNext(source, { sequence, previous })) {
+    const last = inbox.lastOf(source)
+    outcome.status = sequence <= last ? STATUS.duplicate : STATUS.conflict
+    outcome.revision = last
+    return
+  }
+  run(kind, reader, end)
+  if (outcome.status === STATUS.full) return
+  inbox.admit(source, sequence)
+  outcome.status = STATUS.ok
+  outcome.revision = sequence
+}
+
+/** A frozen shard, and the secret of the hashes of its keys. */
+interface ImageContent extends FrozenContent {
+  readonly beginning: readonly Uint8Array[]
+  readonly secret: HashSecret
+}
+
+/**
+ * Yields the image as frames, each valid until the next: the images of the maps that have values on the disk, and then a
+ * snapshot of everything else. See docs/decisions/0051-images-shorten-the-start.md.
+ */
+function* encodeImage(content: ImageContent, keep: KeepBlock): Generator<Uint8Array> {
+  const { beginning, maps, tables, secret } = content
+  const cold = new Set(maps.filter(({ table }) => table.content.values.coldBytes > 0))
+  for (const map of cold) yield* encodeMap(map, secret, keep)
+  yield* encodeSnapshot(beginning, { maps: maps.filter((map) => !cold.has(map)), tables })
+}
+
+/** Each frame has the map's name, the secret, and a part of the map's image: see `KeyValue.loadImage`. */
+function* encodeMap({ name, table }: FrozenMap, secret: HashSecret, keep: KeepBlock): Generator<Uint8Array> {
+  const writer = new ByteWriter()
+  const parts = new ImageWriter(table, writer).parts(keep)
+  for (;;) {
+    writer.u32(0)
+    writer.u8(SNAPSHOT_FRAME.image)
+    writer.text(name)
+    writer.u32(secret.low >>> 0)
+    writer.u32(secret.high >>> 0)
+    if (parts.next().done === true) return
+    writer.patchU32(0, writer.length - FRAME_HEADER_BYTES)
+    yield writer.lend()
   }
 }

@@ -2,6 +2,7 @@
 
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { STATUS } from '../../../format/command/command.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
 import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
@@ -13,11 +14,10 @@ import type { KeyValue } from '../key-value/key-value.ts'
 import { LeaseTable } from '../lease/lease.ts'
 import { QueueTable } from '../queue/queue.ts'
 import { ScheduleTable } from '../schedule/schedule.ts'
-import { EmptyTable } from '../table/empty-table.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import type { PieceStore } from '../table/pieces.ts'
-import { type Renewal, type ShardServices, type Table, tableOf } from '../table/table.ts'
+import { type FrozenTable, type Renewal, type ShardServices, type Table, type Task, tableOf } from '../table/table.ts'
 import type { RecordLog } from '../topic/record-log.ts'
 import { TopicTable } from '../topic/topic.ts'
 import { IntervalTable } from './intervals.ts'
@@ -177,5 +177,47 @@ export class Tables implements LeaderView {
     const table = this.#byType[type]
     if (table === undefined) throw malformed(`a snapshot has a section for a table of unknown type ${type}`)
     table.load(section, renewal)
+  }
+}
+
+/**
+ * The table in place of a type of table that this version does not have: it has no state, and answers `unsupported`.
+ */
+class EmptyTable implements Table {
+  readonly type: number
+  readonly dueAt: LeaderMicros = Number.POSITIVE_INFINITY
+  readonly version: number = 0
+
+  constructor(type: number) {
+    this.type = type
+  }
+
+  run(task: Task): void {
+    task.outcome.status = STATUS.unsupported
+    task.outcome.revision = 0
+  }
+
+  check(task: Task): void {
+    this.run(task)
+  }
+
+  apply(task: Task): void {
+    this.run(task)
+  }
+
+  query(): boolean {
+    return false
+  }
+
+  advance(): void {}
+
+  freeze(): FrozenTable {
+    return { sections: () => [], release(): void {} }
+  }
+
+  load(): void {
+    throw malformed(
+      `this version does not know data of type ${this.type}: use the version that wrote it, or a newer one`,
+    )
   }
 }

@@ -1,6 +1,7 @@
 /** The interface of tables: a table is one type of state in a shard, with its commands and queries. */
 
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { TroupeError } from '../../../../base/error.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Outcome } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
@@ -133,4 +134,17 @@ export const TABLE = { machine: 0, map: 1, queue: 2, topic: 3, lease: 4, interva
 
 export function tableOf(kind: number): number {
   return kind >>> 5
+}
+
+/**
+ * Throws `VERSION_SKEW` unless the formats are equal. Call this for data that nodes store or send to each other. For
+ * data of applications, use `malformed`.
+ */
+export function expectVersion(what: string, found: number, known: number): void {
+  if (found === known) return
+  throw new TroupeError(
+    'VERSION_SKEW',
+    `the stored ${what} have format ${found}, but this version of Troupe reads format ${known}. Start the version of Troupe that wrote them.`,
+    { details: { format: found } },
+  )
 }

@@ -22,13 +22,9 @@ import {
 } from '../../../format/command/topic.ts'
 import type { KnownPosition, TopicFollower, TopicView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
-import { type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
-import { expectVersion } from '../table/version.ts'
-import { Followers } from './followers.ts'
+import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
 import { Groups, type Moment } from './groups.ts'
-import { answerPage } from './page.ts'
 import { Partition } from './partition.ts'
-import { readName, readPartition } from './place.ts'
 
 const VERSION = 1
 /** The kinds of sections, which are their second bytes. */
@@ -501,4 +497,91 @@ function sectionOf(kind: number, encode: (writer: ByteWriter) => void): Uint8Arr
 function refuse({ outcome }: Task): void {
   outcome.status = STATUS.unsupported
   outcome.revision = 0
+}
+
+const MOST_PAGE_ENTRIES = 1000
+
+interface Listing {
+  isListed(name: string): boolean
+  encode(name: string): void
+}
+
+/** Answers `[after text, limit u32]` with a page of names. */
+export function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedNames, listing: Listing): boolean {
+  const after = reader.text(KEY_LIMIT_BYTES)
+  const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
+  if (reader.remaining > 0) return false
+  const following: string[] = []
+  for (let last: string | undefined = after; last !== undefined && following.length <= limit; ) {
+    const some = names.after(last, limit + 1)
+    following.push(...some.filter((name) => listing.isListed(name)))
+    last = some.at(-1)
+  }
+  const page = following.slice(0, limit)
+  reply.u8(STATUS.ok)
+  reply.u53(0)
+  reply.u8(following.length > page.length ? 1 : 0)
+  reply.u32(page.length)
+  for (const name of page) listing.encode(name)
+  return true
+}
+
+export function readName(reader: ByteReader): string {
+  const name = reader.text(KEY_LIMIT_BYTES)
+  if (name === '') throw malformed('a topic must have a name')
+  return name
+}
+
+export function readPartition(reader: ByteReader): number {
+  const partition = reader.u32()
+  if (partition >= PARTITIONS_LIMIT)
+    throw malformed(`a partition must be 0 to ${PARTITIONS_LIMIT - 1}, got ${partition}`)
+  return partition
+}
+
+/** The readers of each partition. Invariant: only partitions and topics with readers have entries. */
+export class Followers {
+  readonly #byTopic: Map<string, Map<number, Set<TopicFollower>>> = new Map()
+  #changed: Set<TopicFollower> = new Set()
+
+  add(follower: TopicFollower): void {
+    const { topic, partition } = follower
+    const partitions = this.#byTopic.get(topic) ?? new Map<number, Set<TopicFollower>>()
+    this.#byTopic.set(topic, partitions)
+    const followers = partitions.get(partition)
+    if (followers === undefined) partitions.set(partition, new Set([follower]))
+    else followers.add(follower)
+  }
+
+  delete(follower: TopicFollower): void {
+    const { topic, partition } = follower
+    const partitions = this.#byTopic.get(topic)
+    const followers = partitions?.get(partition)
+    followers?.delete(follower)
+    if (followers?.size === 0) partitions?.delete(partition)
+    if (partitions?.size === 0) this.#byTopic.delete(topic)
+    this.#changed.delete(follower)
+  }
+
+  appended(topic: string, partition: number): void {
+    if (this.#byTopic.size === 0) return
+    for (const follower of this.#byTopic.get(topic)?.get(partition) ?? []) this.#changed.add(follower)
+  }
+
+  deleted(topic: string): void {
+    for (const followers of this.#byTopic.get(topic)?.values() ?? []) {
+      for (const follower of followers) {
+        follower.isDeleted = true
+        this.#changed.add(follower)
+      }
+    }
+  }
+
+  take(): readonly TopicFollower[] {
+    // The leader asks after each entry, and `clear` allocates a new table.
+    if (this.#changed.size === 0) return []
+    const changed = [...this.#changed]
+    this.#changed.clear()
+    return changed
+  }
 }

@@ -3,9 +3,8 @@
 import { type Dot, finderOf } from '../../../../base/causality/dot.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
 import { bytesOfItem, type EventualItem } from '../../../../contract/model/eventual/item.ts'
-import type { Change } from './change.ts'
 import { rangeOf } from './digests.ts'
-import type { Entry } from './entries.ts'
+import type { Change, Entry } from './entries.ts'
 import { type ListedEntry, type ListedItem, listed, type Wanted } from './message.ts'
 import type { Replica } from './replica.ts'
 

@@ -14,8 +14,6 @@ import {
 } from '../../../../contract/model/eventual/item.ts'
 import type { EventualStep, Write } from '../../../../contract/model/eventual/step.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
-import { PlaceIndex } from './place-index.ts'
-import { checkType } from './type-check.ts'
 
 /** The most values of a key that can stand beside each other because their writers had not read the key. */
 const SIBLINGS_LIMIT = 32
@@ -308,4 +306,89 @@ function sizeOf(items: readonly EventualItem[]): { readonly parts: number; reado
     bytes += bytesOfItem(item)
   }
   return { parts, bytes }
+}
+
+/** A value is either one whole, or consists of parts that are merged, such as the elements of a set. */
+type Type = 'whole' | 'parts'
+
+/**
+ * Throws `CONFLICT` if a write would mix a whole value with parts, because the `merge` of its map was changed. Deletions
+ * fit every value.
+ */
+function checkType({ map, key, steps }: Write, present: readonly EventualItem[]): void {
+  const held = typeOfValue(present)
+  if (held === undefined || steps.every((step) => (typeOfStep(step) ?? held) === held)) return
+  throw new TroupeError(
+    'CONFLICT',
+    `the key '${key}' has a value of another type, because the map '${map}' was defined with another \`merge\`: use one definition everywhere, or delete the key first`,
+    { details: { map, key } },
+  )
+}
+
+function typeOfStep(step: EventualStep): Type | undefined {
+  if (step.type === 'remove' || (step.type === 'newest' && step.value === undefined)) return undefined
+  return step.type === 'newest' || step.type === 'beside' || (step.type === 'replace' && step.path === '')
+    ? 'whole'
+    : 'parts'
+}
+
+function typeOfValue(items: readonly EventualItem[]): Type | undefined {
+  const item = items.find((one) => !isDead(one))
+  // A newer deletion hides the values that have lost against it.
+  if (item === undefined || (item.kind === KIND.newest && newestOf(items)?.kind === KIND.deletion)) return undefined
+  return item.path === '' && (item.kind === KIND.newest || item.kind === KIND.value) ? 'whole' : 'parts'
+}
+
+/** Up to this number of paths, comparing an item's path with each of them is faster than looking up its parts. */
+const FEW = 8
+/** Ends each name in a path. */
+const END = '\0'
+
+/** Finds the items of a key by their path, for the paths that a write changes. */
+class PlaceIndex {
+  /** For each path, the items at this path and below it. */
+  readonly #places = new Map<string, Set<EventualItem>>()
+
+  constructor(places: Iterable<string>) {
+    for (const place of places) this.#places.set(place, new Set())
+  }
+
+  /** Returns a copy of the list of items at exactly this path. */
+  at(place: string): readonly EventualItem[] {
+    return this.below(place).filter(({ path }) => path === place)
+  }
+
+  /** Returns a copy of the list of items at this path and below it. */
+  below(place: string): readonly EventualItem[] {
+    return Array.from(this.#places.get(place) ?? [])
+  }
+
+  add(item: EventualItem): void {
+    this.#visit(item, addTo)
+  }
+
+  delete(item: EventualItem): void {
+    this.#visit(item, deleteFrom)
+  }
+
+  /** Visits the lists of all paths at or above the item's own. */
+  #visit(item: EventualItem, visit: (items: Set<EventualItem>, item: EventualItem) => void): void {
+    const { path } = item
+    if (this.#places.size <= FEW) {
+      for (const [place, items] of this.#places) if (path.startsWith(place)) visit(items, item)
+      return
+    }
+    for (let end = 0; end >= 0; end = path.indexOf(END, end) + 1 || -1) {
+      const items = this.#places.get(path.slice(0, end))
+      if (items !== undefined) visit(items, item)
+    }
+  }
+}
+
+function addTo(items: Set<EventualItem>, item: EventualItem): void {
+  items.add(item)
+}
+
+function deleteFrom(items: Set<EventualItem>, item: EventualItem): void {
+  items.delete(item)
 }

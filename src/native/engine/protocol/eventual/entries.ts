@@ -5,7 +5,7 @@
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
-import { compareDots, type Dot, finderOf } from '../../../../base/causality/dot.ts'
+import { compareDots, type Dot, finderOf, readDots, writeDots } from '../../../../base/causality/dot.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
 import {
   bytesOfItem,
@@ -17,11 +17,37 @@ import {
 } from '../../../../contract/model/eventual/item.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
-import { type Change, writeChange } from './change.ts'
 import { Digests, rangeOfName } from './digests.ts'
 import { KeyRecords } from './key-records.ts'
 import { emptyName, type Name } from './name.ts'
 import { isPlainKind, type PlainChange, PlainItem } from './plain-change.ts'
+
+/** A change of one key, as replicas send it to each other. Applying it twice, or late, does no harm. */
+export interface Change {
+  readonly map: string
+  readonly key: string
+  /** New items, and new versions of counts. */
+  readonly added: readonly EventualItem[]
+  /** The items that are gone. A replica that has never seen them ignores them when they arrive later. */
+  readonly removed: readonly Dot[]
+}
+
+export function writeChange(writer: ByteWriter, { map, key, added, removed }: Change): void {
+  writer.text(map)
+  writer.text(key)
+  writer.u32(added.length)
+  for (const item of added) writeItem(writer, item)
+  writeDots(writer, removed)
+}
+
+/** Reads a change. Its values are views of the reader's bytes. */
+export function readChange(reader: ByteReader): Change {
+  const map = reader.text()
+  const key = reader.text()
+  const added: EventualItem[] = []
+  for (let left = reader.u32(); left > 0; left--) added.push(readItem(reader))
+  return { map, key, added, removed: readDots(reader) }
+}
 
 /** How many keys `writeAll` omits before it yields. That takes about a millisecond. */
 const OMITTED_AT_ONCE = 16_384

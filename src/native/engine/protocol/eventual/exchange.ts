@@ -6,9 +6,9 @@
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'
 import type { Millis } from '../../../../base/time.ts'
-import { type Change, writeChange } from './change.ts'
 import { changeFor, compare, compareHinted } from './comparison.ts'
 import { PARTS } from './digests.ts'
+import { type Change, writeChange } from './entries.ts'
 import { type Hint, type HintEvent, Hints } from './hints.ts'
 import {
   beginNews,

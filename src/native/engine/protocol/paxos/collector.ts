@@ -5,9 +5,8 @@
 
 import type { Millis } from '../../../../base/time.ts'
 import type { Registers } from './acceptor.ts'
-import type { Ballot } from './ballot.ts'
 import type { Outcome, RegisterRequest } from './request.ts'
-import { hasValue } from './state.ts'
+import { type Ballot, hasValue } from './state.ts'
 
 export interface CollectorPorts {
   readonly registers: Registers

@@ -1,5 +1,5 @@
 import type { Acceptors } from './acceptors.ts'
-import type { Ballot } from './ballot.ts'
+import type { Ballot } from './state.ts'
 
 /** Each request carries the epoch of the acceptors whose quorum it needs, and an id that is unique in the cluster. */
 interface Asked {

@@ -10,14 +10,12 @@ import { type Random, randomId } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { type RegisterStore, Registers } from './acceptor.ts'
 import { type Acceptors, allAcceptors, hasLife } from './acceptors.ts'
-import { type Ballot, NO_BALLOT } from './ballot.ts'
 import { Collector } from './collector.ts'
 import { Listings, type ListRequest } from './listing.ts'
 import type { PaxosMessage } from './message.ts'
 import { Reads } from './reads.ts'
 import { type ProposerPorts, REVIEW_MS, type RegisterRequest } from './request.ts'
-import { Scan } from './scan.ts'
-import { hasValue, isSameBallot } from './state.ts'
+import { type Ballot, hasValue, isSameBallot, NO_BALLOT } from './state.ts'
 import { Writes } from './writes.ts'
 
 export interface PaxosPorts {
@@ -286,5 +284,71 @@ export class Paxos implements ProposerPorts {
   #erase(key: string, ballot: Ballot): void {
     const epoch = this.acceptors?.epoch ?? 0
     for (const { node } of this.#acceptors) this.send(node, { type: 'erase', epoch, id: 0, key, ballot })
+  }
+}
+
+const AT_ONCE = 512
+
+interface ScanPorts {
+  readonly registers: Registers
+  read(request: RegisterRequest): void
+}
+
+/**
+ * While the acceptors change, each old acceptor makes sure that the new quorums know what it has: it reads all its
+ * registers with the joint quorum. When a majority of the old acceptors has done so, the new ones can go on alone.
+ */
+class Scan {
+  readonly epoch: number
+  count = 0
+  readonly #ports: ScanPorts
+  readonly #keys: Iterator<string>
+  /**
+   * How many registers are left to read. Registers that are first written later need no reading, because the joint
+   * quorum accepts them anyway.
+   */
+  #left: number
+  #underWay = 0
+  #isStopped = false
+
+  constructor(ports: ScanPorts, epoch: number) {
+    this.#ports = ports
+    this.epoch = epoch
+    let size = 0
+    for (const _ of ports.registers.keys()) size++
+    this.#left = size
+    this.#keys = ports.registers.keys()[Symbol.iterator]()
+  }
+
+  get isDone(): boolean {
+    return this.#left === 0 && this.#underWay === 0
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  proceed(): void {
+    while (this.#left > 0 && this.#underWay < AT_ONCE && !this.#isStopped) {
+      const { value: key, done } = this.#keys.next()
+      this.#left = done === true ? 0 : this.#left - 1
+      if (done === true || this.#ports.registers.get(key)?.state === undefined) continue
+      this.#underWay++
+      this.#read(key)
+    }
+  }
+
+  #read(key: string): void {
+    const done = (outcome: unknown): void => {
+      if (this.#isStopped) return
+      if (typeof outcome === 'string') {
+        this.#read(key)
+        return
+      }
+      this.#underWay--
+      this.count++
+      this.proceed()
+    }
+    this.#ports.read({ key, change: { type: 'get' }, deadline: Number.POSITIVE_INFINITY, done })
   }
 }

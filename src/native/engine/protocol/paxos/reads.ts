@@ -8,11 +8,9 @@ import { Heap } from '../../../../base/collection/heap.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { StoredRegister } from './acceptor.ts'
 import { allAcceptors, isQuorum } from './acceptors.ts'
-import { NO_BALLOT } from './ballot.ts'
-import { resultOf } from './change.ts'
 import type { PaxosMessage } from './message.ts'
 import { PATIENCE, type ProposerPorts, type RegisterRequest, sendToAcceptors } from './request.ts'
-import { absentState, decodeState, isSameBallot } from './state.ts'
+import { absentState, decodeState, isSameBallot, NO_BALLOT, resultOf } from './state.ts'
 
 type Found = Extract<PaxosMessage, { type: 'found' }>
 
@@ -83,8 +81,9 @@ export class Reads {
     const read = this.#reads.get(found.id)
     if (read === undefined || read.answers.some(({ life }) => life === found.life)) return
     read.answers.push(found)
-    if (this.#isAgreed(read, found)) this.#finish(read, found)
-    else if (!read.isRetrying && this.#isComplete(read)) {
+    const agreeing = read.answers.filter(({ accepted }) => isSameBallot(accepted, found.accepted))
+    if (this.#areEnough(read, agreeing)) this.#finish(read, found)
+    else if (!read.isRetrying && this.#areEnough(read, read.answers)) {
       read.isRetrying = true
       this.#retries.add(read, now + pauseLength(PAUSES, read.tries - 1) * this.#ports.random.next())
     }
@@ -128,17 +127,8 @@ export class Reads {
     this.submit(read.request, now, tries)
   }
 
-  /** Whether a quorum, or every acceptor if the read needs all, has the same state as `found`. */
-  #isAgreed({ answers, request }: Read, found: Found): boolean {
-    const { acceptors } = this.#ports
-    if (acceptors === undefined) return false
-    const has = (life: number): boolean =>
-      answers.some((answer) => answer.life === life && isSameBallot(answer.accepted, found.accepted))
-    return request.isWhole === true ? allAcceptors(acceptors).every(({ life }) => has(life)) : isQuorum(acceptors, has)
-  }
-
-  /** Whether enough acceptors have answered, so that they differ if the read has not ended. */
-  #isComplete({ answers, request }: Read): boolean {
+  /** Whether these answers are from a quorum, or from every acceptor if the read needs all. */
+  #areEnough({ request }: Read, answers: readonly Found[]): boolean {
     const { acceptors } = this.#ports
     if (acceptors === undefined) return false
     const has = (life: number): boolean => answers.some((answer) => answer.life === life)

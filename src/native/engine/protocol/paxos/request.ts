@@ -7,8 +7,8 @@ import type { Millis } from '../../../../base/time.ts'
 import type { Change, Result } from '../../../format/wire/register.ts'
 import type { Registers } from './acceptor.ts'
 import { type Acceptors, allAcceptors } from './acceptors.ts'
-import type { Ballot } from './ballot.ts'
 import type { PaxosMessage } from './message.ts'
+import type { Ballot } from './state.ts'
 
 /**
  * The end of a request. `'no-quorum'`: too few acceptors have answered in time, and nothing has changed. `'unknown'`:

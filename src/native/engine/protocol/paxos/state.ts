@@ -1,7 +1,21 @@
-/** The state of a register: its value with a revision, and the last attempts that it includes. */
+/** The state of a register: its value with a revision, the ballots that it includes, and the changes that apply to it. */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
-import { type Ballot, compareBallots } from './ballot.ts'
+import type { Change, Result } from '../../../format/wire/register.ts'
+
+/** Ballots order all attempts to change a register. No two attempts have the same ballot. */
+export interface Ballot {
+  readonly round: number
+  /** The random number of the proposer, which it draws at each start. */
+  readonly proposer: number
+}
+
+export const NO_BALLOT: Ballot = { round: 0, proposer: 0 }
+
+/** Returns a negative number if `one` comes before `other`, and 0 if they are equal. */
+export function compareBallots(one: Ballot, other: Ballot): number {
+  return one.round - other.round || one.proposer - other.proposer
+}
 
 export interface RegisterState {
   /** Grows with each change, also over deletions. Each round of ballots has {@link CHANGES_PER_ROUND} revisions. */
@@ -75,4 +89,33 @@ export function readBallot(reader: ByteReader): Ballot {
 
 export function isSameBallot(one: Ballot, other: Ballot): boolean {
   return compareBallots(one, other) === 0
+}
+
+/** The part of a register's state that changes see. */
+export type Present = Pick<RegisterState, 'revision' | 'value'>
+
+/**
+ * Applies a change. Returns the result, and the next state: the same object if nothing has changed.
+ *
+ * @param revision the revision of the next state
+ */
+export function applyChange(change: Change, present: Present, revision: number): readonly [Result, Present] {
+  if (change.type === 'get') return [resultOf(present), present]
+  const found = present.value === undefined ? 0 : present.revision
+  if (change.ifRevision !== undefined && change.ifRevision !== found)
+    return [{ status: 'conflict', revision: found, value: undefined }, present]
+  if (change.type === 'set')
+    return [
+      { status: 'written', revision, value: undefined },
+      { revision, value: change.value },
+    ]
+  if (found === 0) return [{ status: 'absent', revision: present.revision, value: undefined }, present]
+  return [
+    { status: 'deleted', revision, value: undefined },
+    { revision, value: undefined },
+  ]
+}
+
+export function resultOf({ revision, value }: Present): Result {
+  return { status: value === undefined ? 'absent' : 'present', revision, value }
 }

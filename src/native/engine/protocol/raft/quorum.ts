@@ -79,7 +79,7 @@ function countMajority(voters: readonly NodeId[], vote: (voter: NodeId) => boole
   return voters.length - refused < needed ? 'lost' : 'pending'
 }
 
-function majorityOf(count: number): number {
+export function majorityOf(count: number): number {
   return Math.floor(count / 2) + 1
 }
 

@@ -22,8 +22,7 @@
 import type { NodeId } from '../../../../base/identity.ts'
 import { type LogIndex, ORIGIN, type Term } from '../core.ts'
 import type { RaftMessage } from './message.ts'
-import { Recovery } from './recovery-state.ts'
-import type { Replica } from './replica.ts'
+import { Recovery, type Replica } from './replica.ts'
 
 /** Begins the recovery. The replica becomes a follower, whatever its role was. */
 export function startRecovery(replica: Replica): void {

@@ -5,7 +5,7 @@ import { pauseLength } from '../../../../base/backoff.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Random } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
-import type { Liveness, LogIndex, LogPosition, Term } from '../core.ts'
+import type { Liveness, LogIndex, LogPosition, Term, Written } from '../core.ts'
 import type { CopyPace, RaftLimits, RaftStart, RaftTiming } from './config.ts'
 import { Configurations, decodeConfiguration } from './configuration.ts'
 import { Freshness } from './freshness.ts'
@@ -16,7 +16,6 @@ import type { Configuration, Entry, EntryKind, RefusalReason, Role } from './mes
 import { checkVoters, countVotes, isVoter } from './quorum.ts'
 import { FollowerReads } from './read.ts'
 import { Outbox } from './ready.ts'
-import { Recovery, type RecoveryCause } from './recovery-state.ts'
 
 /**
  * The range of the first number for read requests. It leaves room for 2^52 requests below the largest exact integer.
@@ -360,4 +359,55 @@ function causeOf({ isOutdated, isNew, confirmed }: RaftStart): RecoveryCause | u
   if (isOutdated === true) return 'outdated'
   if (isNew === true) return 'new'
   return confirmed && 'damaged'
+}
+
+/**
+ * Why a replica recovers:
+ *
+ * - `'outdated'`: its disk is an older copy, so it may have forgotten votes and entries.
+ * - `'new'`: it is new to a running group, and an earlier replica on its node may have confirmed entries.
+ * - `'damaged'`: its disk has damaged entries, but the replica knows its vote, and how far its log reached.
+ */
+type RecoveryCause = 'outdated' | 'new' | 'damaged'
+
+/** The state that a replica has only while it recovers entries that it may have lost. */
+export class Recovery {
+  readonly cause: RecoveryCause
+  /**
+   * The last position that a damaged replica had confirmed. It votes only for candidates whose log reaches that far.
+   */
+  readonly confirmed: LogPosition | undefined
+  /** Whether the replica cannot load its state any more. Its recovery then ends only when a new replica replaces it. */
+  isStateLost = false
+  /** How far writes have reached the disk since the recovery began. */
+  written: Written = { index: 0, term: 0, currentTerm: 0 }
+  /** The terms of the nodes that have answered. */
+  readonly terms: Map<NodeId, Term> = new Map()
+  /** Whether all other nodes have answered with their terms. */
+  hasTerm: boolean
+  askAt: Millis
+  /**
+   * The commit index that the leader had when it first sent entries in its term. The recovery lasts until this index is
+   * reached.
+   */
+  goal: { readonly term: Term; readonly commit: LogIndex } | undefined
+
+  constructor(now: Millis, cause: RecoveryCause, confirmed?: LogPosition) {
+    this.cause = cause
+    this.confirmed = confirmed
+    this.hasTerm = cause !== 'outdated'
+    this.askAt = cause === 'new' ? Number.POSITIVE_INFINITY : now
+  }
+
+  /** Whether the replica is new to its group: it has forgotten no votes, only entries. */
+  get isNew(): boolean {
+    return this.cause === 'new'
+  }
+
+  /** Whether the replica may vote for a candidate with a log up to `last`. */
+  allows(last: LogPosition): boolean {
+    const { confirmed } = this
+    if (confirmed === undefined) return false
+    return last.term > confirmed.term || (last.term === confirmed.term && last.index >= confirmed.index)
+  }
 }

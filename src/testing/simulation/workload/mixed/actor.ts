@@ -12,9 +12,7 @@ import { isTroupeError } from '../../../../base/error.ts'
 import { SeededRandom } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { CallOptions, Fence } from '../../../../contract/contract.ts'
-import { choosePosition, drawSeed } from './choice.ts'
-import { CALL_MS, LIFE_MS } from './durations.ts'
-import type { Habits } from './habits.ts'
+import { CALL_MS, choosePosition, drawSeed, LIFE_MS } from './choice.ts'
 import { show } from './show.ts'
 
 type Method = (...given: never[]) => unknown
@@ -239,4 +237,42 @@ export class Actor {
 
 function nameOf(handle: object): string {
   return 'name' in handle && typeof handle.name === 'string' ? handle.name : 'it'
+}
+
+/**
+ * Gives each program of the mixed workload habits, which make it different: the program gives some options often and
+ * others never, and leaves out half of the kinds of calls. So it repeats the calls that it makes, and they meet more
+ * often (swarm testing).
+ */
+export class Habits {
+  readonly #seed: number
+
+  constructor(seed: number) {
+    this.#seed = seed
+  }
+
+  chanceOf(option: string): number {
+    const drawn = this.#draw(option)
+    return drawn < 0.3 ? 0 : drawn < 0.6 ? 0.25 : 0.8
+  }
+
+  /** Leaves out half of the values of a table, but never all of them. */
+  filter<Value>(named: Readonly<Record<string, Value>>): Readonly<Record<string, Value>> {
+    const kept = Object.entries(named).filter(([name]) => this.#draw(name) < 0.5)
+    return kept.length === 0 ? named : Object.fromEntries(kept)
+  }
+
+  /** Returns the position of the definition that the program uses mostly: the first one in half of the programs. */
+  favourite(name: string, count: number): number {
+    const random = this.#randomOf(name)
+    return random.next() < 0.5 ? 0 : choosePosition(random, count)
+  }
+
+  #draw(what: string): number {
+    return this.#randomOf(what).next()
+  }
+
+  #randomOf(what: string): SeededRandom {
+    return new SeededRandom(hashText(what, this.#seed))
+  }
 }

@@ -7,7 +7,7 @@ import { isTroupeError } from '../../../../base/error.ts'
 import { EVENTUAL_KINDS, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from '../map-kinds.ts'
 import type { Actor } from './actor.ts'
 import { chooseNamed } from './choice.ts'
-import { markOf } from './marks.ts'
+import { markOf } from './things.ts'
 
 const KEYS = ['a/ann', 'b/bob'] as const
 /** The kinds of eventually consistent maps that can read each other's values. */

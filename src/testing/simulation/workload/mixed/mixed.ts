@@ -8,10 +8,9 @@ import { type ErrorCode, isTroupeError } from '../../../../base/error.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
 import type { Workload, WorkloadPorts } from '../workload.ts'
-import { Actor, Consumers, Memories } from './actor.ts'
-import { Habits } from './habits.ts'
-import { Marks } from './marks.ts'
+import { Actor, Consumers, Habits, Memories } from './actor.ts'
 import { show } from './show.ts'
+import { Marks } from './things.ts'
 import { act } from './troupe-calls.ts'
 
 const PROGRAMS = 4

@@ -39,9 +39,6 @@ class Node {
       isFounder: () => true,
       isAlive: () => true,
       isFull: () => this.isFull,
-      conflicted: () => undefined,
-      repaired: () => undefined,
-      hinted: () => undefined,
       schedule: () => void (this.isBusy || this.#maps.flush()),
       guard: (task) => task(),
     })

@@ -6,7 +6,7 @@ import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { CompleteDriver } from '../../../../../src/contract/middleware/complete.ts'
 import { type NoteFile, Notes } from '../../../../../src/native/client/queue/notes.ts'
-import { SimulatedNotes } from '../../../../../src/testing/simulation/world/note-file.ts'
+import { SimulatedNotes } from '../../../../../src/testing/simulation/cluster/program.ts'
 import { TestCluster } from './cluster.ts'
 
 const jobs = defineQueue<string>('jobs', { maxAttempts: 2, lease: 5000, retry: () => 0 })

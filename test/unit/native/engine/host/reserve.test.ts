@@ -4,9 +4,9 @@ import { SeededRandom } from '../../../../../src/base/random.ts'
 import { lacksRoom } from '../../../../../src/native/engine/host/disk-full.ts'
 import { openLog } from '../../../../../src/native/engine/host/log/write-ahead-log.ts'
 import { PieceFiles } from '../../../../../src/native/engine/host/piece-files.ts'
+import { toPromise } from '../../../../../src/native/engine/host/port.ts'
 import { Reserve } from '../../../../../src/native/engine/host/reserve.ts'
 import { SnapshotFiles } from '../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
-import { toPromise } from '../../../../../src/native/engine/host/to-promise.ts'
 import { VirtualDisk } from '../../../../../src/testing/simulation/world/disk.ts'
 
 const KB = 1024

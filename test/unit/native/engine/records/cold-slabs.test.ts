@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest'
 import { spanOf } from '../../../../../src/base/binary/span.ts'
 import { ColdSlabs } from '../../../../../src/native/engine/records/cold-slabs.ts'
-import { SLOT_BITS, type Slab } from '../../../../../src/native/engine/records/slab.ts'
-import { SlotSet } from '../../../../../src/native/engine/records/slot-set.ts'
+import { SLOT_BITS, type Slab, SlotSet } from '../../../../../src/native/engine/records/slab.ts'
 import { ValueArena } from '../../../../../src/native/engine/records/value-arena.ts'
 import { MemoryCold } from './cold.ts'
 

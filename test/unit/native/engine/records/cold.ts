@@ -1,7 +1,11 @@
 /** A cold store in memory, for tests. */
 
-import type { BlockId, BlockShape, ColdStore } from '../../../../../src/native/engine/records/cold-store.ts'
-import { SpareSlabs } from '../../../../../src/native/engine/records/spare-slabs.ts'
+import {
+  type BlockId,
+  type BlockShape,
+  type ColdStore,
+  SpareSlabs,
+} from '../../../../../src/native/engine/records/cold-store.ts'
 
 export class MemoryCold implements ColdStore {
   readonly spare = new SpareSlabs()

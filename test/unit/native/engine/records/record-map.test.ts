@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { RecordMap } from '../../../../../src/native/engine/records/record-map.ts'
+import { RecordMap } from '../../../../../src/native/engine/machine/key-value/frozen-memtable.ts'
 
 test('a map of records holds more entries than one `Map` of V8 may have', () => {
   class SmallMap<Key, Value> extends Map<Key, Value> {

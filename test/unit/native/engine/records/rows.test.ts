@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { SLAB_BYTES } from '../../../../../src/native/engine/records/cold-store.ts'
 import { ABSENT, RecordStore } from '../../../../../src/native/engine/records/record-store.ts'
 import { Rows } from '../../../../../src/native/engine/records/rows.ts'
-import { SLAB_BYTES } from '../../../../../src/native/engine/records/spare-slabs.ts'
 import { MemoryCold } from './cold.ts'
 
 const ROW_WORDS = 8

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
 import { type Span, spanOf } from '../../../../../src/base/binary/span.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
+import { SlotCollector } from '../../../../../src/native/engine/records/cold-slabs.ts'
 import { KeyIndex } from '../../../../../src/native/engine/records/key-index.ts'
 import { KeyTable } from '../../../../../src/native/engine/records/key-table.ts'
 import { packRecord, RECORD_WORDS, RecordStore } from '../../../../../src/native/engine/records/record-store.ts'
-import { SlotCollector } from '../../../../../src/native/engine/records/saved-slab.ts'
 import { ValueArena } from '../../../../../src/native/engine/records/value-arena.ts'
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at)

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { SlotSet } from '../../../../../src/native/engine/records/slot-set.ts'
+import { SlotSet } from '../../../../../src/native/engine/records/slab.ts'
 
 const SLOTS = 100
 

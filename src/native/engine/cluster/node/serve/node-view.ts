@@ -1,7 +1,12 @@
-/** The present state of the cluster, as far as a node knows it. */
+/** The present state of the cluster as far as a node knows it, and which calls would succeed at this node. */
 
-import type { NodeId } from '../../../../../base/identity.ts'
-import type { MemberStatus } from '../../../../../contract/model/status.ts'
+import { ByteReader } from '../../../../../base/binary/bytes.ts'
+import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
+import type { Millis } from '../../../../../base/time.ts'
+import type { Acceptance, MemberStatus } from '../../../../../contract/model/status.ts'
+import { servingGroups } from '../../../../format/sharding/shard-map.ts'
+import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
+import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Leaders } from '../contact/leaders.ts'
 import type { Readiness } from '../contact/readiness.ts'
@@ -26,4 +31,83 @@ export interface NodeView {
 export function memberState(view: NodeView, node: NodeId): Exclude<MemberStatus['state'], 'starting'> {
   if (node !== view.settings.node && !view.transport.isUp(node)) return 'down'
   return view.introductions.isRecovering(node) ? 'recovering' : 'up'
+}
+
+/** The members of a group, or the acceptors of registers. During a change, a majority of both lists must agree. */
+interface Voters {
+  readonly incoming: readonly NodeId[]
+  readonly outgoing: readonly NodeId[]
+}
+
+/** Whether this node reaches enough voters to agree on something, itself included. */
+function hasQuorum(view: NodeView, { incoming, outgoing }: Voters): boolean {
+  const isMajority = (nodes: readonly NodeId[]): boolean =>
+    nodes.length === 0 || nodes.filter((node) => memberState(view, node) === 'up').length * 2 > nodes.length
+  return isMajority(incoming) && isMajority(outgoing)
+}
+
+/** Whether this node reaches a majority of the voters of each of these groups. */
+export function hasQuorums(view: NodeView, ids: readonly GroupId[]): boolean {
+  return ids.every((id) => hasQuorum(view, votersOf(view, id)))
+}
+
+/**
+ * Reads a request for a local read. Undefined if only a node that is cut off from its group may answer it, and this one
+ * is not.
+ */
+export function localQueryOf(
+  view: NodeView,
+  { core }: Group,
+  bytes: Uint8Array,
+): { readonly ageLimit: Millis; readonly query: Uint8Array } | undefined {
+  const reader = new ByteReader(bytes)
+  const limit = reader.f64()
+  const query = reader.raw(reader.remaining)
+  if (limit !== ONLY_WHEN_CUT_OFF) return { ageLimit: limit, query }
+  return hasQuorum(view, core.configuration) ? undefined : { ageLimit: Number.POSITIVE_INFINITY, query }
+}
+
+export function acceptanceOf(view: NodeView): Acceptance {
+  const { groups, leaders } = view
+  const { acceptors } = view.leaderless.registers
+  const owners = [...new Set(servingGroups(groups.shardMap))]
+  const isLed = (id: GroupId): boolean => {
+    const leader = leaders.leaderOf(id)
+    return leader !== undefined && memberState(view, leader) === 'up' && hasQuorum(view, votersOf(view, id))
+  }
+  const isReadable = (id: GroupId): boolean =>
+    groups.get(id)?.failure === undefined && replicasOf(view, id).some((node) => memberState(view, node) === 'up')
+  const isMember = groups.members.length > 0 && !groups.hasLeft
+  const { present = [], next = [] } = acceptors ?? {}
+  const registers = { incoming: present.map(({ node }) => node), outgoing: next.map(({ node }) => node) }
+  const staleMs = ageOf(view)
+  return {
+    strong: extentOf(owners, isLed),
+    stale: extentOf(owners, isReadable),
+    ...(staleMs === undefined ? {} : { staleMs }),
+    eventual: isMember,
+    // The leader of the meta group chooses the first acceptors when a program uses a register.
+    paxos: isMember && (acceptors === undefined ? isLed(META_GROUP) : hasQuorum(view, registers)),
+  }
+}
+
+function extentOf(owners: readonly GroupId[], isSo: (id: GroupId) => boolean): Acceptance['strong'] {
+  const count = owners.filter(isSo).length
+  if (count === 0) return 'none'
+  return count === owners.length ? 'all' : 'some'
+}
+
+function votersOf(view: NodeView, id: GroupId): Voters {
+  return view.groups.get(id)?.core.configuration ?? { incoming: replicasOf(view, id), outgoing: [] }
+}
+
+function replicasOf({ groups }: NodeView, id: GroupId): readonly NodeId[] {
+  return groups.placed(id)?.replicas ?? []
+}
+
+/** The age of the oldest replica on this node; undefined without replicas, or if a replica does not know its age. */
+function ageOf({ groups }: NodeView): Millis | undefined {
+  const ages = [...groups.all.values()].filter(({ id }) => id !== META_GROUP).map(({ ageMs }) => ageMs)
+  const oldest = Math.max(...ages)
+  return Number.isFinite(oldest) ? Math.max(0, Math.round(oldest)) : undefined
 }

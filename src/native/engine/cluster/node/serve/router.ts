@@ -24,14 +24,13 @@ import { isRemovalOf, type MemberRequest, readMemberRequest } from '../../member
 import { Programs } from '../../program/programs.ts'
 import { Collectors } from '../../stream/collectors.ts'
 import { Forwards } from '../../stream/forwards.ts'
-import { LEFT, LOADING, leaderHint, refusal } from '../../stream/refusal.ts'
+import { LEFT, LOADING, leaderHint, refusal, unknownOperation } from '../../stream/refusal.ts'
 import { type ReplyTarget, Source } from '../../stream/source.ts'
 import { OwnRequests } from '../contact/own-requests.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
-import type { NodeView } from './node-view.ts'
-import { localQueryOf } from './reach.ts'
+import { localQueryOf, type NodeView } from './node-view.ts'
 import { statusOf, topologyOf } from './status.ts'
 
 /**
@@ -328,15 +327,8 @@ export class Router implements NodePart {
         this.#measure(source, request)
         break
       default:
-        if (this.#parts.leaderless.answer(source, request)) break
-        source.reply(
-          request.id,
-          REPLY.refused,
-          refusal(
-            'UNSUPPORTED',
-            `a node runs an older version, which does not know operation ${request.operation}: upgrade all nodes`,
-          ),
-        )
+        if (!this.#parts.leaderless.answer(source, request))
+          source.reply(request.id, REPLY.refused, unknownOperation(request.operation))
     }
   }
 

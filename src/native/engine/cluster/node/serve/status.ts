@@ -7,10 +7,10 @@ import { NO_RANGES, type RangeShard } from '../../../../format/sharding/ranges.t
 import { NO_SHARD } from '../../../../format/wire/request.ts'
 import { type RangeOwner, type ShardOwner, writeTopology } from '../../../../format/wire/topology.ts'
 import type { Configuration } from '../../../protocol/raft/message.ts'
+import { majorityOf } from '../../../protocol/raft/quorum.ts'
 import type { Groups } from '../../group/groups.ts'
 import { isSettled } from '../../member/replica-change.ts'
-import { memberState, type NodeView } from './node-view.ts'
-import { acceptanceOf, hasQuorums } from './reach.ts'
+import { acceptanceOf, hasQuorums, memberState, type NodeView } from './node-view.ts'
 
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
@@ -78,12 +78,8 @@ function ownerOf({ groups, leaders }: NodeView, id: GroupId): ShardOwner {
   const core = groups.get(id)?.core
   const replicas = groups.placed(id)?.replicas ?? []
   const { incoming, outgoing } = core?.configuration ?? { incoming: replicas, outgoing: [] }
-  const copies = Math.max(majorityOf(incoming), outgoing.length === 0 ? 0 : majorityOf(outgoing))
+  const copies = Math.max(majorityOf(incoming.length), outgoing.length === 0 ? 0 : majorityOf(outgoing.length))
   return { group: id, replicas, leader: leaders.leaderOf(id) ?? '', term: core?.term ?? 0, copies }
-}
-
-function majorityOf(nodes: readonly unknown[]): number {
-  return Math.floor(nodes.length / 2) + 1
 }
 
 /** Returns the status of the group for each of its shards. */

@@ -70,9 +70,6 @@ export class Leaderless implements NodePart {
       hasLost: charter.isDamaged(LOCAL_GROUP.eventual),
       send: (to, frame) => transport.sendForApplications(to, frame),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
-      conflicted: (keys) => ports.meters?.conflicted(keys),
-      repaired: (keys) => ports.meters?.repaired(keys),
-      hinted: (event, hints) => ports.meters?.hinted(event, hints),
     })
     this.registers = new PaxosRegisters({
       ...shared,

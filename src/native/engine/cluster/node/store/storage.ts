@@ -114,7 +114,7 @@ function snapshotPace(pace: MovePace, group: Group | undefined, to: NodeId): Sna
 }
 
 function mend(group: Group | undefined, piece: Piece, done: () => void): void {
-  for (const shard of group?.machine.shards.keys() ?? []) if (group?.shard(shard)?.answers.mend(piece, done)) return
+  for (const shard of group?.machine.shards.keys() ?? []) if (group?.shard(shard)?.mend(piece, done)) return
   // No shard has the piece, so an entry after the snapshot has deleted it.
   done()
 }

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../../src/base/identity.ts'
-import { abandonedMember } from '../../../../../../src/native/engine/cluster/member/abandonment.ts'
+import { abandonedMember } from '../../../../../../src/native/engine/cluster/member/absences.ts'
 import type { ClusterState } from '../../../../../../src/native/engine/cluster/member/plan.ts'
 import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'

@@ -1,10 +1,9 @@
 import { expect, test } from 'vitest'
 import { encodeCharter, NO_CHARTER } from '../../../../../../src/native/engine/cluster/node/join/charter.ts'
 import { examineDirectory, giveUpDamage } from '../../../../../../src/native/engine/cluster/rescue/repair-directory.ts'
-import { CharterFile } from '../../../../../../src/native/engine/host/directory/charter-file.ts'
-import { claimDirectory } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
+import { CharterFile, claimDirectory } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
+import { toPromise } from '../../../../../../src/native/engine/host/port.ts'
 import { SnapshotFiles } from '../../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
-import { toPromise } from '../../../../../../src/native/engine/host/to-promise.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
 import { append, contents, entry, group, node, open, virtualDisk } from '../../host/log/scene.ts'
 

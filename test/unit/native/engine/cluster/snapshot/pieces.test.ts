@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { withPieces } from '../../../../../../src/native/engine/cluster/snapshot/pieces.ts'
+import { withPieces } from '../../../../../../src/native/engine/cluster/snapshot/exchange.ts'
 import type { StoredSnapshot } from '../../../../../../src/native/engine/host/log-device.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { encodePieceName, QUEUE_COMMAND } from '../../../../../../src/native/format/command/queue.ts'

@@ -1,7 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { footprintOf } from '../../../../../../src/native/engine/cluster/snapshot/footprint.ts'
-import { Reclaimer } from '../../../../../../src/native/engine/cluster/snapshot/reclaimer.ts'
+import { footprintOf, Reclaimer } from '../../../../../../src/native/engine/cluster/snapshot/reclaimer.ts'
 import { ImageFiles } from '../../../../../../src/native/engine/host/cold/image-files.ts'
 import { VirtualDisk } from '../../../../../../src/testing/simulation/world/disk.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
-import { SLAB_BYTES } from '../../../../../../src/native/engine/records/spare-slabs.ts'
+import { SLAB_BYTES } from '../../../../../../src/native/engine/records/cold-store.ts'
 import { MemoryCold } from '../../records/cold.ts'
 import { retrying, sending, TestShard } from './operations.ts'
 

@@ -1,8 +1,12 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ByteReader, type ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
-import { Inbox } from '../../../../../../src/native/engine/machine/shard/inbox.ts'
-import { encodeRelay, encodeRelayed, OutboxTable } from '../../../../../../src/native/engine/machine/shard/outbox.ts'
+import {
+  encodeRelay,
+  encodeRelayed,
+  Inbox,
+  OutboxTable,
+} from '../../../../../../src/native/engine/machine/shard/outbox.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { SnapshotReader } from '../../../../../../src/native/engine/machine/shard/snapshot.ts'
 import { MACHINE_LIMITS } from '../../../../../../src/native/engine/machine/table/limits.ts'

@@ -5,8 +5,12 @@ import type { Dot } from '../../../../../../src/base/causality/dot.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import type { EventualItem } from '../../../../../../src/contract/model/eventual/item.ts'
 import { type EventualStep, type Write, writeWrite } from '../../../../../../src/contract/model/eventual/step.ts'
-import { type Change, readChange, writeChange } from '../../../../../../src/native/engine/protocol/eventual/change.ts'
-import { copied } from '../../../../../../src/native/engine/protocol/eventual/entries.ts'
+import {
+  type Change,
+  copied,
+  readChange,
+  writeChange,
+} from '../../../../../../src/native/engine/protocol/eventual/entries.ts'
 import { Exchange } from '../../../../../../src/native/engine/protocol/eventual/exchange.ts'
 import type { HintEvent } from '../../../../../../src/native/engine/protocol/eventual/hints.ts'
 import { readPlainWrite } from '../../../../../../src/native/engine/protocol/eventual/plain-write.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { unreadable } from '../../../../../../src/api/data/schema.ts'
 import { TroupeError } from '../../../../../../src/base/error.ts'
-import { Marks, markOf } from '../../../../../../src/testing/simulation/workload/mixed/marks.ts'
+import { Marks, markOf } from '../../../../../../src/testing/simulation/workload/mixed/things.ts'
 
 test('the workload `mixed` notices if a call that has failed had an effect, even if the schema refuses the stored value', () => {
   const marks = new Marks()

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Window } from '../../../../../../../src/native/engine/cluster/node/contact/window.ts'
+import { Window } from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
 
 const MEBIBYTE = 2 ** 20
 
