@@ -6,7 +6,7 @@ import { copySpan, type Span } from './span.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const NO_BYTES = new Uint8Array(0)
+export const NO_BYTES: Uint8Array = new Uint8Array(0)
 /** Turns eight bytes into a number. It holds nothing between two calls. */
 const DOUBLE = new DataView(new ArrayBuffer(8))
 const HIGH = 2 ** 32

@@ -1,6 +1,7 @@
 /** Keeps track of the slabs of one `ValueArena` that are on the disk, and describes them for an image. */
 
 import { assert, required } from '../../../base/assert.ts'
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import type { Span } from '../../../base/binary/span.ts'
 import type { BlockId, BlockShape, ColdStore } from './cold-store.ts'
 import {
@@ -38,7 +39,6 @@ const [NO_HEADS, DROPPED_HEADS] = [-1, -2]
 const FEW_HEADLESS = 32
 /** Fewer holes among the notes are not worth a compaction. */
 const LEAST_HOLES_BYTES: number = 256 * 1024
-const NO_BYTES: Uint8Array = new Uint8Array(0)
 const NOT_LOADED: Loaded = { address: Number.NaN, bytes: NO_BYTES }
 /** How many sparse slabs of other regions a search passes before it takes one of them. */
 const MOST_PASSED: number = 4 * REGIONS

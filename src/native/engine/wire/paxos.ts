@@ -1,6 +1,6 @@
 /** Encodes the messages that proposers and acceptors of Paxos registers send each other. */
 
-import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { type ByteReader, type ByteWriter, malformed, NO_BYTES } from '../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
 import type { Acceptor, Acceptors } from '../protocol/paxos/acceptors.ts'
@@ -20,8 +20,6 @@ const MESSAGE = {
   list: 10,
   listed: 11,
 } as const satisfies Record<PaxosMessage['type'], number>
-
-const NOTHING = new Uint8Array(0)
 
 type Asked = Extract<PaxosMessage, { readonly key: string }>
 type Answered = Extract<PaxosMessage, { readonly life: number }>
@@ -58,7 +56,7 @@ function writeAnswered(writer: ByteWriter, message: Answered): void {
   }
   if (message.type !== 'promise' && message.type !== 'found') return
   writeBallot(writer, message.accepted)
-  writer.blob(message.state ?? NOTHING)
+  writer.blob(message.state ?? NO_BYTES)
   if (message.type === 'promise') writer.u53(message.floor)
 }
 

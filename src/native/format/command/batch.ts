@@ -6,6 +6,9 @@ import { FIRST_LEVEL, type Level } from './level.ts'
 /** Microseconds since 1970 (UTC) on the clock of the leader that proposed the batch; 0 when it gave none. */
 export type LeaderMicros = number
 
+/** The leader time of something that never happens. */
+export const NEVER: LeaderMicros = Number.POSITIVE_INFINITY
+
 /** The format of a batch: `[level u8, time u53, count u32]`, then for each command `[length u32, bytes]`. */
 const HEADER_BYTES = 13
 /** The size of a writer's first buffer, and of the later ones. Each has room for several usual entries. */

@@ -1,6 +1,6 @@
 /** The subscriptions of a group: each streams the records of one partition, as fast as its reader gives credit. */
 
-import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import { encodeSkipped, type SubscribeRequest, writeSubscriptionEvent } from '../../../format/wire/subscription.ts'
 import type { TopicFollower, TopicView } from '../../machine/table/leader-view.ts'
@@ -149,8 +149,6 @@ class Subscription implements TopicFollower {
     this.source.reply(this.id, REPLY.event, event.take(0))
   }
 }
-
-const NO_BYTES = new Uint8Array(0)
 
 function reason(code: string): Uint8Array {
   const writer = new ByteWriter(16)

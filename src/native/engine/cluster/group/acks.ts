@@ -3,11 +3,12 @@
  * the disks of all voters have them (`ack: 'all'`). The log and the machine treat them like any other command.
  */
 
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isCommitted } from '../../../format/command/command.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
-import { NO_BYTES, refusal } from '../stream/refusal.ts'
+import { refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
 /** How many replies of one shard may wait for a replica. */

@@ -1,6 +1,7 @@
 /** Loads a group's snapshot, then executes its committed entries with the state machines of its shards. */
 
 import { required } from '../../../../base/assert.ts'
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
@@ -15,7 +16,6 @@ import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { HintEvent } from '../../protocol/eventual/hints.ts'
 import type { Entry, RaftMessage } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
-import { NO_BYTES } from '../stream/refusal.ts'
 import type { Containment } from './containment.ts'
 import { replyTo, replyToAll } from './proposals.ts'
 import type { ShardReplica } from './shard-replica.ts'

@@ -3,6 +3,7 @@
  * answered once its entry is applied.
  */
 
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts'
 import { decodeCommandReply, STATUS } from '../../../format/command/command.ts'
@@ -12,7 +13,7 @@ import { type TracedKey, writeStageTimes } from '../../../format/wire/trace.ts'
 import type { ReplySink } from '../../machine/machine.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
-import { leaderHint, NO_BYTES, refusal } from '../stream/refusal.ts'
+import { leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { Watches } from '../stream/watches.ts'
 

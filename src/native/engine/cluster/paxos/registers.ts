@@ -1,6 +1,6 @@
 /** The Paxos registers of a node: carries the messages of the protocol, keeps its registers, and answers applications. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import { type Random, randomId } from '../../../../base/random.ts'
 import type { Millis, TimePorts, Timer, WallMillis } from '../../../../base/time.ts'
@@ -32,7 +32,7 @@ import { Paxos } from '../../protocol/paxos/paxos.ts'
 import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
-import { NO_BYTES, NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
+import { NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
 export interface RegistersPorts extends TimePorts {

@@ -4,7 +4,7 @@
  * other has left, and whether it may return by another route.
  */
 
-import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import { Pace } from '../../../../base/pace.ts'
 import type { Clock, Millis, Scheduler, Timer } from '../../../../base/time.ts'
@@ -41,7 +41,6 @@ const CHECK_MS: Millis = 1000
  * drop its programs.
  */
 const SILENT_CHECKS = 6
-const NO_BYTES = new Uint8Array(0)
 
 export class Programs {
   readonly #ports: ProgramPorts

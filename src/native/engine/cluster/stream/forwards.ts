@@ -1,6 +1,6 @@
 /** Forwards requests to other nodes, and passes the replies back to the sources that wait for them. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { TurnoverMap } from '../../../../base/collection/turnover.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import {
@@ -39,7 +39,6 @@ const STREAMS_LIMIT = 1_048_576
  * limit.
  */
 const FRAME_BYTES = 1024 * 1024
-const NO_BYTES = new Uint8Array(0)
 const OVERLOADED = refusal('OVERLOADED', 'too many requests wait for other nodes; slow down and try again')
 
 export class Forwards {

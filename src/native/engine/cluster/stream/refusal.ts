@@ -1,12 +1,10 @@
 /** A refusal tells a requester that its request was certainly not executed, and why. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { ErrorCode, TroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
-
-export const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** Encodes a refusal, the reply with the status `REPLY.refused`. */
 export function refusal(code: ErrorCode, message: string): Uint8Array {

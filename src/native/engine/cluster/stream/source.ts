@@ -1,6 +1,6 @@
 /** A source is where requests come from and replies go to: an application's channel, or another node that forwards. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { FRAME, REPLY, readReply, writeReply } from '../../../format/wire/request.ts'
 import { Allowance } from './allowance.ts'
 
@@ -31,7 +31,6 @@ const FRAME_BYTES = 1024 * 1024
 const LARGE_BYTES = 1024
 /** How many bytes of replies are kept while the channel has no room. Streams pause meanwhile. */
 const HELD_BYTES = 8 * 1024 * 1024
-const NO_BYTES = new Uint8Array(0)
 
 /** Collects the replies of a turn of the event loop, and sends them as one frame, or as several if they are long. */
 export class Source implements ReplyTarget {

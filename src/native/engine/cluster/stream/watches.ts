@@ -1,6 +1,6 @@
 /** The watches of a group: each streams the changes of a key range, as fast as its reader gives credit. */
 
-import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { intervalOf } from '../../../../base/key/key-interval.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeChangeTrace, type Selection } from '../../../format/command/change.ts'
@@ -44,7 +44,6 @@ const TOO_MANY = refusal('OVERLOADED', `a shard allows at most ${WATCHES_LIMIT} 
 const PROGRESS_MICROS: LeaderMicros = 10_000_000
 /** The most progress events that are sent together. */
 const PROGRESS_LIMIT = 256
-const NO_BYTES = new Uint8Array(0)
 /** Tells a reader that another shard has some of its keys. */
 const MOVED = eventOf({ type: 'moved', through: 0, changes: NO_BYTES })
 

@@ -1,6 +1,7 @@
 /** The in-memory view of what all groups have in the log, and the staging of their writes. */
 
 import { assert, required } from '../../../../base/assert.ts'
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
@@ -34,8 +35,6 @@ export class LogContent {
   }
 }
 
-const NOTHING = new Uint8Array()
-
 interface StagingPorts {
   readonly checksum: Checksum
   readonly record: (head: RecordHead, payload: Uint8Array) => void
@@ -64,7 +63,7 @@ export class Staging {
         break
       case 'snapshot':
         group.install(write.position, write.chain)
-        this.#record(RECORD.installed, { group: id, ...write.position, chain: write.chain }, NOTHING)
+        this.#record(RECORD.installed, { group: id, ...write.position, chain: write.chain }, NO_BYTES)
         break
     }
   }
@@ -74,7 +73,7 @@ export class Staging {
     if (upTo.index <= group.start.index) return
     const chain = required(group.chainAt(upTo.index), `the hash chain of group ${id} at entry ${upTo.index}`)
     group.compact(upTo, chain)
-    this.#record(RECORD.compacted, { group: id, ...upTo, chain }, NOTHING)
+    this.#record(RECORD.compacted, { group: id, ...upTo, chain }, NO_BYTES)
   }
 
   #entries(group: GroupLog, entries: readonly Entry[]): void {

@@ -1,6 +1,7 @@
 /** Reads and writes one file in the format of snapshots. */
 
 import { assert, required } from '../../../../base/assert.ts'
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { catchDiskError, catchLackOfRoom } from '../disk-full.ts'
@@ -183,8 +184,6 @@ interface BodyFile {
   readonly file: DiskFile
   readonly headerBytes: number
 }
-
-const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** Reads the body of a snapshot file, and checks each of its blocks. */
 class SnapshotBody {

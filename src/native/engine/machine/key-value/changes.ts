@@ -1,6 +1,6 @@
 /** The change log keeps the most recent changes of a shard's maps, for watches. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { CHANGE_HEAD_BYTES, encodeChange } from '../../../format/command/change.ts'
@@ -24,7 +24,6 @@ const UNREAD_SEGMENTS = 4
 const FEWEST_CHANGES = 16
 const FEWEST_BYTES = 4096
 const WORD_BYTES = 8
-const NO_BYTES: Uint8Array = new Uint8Array(0)
 const ENCODER = new TextEncoder()
 
 /**

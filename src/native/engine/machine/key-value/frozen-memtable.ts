@@ -1,6 +1,7 @@
 /** The content of a map at one moment, which a snapshot or an image reads while the map goes on changing. */
 
 import { assert } from '../../../../base/assert.ts'
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
@@ -8,7 +9,6 @@ import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 
-const NO_BYTES: Uint8Array = new Uint8Array(0)
 /** A cursor reads records of up to this size from the disk into one buffer. New buffers would cause garbage collections. */
 const BUFFER_BYTES = 1024
 

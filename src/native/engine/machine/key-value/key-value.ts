@@ -1,7 +1,7 @@
 /** The maps of a shard. Each change of a key has a revision. */
 
 import { assert } from '../../../../base/assert.ts'
-import { type ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { readIntervals } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
@@ -18,7 +18,6 @@ import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
 
-const NO_BYTES: Uint8Array = new Uint8Array(0)
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 /** The most keys whose deletions watches get one by one when a map is cleared. */

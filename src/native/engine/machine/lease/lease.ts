@@ -1,7 +1,7 @@
 /** The leases of a shard, and what depends on them: locks, places in queues, and attached keys. */
 
 import { required } from '../../../../base/assert.ts'
-import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES, LOCK_DELAY_LIMIT_MS, LOCK_VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -16,7 +16,6 @@ import { type Claim, Lock } from './lock.ts'
 import { type AttachedKey, encodeLeases, type LeaseState, readLeases } from './snapshot.ts'
 
 const MOST_PAGE_BYTES = 1024 * 1024
-const NOTHING: Uint8Array = new Uint8Array(0)
 
 interface Lease {
   readonly id: number
@@ -223,7 +222,7 @@ export class LeaseTable implements Table, LeaseView {
       this.#services.deleteKey(map, key, revision, time)
     }
     this.#services.leaseEnded(id, time)
-    return this.#announce(LEASE_MAP, String(id), NOTHING, time)
+    return this.#announce(LEASE_MAP, String(id), NO_BYTES, time)
   }
 
   #acquire(task: Task): Outcome {
@@ -373,7 +372,7 @@ export class LeaseTable implements Table, LeaseView {
       this.#waiting--
       const number = this.#services.revise(time)
       lock.hold({ ...next, number })
-      this.#services.announce({ map: GRANT_MAP, key: String(next.lease), value: NOTHING })
+      this.#services.announce({ map: GRANT_MAP, key: String(next.lease), value: NO_BYTES })
     }
     return this.#tell(lock, time)
   }
@@ -383,7 +382,7 @@ export class LeaseTable implements Table, LeaseView {
       this.#locks.delete(lock.name)
       this.#names = undefined
     }
-    lock.revision = this.#announce(LOCK_MAP, lock.name, lock.isIdle ? NOTHING : lock.encode(true), time)
+    lock.revision = this.#announce(LOCK_MAP, lock.name, lock.isIdle ? NO_BYTES : lock.encode(true), time)
     return lock.revision
   }
 

@@ -8,7 +8,7 @@ import {
   VALUE_LIMIT_BYTES,
 } from '../../../../base/limit.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { deadChildError } from '../../../format/command/child-error.ts'
 import { readLoss } from '../../../format/command/child-loss.ts'
 import { expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
@@ -38,7 +38,6 @@ export interface CommandExecution extends Execution {
   hasRoom: boolean
 }
 
-const NEVER: number = Number.POSITIVE_INFINITY
 const DEATH_NAMES: readonly string[] = DEATHS
 
 /**

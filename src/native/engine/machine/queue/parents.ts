@@ -1,3 +1,4 @@
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { CHILD_RESULT_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { NO_RESULT, type Parent, parentOf } from '../../../../contract/convention/flow.ts'
 import type { ChildLoss } from '../../../format/command/child-loss.ts'
@@ -5,8 +6,6 @@ import { parentsIn } from '../../../format/command/flow-parent.ts'
 import type { DEATHS } from '../../../format/command/queue.ts'
 import type { Messages } from './messages.ts'
 import type { Results } from './results.ts'
-
-const NOTHING: Uint8Array = new Uint8Array(0)
 
 /** Sends a flow, which may be in another shard, the news of its child. */
 export interface ParentPorts {
@@ -55,7 +54,7 @@ export class Parents {
   }
 
   tellRemoved(parents: readonly string[], id: number): void {
-    const loss = { queue: this.#queue, id, death: undefined, error: NOTHING }
+    const loss = { queue: this.#queue, id, death: undefined, error: NO_BYTES }
     for (const parent of named(parents)) this.#ports.lose(parent, loss, false)
   }
 
@@ -65,7 +64,7 @@ export class Parents {
    */
   tellDead(parents: readonly string[], slot: number, death: (typeof DEATHS)[number]): void {
     const id = this.#messages.idOf(slot)
-    const error = this.#messages.details.get(slot)?.lastError ?? NOTHING
+    const error = this.#messages.details.get(slot)?.lastError ?? NO_BYTES
     for (const parent of named(parents)) {
       if (parent.ifDead === 'wait' && death !== 'expired') continue
       this.#ports.lose(parent, { queue: this.#queue, id, death, error }, parent.ifDead === 'fail')

@@ -1,4 +1,4 @@
-import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { QueueCounts } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
@@ -43,7 +43,6 @@ import { checkPiece, Uploads } from './uploads.ts'
 
 /** How long the deduplication id of a schedule's message is remembered. */
 const ENQUEUE_WINDOW: LeaderMicros = 3_600_000_000
-const NOTHING: Uint8Array = new Uint8Array(0)
 /** How many messages are read to find the oldest waiting one for a report. */
 const SEARCH_LIMIT = 10_000
 const ALL = 2
@@ -90,7 +89,7 @@ export class QueueTable implements Table, QueueView {
       announce(queue, id, time) {
         const key = resultKey(queue, id)
         services.revise(time)
-        services.announce({ map: RESULT_MAP, key, value: NOTHING })
+        services.announce({ map: RESULT_MAP, key, value: NO_BYTES })
       },
       level: FIRST_LEVEL,
       isLeader: false,

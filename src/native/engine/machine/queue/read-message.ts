@@ -4,13 +4,11 @@ import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
 import { CHILDREN_LIMIT, KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { DEDUPLICATION_MODES, oneOf, SPREAD } from '../../../format/command/queue.ts'
 import { beginFlow, type Flow } from './flow.ts'
 import type { NewMessage } from './messages.ts'
 import { readPriority } from './snapshot.ts'
-
-const NEVER: number = Number.POSITIVE_INFINITY
 
 export interface OutgoingMessage extends NewMessage {
   /** `sendAll` replaces this for each message of its bundle. */

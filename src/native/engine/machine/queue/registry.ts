@@ -4,14 +4,13 @@ import { Heap } from '../../../../base/collection/heap.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import type { QueueTraffic } from '../../../../contract/model/measures.ts'
 import type { QueueRules } from '../../../../contract/model/rules.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { differing } from '../../../format/command/command.ts'
 import { QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import { type QueueContext, type QueueFacts, QueueState } from './state.ts'
 
 /** How many recent settings are remembered, so that queues with equal settings share one object. */
 const SHARED_LIMIT = 8
-const NEVER: LeaderMicros = Number.POSITIVE_INFINITY
 
 /**
  * The compact form of an empty queue that is not used. Such a queue *sleeps*: only these facts stay in memory. `since`

@@ -1,6 +1,6 @@
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { readStoredLoss, writeStoredLoss } from '../../../format/command/child-loss.ts'
 import { DEATHS, decodeSettings, encodeSettings, readOptional, writeOptional } from '../../../format/command/queue.ts'
 import { expectVersion, type FrozenTable, NO_RENEWAL, type Renewal } from '../table/table.ts'
@@ -17,7 +17,6 @@ const FIRST_VERSION = 2
 const VERSION = 3
 /** The length beyond which no record is added to a section. */
 const FULL_BYTES = 60_000
-const NEVER: number = Number.POSITIVE_INFINITY
 
 /**
  * Sections begin with `[version u8, kind u8, queue text]` and then have records. First come those of the uploads, whose

@@ -4,7 +4,7 @@ import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import type { QueueTraffic } from '../../../../contract/model/measures.ts'
 import { type QueueRules, DEFAULT_QUEUE_RULES, FIRING_HEADER } from '../../../../contract/model/rules.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { parentsIn, headerIn } from '../../../format/command/flow-parent.ts'
@@ -67,7 +67,6 @@ const ERROR_LIMIT_BYTES = 4096
 /** How many messages expire, become due or are dropped together at most, so that a million do not block the shard. */
 const DUE_LIMIT = 5000
 const NOBODY: Int32Array = new Int32Array(0)
-const NEVER: number = Number.POSITIVE_INFINITY
 
 type Death = (typeof DEATHS)[number]
 /** How a message ends without becoming a dead letter. */

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter, equalBytes, malformed } from '../../../../base/binary/bytes.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import { JUST_PASSED_MICROS, PLAN_LIMIT } from '../../../../contract/model/rules.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import {
   decodeDefinition,
   decodeOverlap,
@@ -29,7 +29,6 @@ export const OF_THE_PAST: LeaderMicros = -1
 const FEW_TIMES = MISSED_LIMIT
 /** How many of the times that are due at once are handled one by one: the latest ones. */
 const MOST_KNOWN = PLAN_LIMIT + MISSED_LIMIT
-const NEVER: LeaderMicros = Number.POSITIVE_INFINITY
 /** The fields that decide when a schedule fires, except for its end. */
 const TIME_FIELDS = ['rule', 'spec', 'timeZone', 'everyMs', 'at'] as const
 

@@ -6,7 +6,7 @@ import { Heap } from '../../../../base/collection/heap.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { FIRING_HEADER, JUST_PASSED_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
 import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import {
@@ -28,7 +28,6 @@ import { behaviourAt, type ScheduleBehaviour } from './levels.ts'
 const VERSION = 1
 /** The format of a schedule with fields that version 0.1.0 does not know. */
 const EXTENDED_VERSION = 2
-const NEVER: LeaderMicros = Number.POSITIVE_INFINITY
 const MOST_PAGE_ENTRIES = 1000
 const MOST_PAGE_BYTES = 1024 * 1024
 /** The approximate size of a schedule's status without its variable fields. */

@@ -1,6 +1,6 @@
 /** Reads, counts, stores and deletes the keys of an interval, in all maps of a shard. */
 
-import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { hashNumber } from '../../../../base/binary/hash.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { boundsOf, intervalOf, type KeyInterval, overlaps } from '../../../../base/key/key-interval.ts'
@@ -17,7 +17,6 @@ import type { Task } from '../table/table.ts'
 const PORTION_BYTES = 256 * 1024
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
-const NOTHING = new Uint8Array(0)
 
 export class IntervalRecords {
   protected readonly keyValue: KeyValue
@@ -54,7 +53,7 @@ export class IntervalRecords {
       const table = tables.get(map)
       if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`), () => false)
       if (writer.length === before)
-        writeRecord(writer, { map, key: ENCODER.encode(key) }, { revision: 0, value: NOTHING })
+        writeRecord(writer, { map, key: ENCODER.encode(key) }, { revision: 0, value: NO_BYTES })
       count++
     }
     return { records: writer.take(0), count }

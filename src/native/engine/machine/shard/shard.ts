@@ -1,6 +1,6 @@
 /** The state machine of a shard: executes each command of its log once, on the table that the command is for. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { crc32 } from '../../../../base/binary/crc.ts'
 import { FRAME_HEADER_BYTES } from '../../../../base/binary/frame.ts'
 import { isTroupeError } from '../../../../base/error.ts'
@@ -59,8 +59,6 @@ export interface ShardLimits extends MachineLimits {
 const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
 export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
 
-const NOTHING: Uint8Array = new Uint8Array(0)
-
 export class Shard implements Machine {
   readonly changes: ChangeLog
   readonly #limits: ShardLimits
@@ -80,7 +78,7 @@ export class Shard implements Machine {
   // The head of the present command. One object is reused, to avoid allocations.
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
   readonly #outcome: Outcome = { status: 0, revision: 0 }
-  readonly #nothing: ByteReader = new ByteReader(NOTHING)
+  readonly #nothing: ByteReader = new ByteReader(NO_BYTES)
   readonly #task: { -readonly [Field in keyof Task]: Task[Field] } = {
     kind: 0,
     reader: this.#nothing,

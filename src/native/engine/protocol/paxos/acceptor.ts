@@ -1,6 +1,6 @@
 /** An acceptor stores, for each register, the highest ballot that it has promised and the last state that it accepted. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { compareKeys, isInRange, positionOf } from '../../../../base/key/key-order.ts'
 import { type Ballot, compareBallots, hasValue, isSameBallot, NO_BALLOT, readBallot, writeBallot } from './state.ts'
 
@@ -27,7 +27,6 @@ export interface StoredRegister {
 
 /** The key of the number `floor`. Keys of registers begin with the name of a map, which cannot begin like this. */
 const FLOOR = '\0floor'
-const NOTHING = new Uint8Array(0)
 
 /**
  * The registers of an acceptor. Erased registers leave only the number `floor`, the highest round that any of them has
@@ -135,7 +134,7 @@ export class Registers {
     const writer = new ByteWriter(32 + (state?.length ?? 0))
     writeBallot(writer, promised)
     writeBallot(writer, accepted)
-    writer.raw(state ?? NOTHING)
+    writer.raw(state ?? NO_BYTES)
     if (this.#order !== undefined && this.#store.get(key) === undefined) this.#order.add(key)
     this.#store.set(key, writer.take())
   }

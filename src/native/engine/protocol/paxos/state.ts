@@ -1,6 +1,6 @@
 /** The state of a register: its value with a revision, the ballots that it includes, and the changes that apply to it. */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Change, Result } from '../../../format/wire/register.ts'
 
 /** Ballots order all attempts to change a register. No two attempts have the same ballot. */
@@ -31,7 +31,6 @@ export interface RegisterState {
 /** The most changes that a proposer makes with one ballot. */
 export const CHANGES_PER_ROUND = 1024
 const MARKS_LIMIT = 16
-const NOTHING = new Uint8Array(0)
 
 /**
  * The state of a register that no acceptor has.
@@ -60,7 +59,7 @@ export function encodeState({ revision, value, marks, dropped }: RegisterState):
   writer.u53(dropped)
   writer.u8(marks.length)
   for (const mark of marks) writeBallot(writer, mark)
-  writer.raw(value ?? NOTHING)
+  writer.raw(value ?? NO_BYTES)
   return writer.take()
 }
 

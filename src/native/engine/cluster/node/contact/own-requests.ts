@@ -1,6 +1,6 @@
 /** The requests that this node sends for itself, such as those of its groups, and the receivers of the replies. */
 
-import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../../base/error.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import { NO_SHARD, OPERATION, REPLY, type Request, readReply } from '../../../../format/wire/request.ts'
@@ -18,7 +18,6 @@ interface Waiter {
   readonly id: number
 }
 
-const NO_BYTES = new Uint8Array(0)
 const NOBODY: ReplyTarget = { reply: () => undefined }
 
 export class OwnRequests {

@@ -1,6 +1,6 @@
 /** Routes each request to a group of this node, or to the node that leads the group. */
 
-import { ByteReader } from '../../../../../base/binary/bytes.ts'
+import { ByteReader, NO_BYTES } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
 import { COMMAND_LIMIT_BYTES } from '../../../../../base/limit.ts'
@@ -47,8 +47,6 @@ interface RouterParts extends NodeView {
   readonly members: Members
   readonly inspection: Inspection
 }
-
-const NO_BYTES = new Uint8Array(0)
 
 export class Router implements NodePart {
   readonly frames: readonly number[] = [FRAME.requests, FRAME.replies, FRAME.epoch, FRAME.programs]
