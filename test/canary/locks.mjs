@@ -43,7 +43,7 @@ export const LOCKS = [
   },
   {
     name: 'end every lease at once when a leader is new',
-    file: 'native/engine/cluster/duty/leases.js',
+    file: 'native/engine/cluster/leader/leases.js',
     find: 'endsAt: now + leftMs',
     replace: 'endsAt: now',
     seeds: 20,

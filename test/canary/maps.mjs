@@ -20,7 +20,7 @@ export const MAPS = [
   },
   {
     name: 'do not note the changes of a tenant that moves',
-    file: 'native/engine/cluster/duty/division.js',
+    file: 'native/engine/cluster/leader/division.js',
     find: 'if (includesPoint(this.#handover, pointOf(map, key)))',
     replace: 'if (includesPoint(this.#handover, { map, key }))',
     seeds: 10,
@@ -60,7 +60,7 @@ export const MAPS = [
   },
   {
     name: 'hand a range over without its last changes',
-    file: 'native/engine/cluster/duty/division.js',
+    file: 'native/engine/cluster/leader/division.js',
     find: 'if (attempt.changed.size === 0) {',
     replace: 'if (sealed !== undefined) {',
     seeds: 10,

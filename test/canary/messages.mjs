@@ -27,7 +27,7 @@ export const MESSAGES = [
   },
   {
     name: 'take a settlement under a lease that is over',
-    file: 'native/engine/cluster/duty/deliveries.js',
+    file: 'native/engine/cluster/leader/deliveries.js',
     find: 'this.#ports.propose(source, id, refuse(command));',
     replace: 'this.#ports.propose(source, id, command);',
     seeds: 10,
@@ -35,7 +35,7 @@ export const MESSAGES = [
   },
   {
     name: 'number leases of a new leader as those of the old one',
-    file: 'native/engine/cluster/duty/delivery-leases.js',
+    file: 'native/engine/cluster/leader/delivery-leases.js',
     find: 'return term * TERM + this.#count;',
     replace: 'return TERM + this.#count;',
     seeds: 20,
@@ -43,7 +43,7 @@ export const MESSAGES = [
   },
   {
     name: 'let a lease run out without a word in the log',
-    file: 'native/engine/cluster/duty/deliveries.js',
+    file: 'native/engine/cluster/leader/deliveries.js',
     find: 'this.#end(new Settlement([lease], ANONYMOUS, undefined, this.#settledBy), 0, lossOf(lease));',
     replace: 'this.#release(lease);',
     seeds: 60,
@@ -51,7 +51,7 @@ export const MESSAGES = [
   },
   {
     name: 'give what a dead consumer was just settling to another',
-    file: 'native/engine/cluster/duty/deliveries.js',
+    file: 'native/engine/cluster/leader/deliveries.js',
     find: 'lease.settlement === undefined && gone.has(lease.consumer)',
     replace: 'gone.has(lease.consumer)',
     seeds: 60,
@@ -316,7 +316,7 @@ export const MESSAGES = [
   },
   {
     name: 'take what a calendar says at once',
-    file: 'native/engine/cluster/duty/leader-time.js',
+    file: 'native/engine/cluster/leader/leader-time.js',
     find: 'return now - this.#aheadSince >= TRUST_MS;',
     replace: 'return true;',
     seeds: 20,
@@ -372,7 +372,7 @@ export const MESSAGES = [
   },
   {
     name: 'drop from an outbox what was not executed',
-    file: 'native/engine/cluster/duty/outbox-relay.js',
+    file: 'native/engine/cluster/leader/outbox-relay.js',
     find: 'batch.executed[at] = status === REPLY.answered && (bytes[0] === STATUS.ok || bytes[0] === STATUS.duplicate);',
     replace: 'batch.executed[at] = true;',
     seeds: 6,

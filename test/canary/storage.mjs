@@ -52,7 +52,7 @@ export const STORAGE = [
   },
   {
     name: 'count the offsets that a restoration leaves out as lag of a reader',
-    file: 'native/engine/cluster/duty/subscriptions.js',
+    file: 'native/engine/cluster/leader/subscriptions.js',
     find: 'next + topics.countFrom(topic, partition, next)',
     replace: 'end',
     seeds: 6,

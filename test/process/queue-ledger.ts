@@ -77,7 +77,7 @@ export class Findings {
 
 type Subject = Pick<LedgerEvent, 'key' | 'serial' | 'id'>
 
-/** The tokens of a term lie between two multiples of this number; see `native/engine/cluster/duty/deliveries`. */
+/** The tokens of a term lie between two multiples of this number; see `native/engine/cluster/leader/deliveries`. */
 const TERM = 2 ** 32
 
 /** The events of all processes, kept in their binary form because there are millions. */

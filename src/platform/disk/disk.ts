@@ -21,7 +21,7 @@ import {
 import { join } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import type { TroupeError } from '../../base/error.ts'
-import { isDiskFull } from '../../native/engine/host/disk-full.ts'
+import { isDiskFull } from '../../native/engine/host/disk-error.ts'
 import type { Disk, DiskFile, Done } from '../../native/engine/host/port.ts'
 import { RESERVE_NAME } from '../../native/engine/host/reserve.ts'
 import { checksumOf } from '../system/checksum.ts'

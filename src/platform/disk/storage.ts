@@ -16,7 +16,7 @@ import {
   readIdentity,
   saltsOf,
 } from '../../native/engine/host/directory/data-directory.ts'
-import { catchDiskError } from '../../native/engine/host/disk-full.ts'
+import { catchDiskError } from '../../native/engine/host/disk-error.ts'
 import type { ReportRepair } from '../../native/engine/host/doubled-file.ts'
 import { MemoryLog } from '../../native/engine/host/log/memory-log.ts'
 import { type LogOptions, openLog } from '../../native/engine/host/log/write-ahead-log.ts'

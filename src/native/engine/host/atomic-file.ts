@@ -1,7 +1,7 @@
 /** A small file that is replaced atomically and protected by a checksum. */
 
 import { TroupeError } from '../../../base/error.ts'
-import { catchDiskError, REMEDY } from './disk-full.ts'
+import { catchDiskError, REMEDY } from './disk-error.ts'
 import type { Disk, Done } from './port.ts'
 
 const MAGIC = 0x46505254 // 'TRPF'

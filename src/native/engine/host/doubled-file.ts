@@ -2,7 +2,7 @@
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { AtomicFile, type AtomicFileKind } from './atomic-file.ts'
-import { REMEDY } from './disk-full.ts'
+import { REMEDY } from './disk-error.ts'
 import type { Disk, Done } from './port.ts'
 
 /** Called when the copy of a file has to be used. */

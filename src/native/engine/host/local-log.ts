@@ -7,7 +7,7 @@ import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../base/identity.ts'
 import type { Scheduler } from '../../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../protocol/core.ts'
-import { lacksRoom } from './disk-full.ts'
+import { lacksRoom } from './disk-error.ts'
 import type { Holding, LogDevice, SnapshotStore } from './log-device.ts'
 import { decideLocalSnapshot } from './snapshot-policy.ts'
 

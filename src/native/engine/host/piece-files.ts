@@ -2,7 +2,7 @@
 
 import type { GroupId } from '../../../base/identity.ts'
 import { MemoryPieces, type Piece, type PieceStore } from '../machine/table/pieces.ts'
-import { catchDiskError, catchLackOfRoom } from './disk-full.ts'
+import { catchDiskError, catchLackOfRoom } from './disk-error.ts'
 import type { LogDevice } from './log-device.ts'
 import type { Disk, DiskFile, Done } from './port.ts'
 

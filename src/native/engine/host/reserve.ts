@@ -3,7 +3,7 @@
  * gets its room from these files. See docs/decisions/0057-a-node-holds-a-reserve-on-its-disk.md.
  */
 
-import { asRefusal, catchDiskError, isDiskFull } from './disk-full.ts'
+import { asRefusal, catchDiskError, isDiskFull } from './disk-error.ts'
 import type { Disk, DiskFile } from './port.ts'
 
 export const RESERVE_NAME: RegExp = /^reserve-(\d+)$/

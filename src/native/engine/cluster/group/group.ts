@@ -13,7 +13,7 @@ import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { Liveness, LogIndex, LogPosition, Written } from '../../protocol/core.ts'
 import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
-import { readLeases } from '../duty/leases.ts'
+import { readLeases } from '../leader/leases.ts'
 import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Containment } from './containment.ts'
@@ -21,7 +21,7 @@ import { Execution, type NodeMeters } from './execution.ts'
 import type { Question } from './piece-repair.ts'
 import { ColdReads, OVERLOADED_READS, type Read, Reads } from './reads.ts'
 import { ShardReplica } from './shard-replica.ts'
-import { Standstill } from './standstill.ts'
+import { Standstill } from './write-pause.ts'
 
 /** The events of a replica, which its node reports. */
 export type GroupEvent =

@@ -23,6 +23,7 @@ import { Raft } from '../../protocol/raft/raft.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { listOf, type MemberList } from '../../wire/member.ts'
+import { newRelief, type Relieve } from './eviction.ts'
 import { Group, type GroupPorts } from './group.ts'
 import {
   appliedLevel,
@@ -35,7 +36,6 @@ import {
 } from './meta.ts'
 import { MovePace } from './pace.ts'
 import { changesAfter, EMPTY, reaches } from './recovered-log.ts'
-import { newRelief, type Relieve } from './relief.ts'
 
 export type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
 

@@ -9,7 +9,7 @@ import { BatchReader, type LeaderMicros, readNamed } from '../../../format/comma
 import { allRanges } from '../../../format/sharding/ranges.ts'
 import { createShardMap } from '../../../format/sharding/shard-map.ts'
 import { nameFile } from '../../host/directory/data-directory.ts'
-import { catchDiskError } from '../../host/disk-full.ts'
+import { catchDiskError } from '../../host/disk-error.ts'
 import { LOCAL_GROUP, LocalLog } from '../../host/local-log.ts'
 import type { LogDevice, SnapshotHeader, SnapshotStore } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'

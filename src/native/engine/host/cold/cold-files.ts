@@ -8,7 +8,7 @@ import { TroupeError } from '../../../../base/error.ts'
 import { type BlockId, type BlockShape, type ColdStore, SLAB_BYTES, SpareSlabs } from '../../records/cold-store.ts'
 import type { Address } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
-import { catchDiskError } from '../disk-full.ts'
+import { catchDiskError } from '../disk-error.ts'
 import type { Disk, DiskFile } from '../port.ts'
 import { BlockCache, type CachedBlock } from './block-cache.ts'
 import {

@@ -3,7 +3,7 @@
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { BlockId, KeepBlock } from '../../records/cold-store.ts'
-import { catchDiskError } from '../disk-full.ts'
+import { catchDiskError } from '../disk-error.ts'
 import type { SnapshotHeader } from '../log-device.ts'
 import type { Disk } from '../port.ts'
 import { FileWriter } from '../snapshot/file.ts'

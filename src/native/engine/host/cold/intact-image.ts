@@ -2,7 +2,7 @@
 
 import { required } from '../../../../base/assert.ts'
 import type { GroupId } from '../../../../base/identity.ts'
-import { catchDiskError } from '../disk-full.ts'
+import { catchDiskError } from '../disk-error.ts'
 import type { LogDevice, SnapshotStore } from '../log-device.ts'
 import type { Disk, DiskFile } from '../port.ts'
 import { openSnapshot } from '../snapshot/file.ts'

@@ -1,7 +1,7 @@
 /** The errors of a damaged log, each with the file, the offset and the remedy. */
 
 import { TroupeError } from '../../../../base/error.ts'
-import { REMEDY } from '../disk-full.ts'
+import { REMEDY } from '../disk-error.ts'
 
 /** A place in a file of the data directory. */
 export interface Place {

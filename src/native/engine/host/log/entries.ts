@@ -3,7 +3,7 @@
 import { TroupeError } from '../../../../base/error.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Entry } from '../../protocol/raft/message.ts'
-import { RESTORE } from '../disk-full.ts'
+import { RESTORE } from '../disk-error.ts'
 import { type Checksum, entryKind, RECORD_HEAD, readRecord } from './format.ts'
 import type { GroupLog } from './group-log.ts'
 

@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import { AtomicFile } from '../atomic-file.ts'
-import { catchDiskError } from '../disk-full.ts'
+import { catchDiskError } from '../disk-error.ts'
 import type { Disk, DiskFile, Done } from '../port.ts'
 
 /** How far the disk has confirmed the log: the newest confirmed segment and batch; 0 before there is one. */

@@ -4,7 +4,7 @@ import { assert, required } from '../../../../base/assert.ts'
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
-import { catchDiskError, catchLackOfRoom } from '../disk-full.ts'
+import { catchDiskError, catchLackOfRoom } from '../disk-error.ts'
 import type { SnapshotHeader, SnapshotWriter, StoredSnapshot } from '../log-device.ts'
 import type { Disk, DiskFile, Done } from '../port.ts'
 import {

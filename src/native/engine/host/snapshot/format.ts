@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
-import { REMEDY } from '../disk-full.ts'
+import { REMEDY } from '../disk-error.ts'
 import type { SnapshotHeader } from '../log-device.ts'
 
 const MAGIC = 0x53505254 // 'TRPS'

@@ -4,7 +4,7 @@ import { required } from '../../../../base/assert.ts'
 import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
-import { catchDiskError } from '../disk-full.ts'
+import { catchDiskError } from '../disk-error.ts'
 import { isLocal } from '../local-log.ts'
 import type {
   GroupStart,

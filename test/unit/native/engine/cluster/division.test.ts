@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { FIRST_POINT } from '../../../../../src/base/key/key-interval.ts'
-import { Division, type MoveOrders } from '../../../../../src/native/engine/cluster/duty/division.ts'
+import { Division, type MoveOrders } from '../../../../../src/native/engine/cluster/leader/division.ts'
 import type { Machine } from '../../../../../src/native/engine/machine/machine.ts'
 import { STATUS } from '../../../../../src/native/format/command/command.ts'
 import { REPLY } from '../../../../../src/native/format/wire/request.ts'

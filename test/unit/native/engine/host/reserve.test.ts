@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { GroupId } from '../../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { lacksRoom } from '../../../../../src/native/engine/host/disk-full.ts'
+import { lacksRoom } from '../../../../../src/native/engine/host/disk-error.ts'
 import { openLog } from '../../../../../src/native/engine/host/log/write-ahead-log.ts'
 import { PieceFiles } from '../../../../../src/native/engine/host/piece-files.ts'
 import { toPromise } from '../../../../../src/native/engine/host/port.ts'

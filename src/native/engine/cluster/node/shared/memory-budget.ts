@@ -2,7 +2,7 @@
 
 import { needsMemory } from '../../../../format/command/admission.ts'
 import { INTERVAL_COMMAND } from '../../../../format/command/interval.ts'
-import type { Relieve } from '../../group/relief.ts'
+import type { Relieve } from '../../group/eviction.ts'
 
 export interface MemoryUse {
   /** Resident memory, as the operating system counts it. */

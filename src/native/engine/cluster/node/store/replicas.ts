@@ -5,7 +5,7 @@ import type { NodeId } from '../../../../../base/identity.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { readGroupMessage } from '../../../wire/envelope.ts'
 import type { Groups } from '../../group/groups.ts'
-import type { Leadership } from '../contact/leadership.ts'
+import type { Leadership } from '../contact/announcer.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import type { DiskBudget } from './disk-budget.ts'
 

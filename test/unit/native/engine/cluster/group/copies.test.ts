@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
 import { Copies } from '../../../../../../src/native/engine/cluster/group/copies.ts'
-import { STANDSTILL_MS, Standstill } from '../../../../../../src/native/engine/cluster/group/standstill.ts'
+import { STANDSTILL_MS, Standstill } from '../../../../../../src/native/engine/cluster/group/write-pause.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../../../../../src/native/format/wire/copy.ts'
 import { Computer } from '../../../../../../src/testing/simulation/world/computer.ts'

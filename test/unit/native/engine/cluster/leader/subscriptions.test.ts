@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest'
 import { ByteReader, type ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
-import { Subscriptions } from '../../../../../../src/native/engine/cluster/duty/subscriptions.ts'
+import { Subscriptions } from '../../../../../../src/native/engine/cluster/leader/subscriptions.ts'
 import { Source } from '../../../../../../src/native/engine/cluster/stream/source.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { BatchWriter } from '../../../../../../src/native/format/command/batch.ts'

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.ts'
-import { FRAME } from '../../../../../src/native/format/wire/request.ts'
-import { TestCluster } from './cluster.ts'
+import type { ClusterNode } from '../../../../../../../src/native/engine/cluster/node/node.ts'
+import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
+import { TestCluster } from '../../cluster.ts'
 
 test('a node learns the leaders of all shards although the first announcements to it were lost', async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3', 'n4', 'n5'], 8)

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Clock, Millis } from '../../../../../../src/base/time.ts'
-import { LeaderTime } from '../../../../../../src/native/engine/cluster/duty/leader-time.ts'
+import { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/leader-time.ts'
 
 const START: Millis = 1_900_000_000_000
 const HOUR: Millis = 3_600_000

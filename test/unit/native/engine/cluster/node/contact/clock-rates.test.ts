@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import type { NodeId } from '../../../../../src/base/identity.ts'
-import { ClockRates } from '../../../../../src/native/engine/cluster/node/contact/clock-rates.ts'
-import type { ClockEvent } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
+import type { NodeId } from '../../../../../../../src/base/identity.ts'
+import { ClockRates } from '../../../../../../../src/native/engine/cluster/node/contact/clock-rates.ts'
+import type { ClockEvent } from '../../../../../../../src/native/engine/cluster/node/shared/ports.ts'
 
 const PEER = 'n2' as NodeId
 

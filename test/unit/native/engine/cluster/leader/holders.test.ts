@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { Deliveries, type DeliveryPorts } from '../../../../../../src/native/engine/cluster/duty/deliveries.ts'
-import type { LeaderTime } from '../../../../../../src/native/engine/cluster/duty/leader-time.ts'
+import { Deliveries, type DeliveryPorts } from '../../../../../../src/native/engine/cluster/leader/deliveries.ts'
+import type { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/leader-time.ts'
 import { Source } from '../../../../../../src/native/engine/cluster/stream/source.ts'
 import { REPLY } from '../../../../../../src/native/format/wire/request.ts'
 import { EventQueue } from '../../../../../../src/testing/simulation/world/event-queue.ts'

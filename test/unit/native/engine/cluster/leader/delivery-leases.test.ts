@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { countAfter } from '../../../../../../src/native/engine/cluster/duty/delivery-leases.ts'
+import { countAfter } from '../../../../../../src/native/engine/cluster/leader/delivery-leases.ts'
 
 test('after 2^32 deliveries, a leader counts from the beginning, and skips the counts of messages that are still out', () => {
   const given = new Set([1, 2, 4])

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { LeaseKeeper } from '../../../../../../src/native/engine/cluster/duty/leases.ts'
+import { LeaseKeeper } from '../../../../../../src/native/engine/cluster/leader/leases.ts'
 import type { Source } from '../../../../../../src/native/engine/cluster/stream/source.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'

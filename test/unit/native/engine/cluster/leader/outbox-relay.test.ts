@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
-import { OutboxRelay } from '../../../../../../src/native/engine/cluster/duty/outbox-relay.ts'
+import { OutboxRelay } from '../../../../../../src/native/engine/cluster/leader/outbox-relay.ts'
 import type { ReplyTarget } from '../../../../../../src/native/engine/cluster/stream/source.ts'
 import { STATUS } from '../../../../../../src/native/format/command/command.ts'
 import { REPLY } from '../../../../../../src/native/format/wire/request.ts'

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { spanOf } from '../../../../../../src/base/binary/span.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { newRelief } from '../../../../../../src/native/engine/cluster/group/relief.ts'
+import { newRelief } from '../../../../../../src/native/engine/cluster/group/eviction.ts'
 import { Memtable } from '../../../../../../src/native/engine/machine/key-value/memtable.ts'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { keyOf } from '../../../../../../src/native/engine/records/key.ts'

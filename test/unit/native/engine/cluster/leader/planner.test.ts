@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Planner, type PlannerPorts } from '../../../../../../src/native/engine/cluster/duty/planner.ts'
+import { Planner, type PlannerPorts } from '../../../../../../src/native/engine/cluster/leader/planner.ts'
 import type { ReplyTarget } from '../../../../../../src/native/engine/cluster/stream/source.ts'
 
 test.each([
