@@ -19,8 +19,8 @@ const ROUNDS = 5
 const WARMING_CALLS = 200_000
 /** The bench first makes this many reads per key, so that the operating system caches the files of cold values. */
 const CACHING_READS = 1 / 4
-/** Nodes begin snapshots after a lull of five seconds. These must not slow down the turns of the other cluster. */
-const LULL_SECONDS = 12
+/** Nodes begin snapshots after five idle seconds. These must not slow down the turns of the other cluster. */
+const IDLE_SECONDS = 12
 const PATIENCE_MS = 600_000
 
 /** @type {typeof import('../../src/index.ts')} */
@@ -36,7 +36,7 @@ export async function printKeys(site, { keys, seconds, json }) {
   process.env.TROUPE_MEMORY_MB ??= '1000'
   const many = await filled(site, 'many', keys)
   const few = await filled(site, 'few', FEW)
-  await idle(site.pids, LULL_SECONDS)
+  await idle(site.pids, IDLE_SECONDS)
   const rows = []
   let firstReads = 0
   for (const call of /** @type {const} */ (['write', 'read'])) {

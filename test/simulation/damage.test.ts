@@ -34,17 +34,17 @@ async function sent(): Promise<NodeId> {
 test('a damaged payload on the leader is repaired from another replica', async () => {
   const leader = await sent()
   expect(scene.cluster.damage(leader, isPiece)).toBe(1)
-  const mended = (): number | undefined => scene.cluster.status(leader)?.mendedPieces
+  const repaired = (): number | undefined => scene.cluster.status(leader)?.mendedPieces
   let attempts = 0
   const outcome = await worked(() => {
-    expect(mended()).toBe(1)
+    expect(repaired()).toBe(1)
     if (++attempts > 1) return
     // Damage the other copies, so that the next delivery must use the repaired one.
     for (const node of scene.followers) expect(scene.cluster.damage(node, isPiece)).toBe(1)
     throw new Error('once more')
   })
   expect(outcome).toEqual({ received: [FILM, FILM], dead: 0 })
-  expect(mended()).toBe(1)
+  expect(repaired()).toBe(1)
 })
 
 test('a message becomes a dead letter if its payload is damaged on all replicas', async () => {

@@ -59,7 +59,7 @@ test('the full disk of a follower refuses all kinds of writes and is reported, u
   expect(findProblems({ status, events: [], queues: [] })).toMatchObject([{ code: 'DISK_FULL' }])
   expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: false })
 
-  scene.cluster.storageOf(follower).mend()
+  scene.cluster.storageOf(follower).repair()
   await scene.pass(2000)
   expect(await writeAll()).toEqual(['done', 'done', 'done'])
   expect(scene.events.map(({ type }) => type).filter((type) => type.startsWith('disk'))).toEqual([
@@ -114,7 +114,7 @@ test('a node that has lost its reserve on a full disk serves reads, and writes a
     outcome = await outcomeOf(scene, troupe.map(files).delete('x'.repeat(1000), { timeout: 3000 }))
   expect(outcome).not.toBe('done')
   expect((await scene.settled(troupe.map(files).get('0')))?.value).toBe(VALUE)
-  scene.cluster.storageOf(scene.leader).mend()
+  scene.cluster.storageOf(scene.leader).repair()
   await scene.pass(3000)
   await write(scene, troupe, 2)
 })

@@ -47,9 +47,9 @@ async function write(keys: number): Promise<void> {
 }
 
 /** Moves all data of the running nodes to their cold files. */
-function chill(): void {
+function evict(): void {
   for (const node of scene.cluster.nodes.filter((node) => scene.cluster.isRunning(node)))
-    for (let turn = 0; turn < 3; turn++) groupOf(node).machine.chill(Number.POSITIVE_INFINITY, true)
+    for (let turn = 0; turn < 3; turn++) groupOf(node).machine.evict(Number.POSITIVE_INFINITY, true)
 }
 
 /** Starts nodes whose map is in a snapshot, and still in memory. */
@@ -64,7 +64,7 @@ async function beginWarm(options: SceneOptions = {}): Promise<void> {
 /** Starts nodes with a snapshot, a later image, and still later entries. */
 async function begin(options: SceneOptions = {}): Promise<void> {
   await beginWarm(options)
-  chill()
+  evict()
   await write(3)
   await scene.pass(2000)
   await write(2)
@@ -130,7 +130,7 @@ test('a group gets no image while its map is in memory, and gets one if the map 
   await beginWarm()
   await scene.pass(10_000)
   expect(filesOf(ALONE, 'image')).toEqual([])
-  chill()
+  evict()
   await scene.pass(10_000)
   expect(filesOf(ALONE, 'image')).toHaveLength(1)
 })
@@ -148,7 +148,7 @@ test.each<[string, (disk: VirtualDisk) => void]>([
   expect(await start(ALONE)).toEqual(['snapshot'])
   expect(scene.cluster.coverage.counts()['image-discarded']).toBe(1)
   await expectData()
-  chill()
+  evict()
   await write(1)
   await scene.pass(2000)
   await stop(ALONE)
@@ -163,7 +163,7 @@ test('a node that finds damage in the middle of its image loads its snapshot, an
   await scene.settled(Promise.all(messages))
   await write(KEYS * 5)
   await scene.pass(3000)
-  chill()
+  evict()
   await write(1)
   await scene.pass(2000)
   const [image = ''] = filesOf(ALONE, 'image')
@@ -200,7 +200,7 @@ test('a node loses nothing, and does not keep unfinished images, if its power fa
   for (let steps = 1, isWritten = false; !isWritten; steps++) {
     await beginWarm()
     const { cluster } = scene
-    chill()
+    evict()
     await write(1)
     let left = steps
     cluster.onStep = (node) => void (node !== undefined && --left === 0 && cluster.crash(node))
@@ -224,7 +224,7 @@ test.each(['image', 'snapshot'])(
     await write(KEYS)
     await scene.pass(3000)
     await scene.settled(troupe.queue(queue).send(payloads[1] ?? ''))
-    chill()
+    evict()
     await scene.pass(2000)
     await scene.settled(troupe.queue(queue).send(payloads[2] ?? ''))
     expect(indexOf(ALONE, 'image')).toBeGreaterThan(indexOf(ALONE, 'snapshot'))
@@ -257,7 +257,7 @@ test('the disk of a node does not grow while its cold map is overwritten, and th
   const sizes: number[] = []
   for (let round = 0; round < 12; round++) {
     await write(KEYS)
-    chill()
+    evict()
     await scene.pass(2500)
     sizes.push(scene.cluster.storageOf(ALONE).bytes)
     expect(filesOf(ALONE, 'image')).toHaveLength(1)
@@ -278,7 +278,7 @@ test('a node that has stopped because its image left no room for a snapshot goes
   await scene.settled(Promise.all(Array.from({ length: 1500 }, () => troupe.queue(queue).send('m'.repeat(50)))))
   await write(400)
   await scene.pass(3000)
-  chill()
+  evict()
   await scene.pass(5000)
   scene.cluster.storageOf(ALONE).leaveRoom(875_000)
   for (let round = 0; round < 100 && scene.cluster.isRunning(ALONE); round++) {

@@ -117,7 +117,7 @@ function slowRestorations(ms: number): void {
     const restoration = beginRestore.call(this)
     return {
       push: (chunk) => {
-        running?.standStill((ms * chunk.length) / 2 ** 18)
+        running?.spin((ms * chunk.length) / 2 ** 18)
         restoration.push(chunk)
       },
       finish: () => restoration.finish(),

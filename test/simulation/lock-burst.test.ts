@@ -8,7 +8,7 @@ test('a slow program keeps its lock while hundreds of its calls begin to wait fo
   // Let the work of the driver take time, in proportion to its readings of the clock.
   const now = computer.now.bind(computer)
   computer.now = () => {
-    computer.standStill(0.5)
+    computer.spin(0.5)
     return now()
   }
   const waits = Array.from({ length: 400 }, () => troupe.lock('nightly', { ttl: 60_000, timeout: 20_000 }))

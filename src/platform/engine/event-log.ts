@@ -35,7 +35,7 @@ export class EventLog {
 
   #isNews(event: NodeEvent): boolean {
     switch (event.type) {
-      case 'mended':
+      case 'piece-repaired':
         return this.#differs(event.type, '')
       case 'malformed':
       case 'outdated':
@@ -113,7 +113,7 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       return reportOfClock(event)
     case 'failed':
     case 'damaged':
-    case 'mended':
+    case 'piece-repaired':
     case 'renewed':
     case 'repaired':
     case 'undecided':
@@ -176,7 +176,10 @@ function reportOfClock(event: ClockEvent): LogReport {
 }
 
 function reportOfGroup(
-  event: Extract<NodeEvent, { readonly type: 'failed' | 'damaged' | 'mended' | 'renewed' | 'repaired' | 'undecided' }>,
+  event: Extract<
+    NodeEvent,
+    { readonly type: 'failed' | 'damaged' | 'piece-repaired' | 'renewed' | 'repaired' | 'undecided' }
+  >,
 ): LogReport {
   switch (event.type) {
     case 'failed': {
@@ -198,7 +201,7 @@ function reportOfGroup(
         : 'This replica gets everything again from the leader of the group.'
       return report('error', 'disk', 'DATA_DAMAGED', `${message} ${remedy} Check the disk.`)
     }
-    case 'mended': {
+    case 'piece-repaired': {
       const message = `the disk damaged a piece of a large payload, which was restored from node ${event.from}.`
       return report('warn', 'disk', 'DATA_DAMAGED', `${message} Check the disk. \`status\` counts further repairs.`)
     }
@@ -274,7 +277,7 @@ function reportOfRange(event: MovedEvent | UnsplitEvent): LogReport {
   const module = 'cluster'
   if (event.type === 'unsplit') {
     const { code, cause } = OBSTACLES[event.obstacle]
-    return { level: 'warn', module, code, message: `a split would not relieve shard ${event.shard}, because ${cause}` }
+    return { level: 'warn', module, code, message: `a split would not evict shard ${event.shard}, because ${cause}` }
   }
   const { from, to, outcome } = event
   if (outcome === 'differs') {

@@ -65,7 +65,7 @@ export class MemoryGuard {
 
   #look(): void {
     const far = this.#measure()
-    this.#relieve()
+    this.#evict()
     this.#wasFull = this.budget.isFull
     if (this.#wasFull) this.#collect()
     this.#lookIn(Math.min(LONGEST_PAUSE_MS, Math.max(SHORTEST_PAUSE_MS, far / MOST_GROWTH_PER_MS)))
@@ -87,18 +87,18 @@ export class MemoryGuard {
    * Moves data to the disk, if the node has one. Writers wait meanwhile, so they cannot fill the memory faster than the
    * disk takes it.
    */
-  #relieve(): void {
-    const { excess, keyExcess, isFull, relieve, spare } = this.budget
+  #evict(): void {
+    const { excess, keyExcess, isFull, evict, spare } = this.budget
     this.#leastExcess = Math.min(this.#leastExcess, excess)
     const isCollected = this.#isCollected && keyExcess > 0
     this.#isCollected = false
     const rests = performance.now() < this.#restsUntil && excess < this.#leastExcess + PORTION_BYTES
     const hasFilled = isFull && !this.#wasFull
-    if (excess === 0 || relieve === undefined || (rests && !isCollected && !hasFilled)) return
+    if (excess === 0 || evict === undefined || (rests && !isCollected && !hasFilled)) return
     const wanted = isFull ? excess : Math.min(excess, Math.max(PORTION_BYTES, excess / 2))
     const before = spare.size
     // A write of a key that has left the memory reads the disk. So collect garbage first, unless the memory is full.
-    const moved = relieve(wanted, isCollected || isFull ? Math.min(wanted, keyExcess) : 0)
+    const moved = evict(wanted, isCollected || isFull ? Math.min(wanted, keyExcess) : 0)
     this.#restsUntil = moved < wanted / 2 ? performance.now() + COLLECT_MS : 0
     this.#leastExcess = excess - moved
     if (isCollected || keyExcess === 0)
@@ -106,7 +106,7 @@ export class MemoryGuard {
     this.#garbage += moved - (spare.size - before)
     if (this.#garbage >= this.budget.limitBytes * WORTHWHILE) this.#collect(0)
     else if (keyExcess > this.#lastingExcess) this.#collect()
-    this.budget.relieved(moved)
+    this.budget.evicted(moved)
   }
 
   #collect(pause: Millis = COLLECT_MS): void {

@@ -18,7 +18,7 @@ import type { Selection } from '../../contract/model/eventual/page.ts'
 import type { MapSize } from '../../contract/model/status.ts'
 import { copied } from '../../native/engine/protocol/eventual/entries.ts'
 import { mapSizes, readItems, readPage } from '../../native/engine/protocol/eventual/reading.ts'
-import { NO_JOURNAL, Replica } from '../../native/engine/protocol/eventual/replica.ts'
+import { EventualReplica, NO_JOURNAL } from '../../native/engine/protocol/eventual/replica.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 
 /** Each entry is looked up when the loop asks for it, so that changes during a scan do no harm. */
@@ -26,7 +26,7 @@ const ONE = { entries: 1, bytes: Number.POSITIVE_INFINITY }
 const RECEIPT: Receipt = { ...MEMORY_RECEIPT, guarantee: 'eventual' }
 
 export class MemoryEventualMaps implements EventualMaps {
-  readonly #replica = new Replica(1, NO_JOURNAL)
+  readonly #replica = new EventualReplica(1, NO_JOURNAL)
   readonly #calls: MemoryCalls
   readonly #clock: Clock
 

@@ -68,7 +68,7 @@ export interface Machine {
    *
    * @param withKeys whether short keys may leave too, which each write needs. Default false.
    */
-  chill(bytes: number, withKeys?: boolean): number
+  evict(bytes: number, withKeys?: boolean): number
   /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
   readonly backlogBytes: number
   /** About the size of the maps in a snapshot. */
@@ -105,7 +105,7 @@ export type GroupMachine = Pick<
   | 'mapBytes'
   | 'savedBytes'
   | 'coldMapBytes'
-  | 'chill'
+  | 'evict'
   | 'discard'
   | 'digest'
   | 'pieces'

@@ -139,7 +139,7 @@ export class Rows {
    * Moves pages to the cold store, until about `bytes` have left the memory. Begins with those that nobody has used
    * since the last search. Returns how many bytes have left. A single page stays.
    */
-  chill(bytes: number): number {
+  evict(bytes: number): number {
     const pages = this.#pages
     const store = this.#store
     let moved = 0

@@ -90,7 +90,7 @@ export class ValueArena {
   }
 
   /** Whether values have ever moved to the disk. Regions do not matter before. */
-  get hasChilled(): boolean {
+  get hasEvicted(): boolean {
     return this.#cold !== undefined
   }
 
@@ -245,7 +245,7 @@ export class ValueArena {
    *
    * @param withHeads whether heads leave the memory too if that is not enough, and at last the slabs of the regions
    */
-  chill(bytes: number, withHeads = false): number {
+  evict(bytes: number, withHeads = false): number {
     const before = this.size
     this.#cold?.unload()
     this.#cold?.compact()

@@ -62,7 +62,7 @@ interface ProgramState {
   isRunning: boolean
 }
 
-export class Programs {
+export class SimulatedPrograms {
   readonly #cluster: SimulatedCluster
   readonly #states: readonly ProgramState[]
   #isClosing = false
@@ -196,14 +196,14 @@ const LONGEST_STALL_MS: Millis = 12_000
 
 /** Kills and suspends programs at random, and restarts or resumes each after a while. */
 export class ProgramNemesis {
-  readonly #programs: Programs
+  readonly #programs: SimulatedPrograms
   readonly #ports: { readonly queue: EventQueue; readonly random: SeededRandom }
   readonly #kinds: readonly ('kill' | 'stall')[]
   #hasStopped = false
   faults = 0
 
   constructor(
-    programs: Programs,
+    programs: SimulatedPrograms,
     scenario: Scenario,
     ports: { readonly queue: EventQueue; readonly random: SeededRandom },
   ) {

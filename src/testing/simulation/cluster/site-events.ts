@@ -32,7 +32,7 @@ export function countEvent(coverage: Coverage, { id, name }: Site, event: NodeEv
   if (event.type === 'repaired') coverage.reached('replica-repaired')
   if (event.type === 'disconnected') coverage.reached('connection-lost')
   if (event.type === 'connected' && isTwin) coverage.reached('twin-connected')
-  if (event.type === 'mended') coverage.reached('piece-mended')
+  if (event.type === 'piece-repaired') coverage.reached('piece-mended')
   if (event.type === 'raft' && event.event.type === 'truncated') coverage.reached('tail-truncated')
 }
 

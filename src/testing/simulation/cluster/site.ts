@@ -14,7 +14,7 @@ import { DEFAULT_LIMITS, DEFAULT_TIMING } from '../../../native/engine/protocol/
 import { LEVEL, type Level } from '../../../native/format/command/level.ts'
 import type { Computer } from '../world/computer.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { groupsOf, optionsOf, reliefMsOf, type Scenario } from '../world/scenario.ts'
+import { evictionMsOf, groupsOf, optionsOf, type Scenario } from '../world/scenario.ts'
 import { CLUSTER, type OpenStorage, type Storage } from '../world/storage.ts'
 
 /** Lets the few calls and keys of a simulation split and merge range shards. */
@@ -138,12 +138,12 @@ export function resourcesOf(
   coverage: Coverage,
 ): TimePorts & { readonly memory: MemoryBudget } {
   const memory = new MemoryBudget(Number.POSITIVE_INFINITY)
-  const pause = reliefMsOf(scenario)
+  const pause = evictionMsOf(scenario)
   const again = (): void => {
-    if (pause !== undefined) computer.at(computer.now() + pause, relieve)
+    if (pause !== undefined) computer.at(computer.now() + pause, evict)
   }
-  const relieve = (): void => {
-    const moved = memory.relieve?.(Number.POSITIVE_INFINITY) ?? 0
+  const evict = (): void => {
+    const moved = memory.evict?.(Number.POSITIVE_INFINITY) ?? 0
     if (moved > 0) coverage.reached('memory-relieved')
     again()
   }

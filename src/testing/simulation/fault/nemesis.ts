@@ -203,11 +203,11 @@ export class Nemesis {
         break
       case 'failing-disk':
         victim.storageOf(node).failNext()
-        this.#mendLater(kind, node)
+        this.#repairLater(kind, node)
         break
       case 'full-disk':
         victim.storageOf(node).leaveRoom(random.below(2 * this.#scenario.segmentBytes))
-        this.#mendLater(kind, node)
+        this.#repairLater(kind, node)
         break
       case 'torn-page':
         this.#tear(node)
@@ -227,14 +227,14 @@ export class Nemesis {
       if (this.#hasStopped) return
       victim.crash(node, 'unreadable')
       this.#healLater('torn-page', [node], { for: 3000, heal: () => victim.restart(node) })
-      this.#mendLater('torn-page', node)
+      this.#repairLater('torn-page', node)
     })
   }
 
-  #mendLater(kind: FaultKind, node: NodeId): void {
+  #repairLater(kind: FaultKind, node: NodeId): void {
     const victim = this.#victim
     const heal = (): void => {
-      victim.storageOf(node).mend()
+      victim.storageOf(node).repair()
       victim.restart(node)
     }
     this.#healLater(kind, [node], { for: 10_000, heal })

@@ -19,7 +19,7 @@ import {
 } from '../../../native/engine/cluster/rescue/repair-directory.ts'
 import { Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
-import { type Program, Programs } from '../cluster/program.ts'
+import { type Program, SimulatedPrograms } from '../cluster/program.ts'
 import { Nemesis } from '../fault/nemesis.ts'
 import { attempt, hasSteppedClocks } from '../workload/workload.ts'
 import { QUIET, type Scenario } from '../world/scenario.ts'
@@ -122,7 +122,7 @@ async function loseAllButOne(cluster: SimulatedCluster, known: Known): Promise<N
   const { queue, trace, coverage, roster, scenario } = cluster
   const random = cluster.fork()
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
-  const programs = new Programs(cluster, [changer(known), mover()])
+  const programs = new SimulatedPrograms(cluster, [changer(known), mover()])
   programs.start()
   nemesis.start()
   await cluster.run(queue.now() + random.next() * LONGEST_FAULTS_MS)
@@ -136,7 +136,7 @@ async function loseAllButOne(cluster: SimulatedCluster, known: Known): Promise<N
     cluster.crash(site.id)
     if (site.id !== survivor) site.stage = 'gone'
   }
-  cluster.storageOf(survivor).mend()
+  cluster.storageOf(survivor).repair()
   cluster.storageOf(survivor).slowDown(0)
   return survivor
 }

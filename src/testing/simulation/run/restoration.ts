@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { Millis } from '../../../base/time.ts'
 import { Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
-import { type Program, Programs } from '../cluster/program.ts'
+import { type Program, SimulatedPrograms } from '../cluster/program.ts'
 import { attempt, type Restored, type SavedBackup } from '../workload/workload.ts'
 import { QUIET, type Scenario } from '../world/scenario.ts'
 
@@ -53,7 +53,7 @@ async function recoverAlone(cluster: SimulatedCluster, survivor: NodeId): Promis
 
 /** Runs a program until it returns. */
 export async function runAlone(cluster: SimulatedCluster, program: Program): Promise<void> {
-  const programs = new Programs(cluster, [program])
+  const programs = new SimulatedPrograms(cluster, [program])
   programs.start()
   await cluster.run(cluster.queue.now() + LONGEST_MS, () => programs.running.length === 0)
   if (programs.running.length > 0) cluster.failure ??= new Violation(`${program.name} did not return`)

@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { describeFailure, Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
-import { ProgramNemesis, Programs } from '../cluster/program.ts'
+import { ProgramNemesis, SimulatedPrograms } from '../cluster/program.ts'
 import { Nemesis } from '../fault/nemesis.ts'
 import { actorWorkload } from '../workload/actor.ts'
 import { backupWorkload } from '../workload/backup.ts'
@@ -175,7 +175,7 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
   const cluster = new SimulatedCluster(scenario, options.print)
   const { queue, coverage, trace, elections } = cluster
   const workload = MAKERS[options.workload]({ cluster, scenario, coverage, elections, random: random.fork() })
-  const programs = new Programs(cluster, workload.programs)
+  const programs = new SimulatedPrograms(cluster, workload.programs)
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
   const programNemesis = new ProgramNemesis(programs, scenario, { queue, random: random.fork() })
   try {
@@ -252,7 +252,7 @@ function coreOf({ nodes, scenario }: SimulatedCluster, random: SeededRandom, wor
 async function finish(
   cluster: SimulatedCluster,
   healed: readonly NodeId[],
-  programs: Programs,
+  programs: SimulatedPrograms,
   workload: Workload,
 ): Promise<void> {
   const { queue } = cluster

@@ -156,7 +156,7 @@ class SpaceRun {
       const files = (node: NodeId): string => `${node} has ${cluster.storageOf(node).sizes}`
       return `a minute after the deletion, ${cluster.nodes.filter(isLarge).map(files).join('; ')}`
     }
-    for (const node of this.#crowded) cluster.storageOf(node).mend()
+    for (const node of this.#crowded) cluster.storageOf(node).repair()
     const isAccepted = async (): Promise<boolean> => (await this.#burst(stock)).every((code) => code === undefined)
     return (await this.#until(sleep, isAccepted)) ? undefined : 'writes fail although the disks have room'
   }

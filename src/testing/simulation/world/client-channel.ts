@@ -4,7 +4,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Channel } from '../../../native/format/wire/channel.ts'
 import type { Computer } from './computer.ts'
-import { Link, type LinkQuality } from './link.ts'
+import { type LinkQuality, SimulatedLink } from './link.ts'
 import type { NetworkPorts } from './network.ts'
 
 /** The time in which one side of a connection notices that the other one has died. */
@@ -23,8 +23,8 @@ export function connectChannels(
     const [least, mean] = usual.delayMs
     return { ...usual, mode: 'stream', delayMs: [least + application.lagMs, mean + application.lagMs] }
   }
-  const link = (sender: Computer, receiver: Computer): Link =>
-    new Link({
+  const link = (sender: Computer, receiver: Computer): SimulatedLink =>
+    new SimulatedLink({
       queue,
       random: random.fork(),
       quality: withLag,
@@ -50,7 +50,7 @@ export function connectChannels(
 
 interface ChannelParts {
   readonly name: string
-  readonly link: Link
+  readonly link: SimulatedLink
   readonly trace: NetworkPorts['trace']
   readonly own: Computer
 }

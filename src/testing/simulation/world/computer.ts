@@ -79,7 +79,7 @@ export class Computer implements Clock, Scheduler, EventOwner {
   }
 
   /** Blocks the thread in the current task, as a device does. The rest of this task and all other tasks run later. */
-  standStill(forMs: Millis): void {
+  spin(forMs: Millis): void {
     this.#busyUntil = this.trueNow + forMs
   }
 

@@ -42,7 +42,7 @@ export interface VirtualDiskTime extends TimePorts {
   /**
    * Blocks the writer during direct writes to appended files. Without this function, such writes go through the cache.
    */
-  readonly standStill?: (forMs: Millis) => void
+  readonly spin?: (forMs: Millis) => void
 }
 
 /**
@@ -128,7 +128,7 @@ export class VirtualDisk implements Disk {
 
   /**
    * Cuts the power of the disk. Each unsynced sector survives, is lost or is torn, and new names may be lost without
-   * `syncDirectory`. With `'unreadable'`, the disk cannot read torn pages until `mend`.
+   * `syncDirectory`. With `'unreadable'`, the disk cannot read torn pages until `repair`.
    */
   crash(torn: 'readable' | 'unreadable' = 'readable'): void {
     this.#access.isAlive = false
@@ -151,8 +151,8 @@ export class VirtualDisk implements Disk {
   }
 
   /** Makes every page of the disk readable again. */
-  mend(): void {
-    this.#device.mend()
+  repair(): void {
+    this.#device.repair()
   }
 
   /**
@@ -249,7 +249,7 @@ class VirtualFile implements DiskFile {
    * Writes directly to the disk and blocks until the bytes are durable. Returns false if the disk is too slow for that.
    */
   protected writeThrough(position: number, bytes: Uint8Array): boolean {
-    if (!this.#access.standStill()) return false
+    if (!this.#access.spin()) return false
     this.#begin('write')
     this.#inode.writeThrough(position, bytes)
     return true
@@ -313,11 +313,11 @@ class Access {
   }
 
   /** Blocks the thread for a direct write. Returns false at once if the last direct write was slow. */
-  standStill(): boolean {
+  spin(): boolean {
     const { time } = this.#options
-    if (time?.standStill === undefined || time.clock.now() < this.#slowUntil) return false
+    if (time?.spin === undefined || time.clock.now() < this.#slowUntil) return false
     const millis = time.syncMillis()
-    time.standStill(millis)
+    time.spin(millis)
     if (millis > SLOW_MS) this.#slowUntil = time.clock.now() + SLOW_FOR * millis
     return true
   }
@@ -397,7 +397,7 @@ class Device {
     }
   }
 
-  mend(): void {
+  repair(): void {
     for (const inode of this.names.values()) inode.unreadable.clear()
   }
 

@@ -49,7 +49,7 @@ interface Waiting {
   transmit(): void
 }
 
-export class Link {
+export class SimulatedLink {
   isCut = false
   /** How much longer each frame takes than the quality says. */
   lagMs: Millis = 0

@@ -7,7 +7,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { Network, PeerHandler } from '../../../native/engine/host/port.ts'
 import type { Computer } from './computer.ts'
 import type { EventQueue } from './event-queue.ts'
-import { Link, type LinkQuality } from './link.ts'
+import { type LinkQuality, SimulatedLink } from './link.ts'
 import type { Trace } from './trace.ts'
 
 /**
@@ -47,7 +47,7 @@ export class SimulatedNetwork {
   quality: LinkQuality
   readonly #stations = new Map<NodeId, Station>()
   readonly #pairs = new Map<string, Pair>()
-  readonly #links = new Map<string, Link>()
+  readonly #links = new Map<string, SimulatedLink>()
   /** The node as which each twin introduces itself. A twin is a second process of a node, at another address. */
   readonly #twins = new Map<NodeId, NodeId>()
   #connections = 0
@@ -272,12 +272,12 @@ export class SimulatedNetwork {
     return pair
   }
 
-  #link(from: NodeId, to: NodeId): Link {
+  #link(from: NodeId, to: NodeId): SimulatedLink {
     const key = `${from} ${to}`
     const known = this.#links.get(key)
     if (known !== undefined) return known
     const { queue, random } = this.#ports
-    const link = new Link({
+    const link = new SimulatedLink({
       queue,
       random: random.fork(),
       quality: () => this.quality,

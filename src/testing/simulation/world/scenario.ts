@@ -207,7 +207,7 @@ export function groupsOf({ seed, shards }: Scenario): number {
 }
 
 /** How often the nodes move data from memory to their disks. Only every third seed has nodes with little memory. */
-export function reliefMsOf({ seed }: Scenario): Millis | undefined {
+export function evictionMsOf({ seed }: Scenario): Millis | undefined {
   return seed % 3 === 1 ? 20 + 100 * (seed % 7) : undefined
 }
 

@@ -129,7 +129,7 @@ export class Storage {
     return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, images, reserve, charter }
   }
 
-  /** Lets another program fill the disk at once, and take each byte that becomes free, until `mend`. */
+  /** Lets another program fill the disk at once, and take each byte that becomes free, until `repair`. */
   crowd(): void {
     this.#isCrowded = true
     this.#capacity = this.bytes
@@ -217,7 +217,7 @@ export class Storage {
   }
 
   /**
-   * Cuts the power of the disk. With `'unreadable'`, the disk cannot read torn pages until `mend`. Before every second
+   * Cuts the power of the disk. With `'unreadable'`, the disk cannot read torn pages until `repair`. Before every second
    * crash, the operating system has written the cold files, which nobody syncs. Otherwise hardly any image would survive.
    */
   crash(torn?: 'readable' | 'unreadable'): void {
@@ -293,11 +293,11 @@ export class Storage {
   }
 
   /** Repairs the disk, which may be failing, full or unreadable. */
-  mend(): void {
+  repair(): void {
     this.#refused = undefined
     this.#isCrowded = false
     this.#capacity = this.#scenario.diskBytes ?? Number.POSITIVE_INFINITY
-    this.#disk?.mend()
+    this.#disk?.repair()
   }
 
   #reopen(computer: Computer, step: () => void): VirtualDisk {
@@ -305,13 +305,13 @@ export class Storage {
     const [least, mean] = this.#scenario.syncMs
     const syncMillis = (): Millis => least - (mean - least) * Math.log(1 - random.next()) + this.#slowMs * random.next()
     const time = { clock: computer, scheduler: computer, syncMillis }
-    const standStill = (forMs: Millis): void => {
+    const spin = (forMs: Millis): void => {
       if (forMs > 500) this.#coverage.reached('stood-still')
-      computer.standStill(forMs)
+      computer.spin(forMs)
     }
     const options = {
       random,
-      time: this.#scenario.faults.includes('direct-disk') ? { ...time, standStill } : time,
+      time: this.#scenario.faults.includes('direct-disk') ? { ...time, spin } : time,
       capacity: () => this.#capacity,
       totalBytes: this.#scenario.diskBytes,
       before: (operation: string) => {

@@ -53,8 +53,8 @@ test('the log reports each loss and return of a node, but reports an outdated di
 })
 
 test('the log reports only the first repair of a damaged payload, and only the first malformed message from each node', () => {
-  const mended: NodeEvent = { type: 'mended', group: 1 as GroupId, from: b }
-  expect(codesOf([mended, { ...mended, from: a }])).toHaveLength(1)
+  const repaired: NodeEvent = { type: 'piece-repaired', group: 1 as GroupId, from: b }
+  expect(codesOf([repaired, { ...repaired, from: a }])).toHaveLength(1)
   const malformed: NodeEvent = { type: 'malformed', node: b, error: new TroupeError('DATA_DAMAGED', 'a bad frame') }
   expect(codesOf([malformed, malformed, { ...malformed, node: a }])).toHaveLength(2)
 })

@@ -17,7 +17,7 @@ test('a node that found nothing to move to its disk searches again when its memo
   vi.spyOn(guard.budget, 'keyExcess', 'get').mockReturnValue(0)
   vi.spyOn(guard.budget, 'isFull', 'get').mockReturnValue(false)
   const searches: number[] = []
-  guard.budget.relieve = () => {
+  guard.budget.evict = () => {
     searches.push(performance.now())
     return 0
   }
@@ -39,15 +39,15 @@ test.for([
   vi.spyOn(guard.budget, 'excess', 'get').mockReturnValue(20 * MB)
   const keyExcess = vi.spyOn(guard.budget, 'keyExcess', 'get')
   const look = vi.spyOn(guard.budget, 'look')
-  const relieve = vi.fn<(bytes: number, urgentBytes?: number) => number>(() => 0)
-  guard.budget.relieve = relieve
+  const evict = vi.fn<(bytes: number, urgentBytes?: number) => number>(() => 0)
+  guard.budget.evict = evict
   vi.spyOn(guard.budget, 'isFull', 'get').mockReturnValue(false)
   for (const bytes of [5 * MB, afterwards]) {
     keyExcess.mockReturnValue(bytes)
     await new Promise<void>((measured) => look.mockImplementation(() => measured()))
   }
   guard.close()
-  expect(relieve.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual(urgent)
+  expect(evict.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual(urgent)
 })
 
 test('keys leave as soon as the memory is full, although the last search has found nothing else', async () => {
@@ -57,13 +57,13 @@ test('keys leave as soon as the memory is full, although the last search has fou
   const keyExcess = vi.spyOn(guard.budget, 'keyExcess', 'get')
   const isFull = vi.spyOn(guard.budget, 'isFull', 'get')
   const look = vi.spyOn(guard.budget, 'look')
-  const relieve = vi.fn<(bytes: number, urgentBytes?: number) => number>(() => 0)
-  guard.budget.relieve = relieve
+  const evict = vi.fn<(bytes: number, urgentBytes?: number) => number>(() => 0)
+  guard.budget.evict = evict
   for (const bytes of [0, MB]) {
     keyExcess.mockReturnValue(bytes)
     isFull.mockReturnValue(bytes > 0)
     await new Promise<void>((measured) => look.mockImplementation(() => measured()))
   }
   guard.close()
-  expect(relieve.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual([0, MB])
+  expect(evict.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual([0, MB])
 })

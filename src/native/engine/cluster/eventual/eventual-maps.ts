@@ -24,7 +24,7 @@ import { Exchange } from '../../protocol/eventual/exchange.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
 import { PlainWrite, readPlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
-import { Replica, type Time } from '../../protocol/eventual/replica.ts'
+import { EventualReplica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { NodeMeters } from '../group/execution.ts'
@@ -104,7 +104,7 @@ interface Waiting extends Pending {
 export class EventualMaps {
   readonly #ports: EventualPorts
   readonly #journal: LogJournal
-  readonly #replica: Replica
+  readonly #replica: EventualReplica
   readonly #exchange: Exchange
   /** Plain writes of this turn of the event loop. Executing several together saves time. */
   #gathered: Asked[] = []
@@ -133,7 +133,7 @@ export class EventualMaps {
   constructor(ports: EventualPorts) {
     this.#ports = ports
     this.#journal = new LogJournal(ports.log)
-    this.#replica = new Replica(ports.life, this.#journal, ports.hashSecret)
+    this.#replica = new EventualReplica(ports.life, this.#journal, ports.hashSecret)
     this.#startedAt = ports.clock.now()
     this.#journal.load(this.#replica, this.#startedAt)
     this.#home = this.#journal.home

@@ -6,7 +6,7 @@ import type { Millis } from '../../../../base/time.ts'
 import { NO_BYTES } from '../../../../contract/model/eventual/item.ts'
 import type { LocalLog } from '../../host/local-log.ts'
 import type { Entries } from '../../protocol/eventual/entries.ts'
-import type { Journal, Replica } from '../../protocol/eventual/replica.ts'
+import type { EventualReplica, Journal } from '../../protocol/eventual/replica.ts'
 
 /** The first byte of each record. Data directories contain these numbers. */
 const RECORD = {
@@ -55,7 +55,7 @@ export class LogJournal implements Journal {
   }
 
   /** Restores a replica from the log, which then reads the replica for its snapshots. */
-  load(replica: Replica, now: Millis): void {
+  load(replica: EventualReplica, now: Millis): void {
     this.#log.open({
       get bytes() {
         return replica.entries.bytes
@@ -66,7 +66,7 @@ export class LogJournal implements Journal {
     })
   }
 
-  #replay(replica: Replica, record: ByteReader, now: Millis): void {
+  #replay(replica: EventualReplica, record: ByteReader, now: Millis): void {
     const type = record.u8()
     if (type === RECORD.changes) replica.replay(record.raw(record.remaining), now)
     else if (type === RECORD.entries) replica.restore(record.raw(record.remaining), now)

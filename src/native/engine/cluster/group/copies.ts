@@ -35,8 +35,8 @@ export interface CopyPorts extends TimePorts {
   readonly shards: { readonly shard: number }
   readonly machine: Machine
   /** Keeps new entries of this shard out of the log, until `release` or for a second. Returns the log's last index. */
-  standStill(): LogIndex
-  isStandingStill(): boolean
+  pause(): LogIndex
+  isPaused(): boolean
   release(): void
   /** The last index of the log that the replica has executed. */
   applied(): LogIndex
@@ -67,14 +67,14 @@ const DONE: Uint8Array = Uint8Array.of(COPY_ANSWER.done)
 
 /**
  * A backup needs the state of all shards at one moment, or a message on its way between two of them would be lost or
- * doubled. So all leaders stand still, copy, and confirm that their log has not moved before any of them goes on. Both
+ * doubled. So all leaders pause writes, copy, and confirm that their log has not moved before any of them goes on. Both
  * requests wait for the confirmation of a majority: a deposed leader cannot confirm.
  */
 export class Copies {
   readonly #ports: CopyPorts
   /** The copies by the ids of their backups, the one that was read last at the end. */
   readonly #copies = new Map<number, Copy>()
-  /** The backup for which the shard stands still. */
+  /** The backup for which the shard pauses its writes. */
   #present = 0
   #beginning: Beginning | undefined
 
@@ -125,7 +125,7 @@ export class Copies {
     const replaced = this.#beginning
     replaced?.target.reply(replaced.id, REPLY.answered, GONE)
     this.#present = request.backup
-    this.#beginning = { ...request, index: this.#ports.standStill() }
+    this.#beginning = { ...request, index: this.#ports.pause() }
     this.advance()
   }
 
@@ -135,7 +135,7 @@ export class Copies {
       this.#delete(backup)
       return DONE
     }
-    const hasStoodStill = backup === this.#present && this.#ports.isStandingStill() && this.#copies.has(backup)
+    const hasStoodStill = backup === this.#present && this.#ports.isPaused() && this.#copies.has(backup)
     if (backup === this.#present) this.#ports.release()
     return hasStoodStill ? DONE : GONE
   }

@@ -8,20 +8,20 @@ import type { GroupMachine } from '../../machine/machine.ts'
  *
  * @param urgentBytes how many of the bytes must leave even if keys have to go. Default: all.
  */
-export type Relieve = (bytes: number, urgentBytes?: number) => number
+export type Evict = (bytes: number, urgentBytes?: number) => number
 
 /** How many bytes each group moves in its turn. */
 const TURN_BYTES = 1024 * 1024
 
 /** @param machines returns the state machines of all running groups */
-export function newRelief(machines: () => readonly Pick<GroupMachine, 'chill'>[]): Relieve {
+export function newEvictor(machines: () => readonly Pick<GroupMachine, 'evict'>[]): Evict {
   /** Counts the turns, so that all groups take part equally. */
   let turn = 0
   const move = (bytes: number, withKeys: boolean): number => {
     const all = machines()
     let total = 0
     for (let idle = 0; total < bytes && idle < all.length; ) {
-      const moved = all[turn++ % all.length]?.chill(Math.min(bytes - total, TURN_BYTES), withKeys) ?? 0
+      const moved = all[turn++ % all.length]?.evict(Math.min(bytes - total, TURN_BYTES), withKeys) ?? 0
       total += moved
       idle = moved === 0 ? idle + 1 : 0
     }

@@ -21,13 +21,13 @@ import { Execution, type NodeMeters } from './execution.ts'
 import type { Question } from './piece-repair.ts'
 import { ColdReads, OVERLOADED_READS, type Read, Reads } from './reads.ts'
 import { ShardReplica } from './shard-replica.ts'
-import { Standstill } from './write-pause.ts'
+import { WritePause } from './write-pause.ts'
 
 /** The events of a replica, which its node reports. */
 export type GroupEvent =
   | { readonly type: 'raft'; readonly group: GroupId; readonly event: RaftEvent }
   /** A damaged piece of a large payload was repaired with the copy of another node. */
-  | { readonly type: 'mended'; readonly group: GroupId; readonly from: NodeId }
+  | { readonly type: 'piece-repaired'; readonly group: GroupId; readonly from: NodeId }
   /** The replica of this group cannot execute its log, and has left its group; the node goes on. */
   | { readonly type: 'failed'; readonly group: GroupId; readonly error: TroupeError }
   /**
@@ -82,7 +82,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   })
   readonly #containment: Containment
   readonly #execution: Execution
-  readonly #standstill: Standstill
+  readonly #writePause: WritePause
   /** Whether the regular reviews look at this replica next time. Nothing has happened to any other. */
   needsReview = true
   /** How many reads clients have asked of this replica. */
@@ -113,7 +113,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       fatal: (error) => ports.fatal(error),
     })
     const { clock } = ports
-    this.#standstill = new Standstill({ clock, scheduler: this.#containment, touch: () => this.#touch() })
+    this.#writePause = new WritePause({ clock, scheduler: this.#containment, touch: () => this.#touch() })
     const { shards } = replica.machine
     this.#shards = Array.from(shards, ([shard, machine], at) => this.#serve(shard, machine, at > 0))
     this.#execution = new Execution({
@@ -146,13 +146,13 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       isActive: () => this.#isActive() && !machine.isClosed,
       core: this.core,
       level: () => ports.level(),
-      standstill: this.#standstill,
+      writePause: this.#writePause,
       last: () => this.core.last.index,
       applied: () => this.applied.index,
       term: () => this.core.term,
       peers: () => this.core.configuration.incoming.filter((node) => node !== ports.self && this.#isConnected(node)),
       ask: (to, question) => ports.ask(to, shard, question),
-      mended: (from) => ports.observe({ type: 'mended', group: this.id, from }),
+      repaired: (from) => ports.observe({ type: 'piece-repaired', group: this.id, from }),
       touch: () => this.#touch(),
       filled: (full) => this.#propose(full),
     })
@@ -345,17 +345,17 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   /** Pauses deliveries until the given time. Returns whether consumers have unsettled messages. */
   pauseDeliveries(until: Millis): boolean {
     let hasUnsettled = false
-    for (const { duties } of this.#shards) {
-      duties.deliveries.pause(until)
-      hasUnsettled ||= duties.deliveries.hasUnsettled
+    for (const { tasks } of this.#shards) {
+      tasks.deliveries.pause(until)
+      hasUnsettled ||= tasks.deliveries.hasUnsettled
     }
     return hasUnsettled
   }
 
   prepare(now: Millis): void {
     this.needsReview = true
-    if (this.#standstill.hasReleased) {
-      for (const { id, payload } of this.#standstill.takeReleased())
+    if (this.#writePause.hasReleased) {
+      for (const { id, payload } of this.#writePause.takeReleased())
         this.core.submit({ type: 'propose', id, payload }, now)
     }
     for (const shard of this.#shards) {
@@ -444,7 +444,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     if (!shard.hasProposal) return
     const id = ++this.#requests
     const payload = shard.take(id, this.#ports.level())
-    if (!this.#standstill.keeps(id, payload))
+    if (!this.#writePause.keeps(id, payload))
       this.core.submit({ type: 'propose', id, payload }, this.#ports.clock.now())
   }
 
@@ -484,7 +484,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   #stepDown(): void {
-    this.#standstill.abandon()
+    this.#writePause.abandon()
     for (const shard of this.#shards) shard.stepDown()
   }
 

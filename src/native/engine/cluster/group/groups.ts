@@ -23,7 +23,7 @@ import { Raft } from '../../protocol/raft/raft.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { listOf, type MemberList } from '../../wire/member.ts'
-import { newRelief, type Relieve } from './eviction.ts'
+import { type Evict, newEvictor } from './eviction.ts'
 import { Group, type GroupPorts } from './group.ts'
 import {
   appliedLevel,
@@ -46,7 +46,7 @@ interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' 
   readonly pieces: PieceStores
   /** Takes what does not fit into memory. Default: everything stays in memory. */
   readonly cold?: ColdStore | undefined
-  readonly memory?: { relieve: Relieve | undefined; spare: { readonly size: number } }
+  readonly memory?: { evict: Evict | undefined; spare: { readonly size: number } }
 }
 
 /** The calls of the replicas to their node. */
@@ -104,7 +104,7 @@ const NO_SNAPSHOT: SnapshotHeader = { position: ORIGIN, chain: 0, configuration:
 export class Groups {
   readonly pace: MovePace
   /** How many damaged pieces of large payloads the replicas have repaired. */
-  mendedPieces = 0
+  repairedPieces = 0
   readonly #host: RaftHost
   readonly #resources: Resources
   readonly #settings: GroupSettings
@@ -144,7 +144,7 @@ export class Groups {
     if (resources.memory === undefined || resources.cold === undefined) return
     const machines = (): readonly ShardSet[] =>
       [...this.#all.values()].filter(({ isStopped }) => !isStopped).map(({ machine }) => machine)
-    resources.memory.relieve = newRelief(machines)
+    resources.memory.evict = newEvictor(machines)
     resources.memory.spare = resources.cold.spare
   }
 

@@ -21,7 +21,7 @@ export interface PieceRepairPorts extends TimePorts {
   peers(): readonly NodeId[]
   ask(to: NodeId, question: Question): void
   /** Called when a damaged piece was replaced with the copy of node `from`. */
-  mended(from: NodeId): void
+  repaired(from: NodeId): void
 }
 
 /** How long to wait for a peer's answer. Then the next peer is asked, because this one may hang. */
@@ -57,7 +57,7 @@ export class PieceRepair implements ReplyTarget {
    *
    * @param isHurried whether to leave out peers that seem to hang, which would delay each piece of a snapshot
    */
-  mend(piece: Piece, query: Uint8Array, done: () => void, isHurried = false): void {
+  repair(piece: Piece, query: Uint8Array, done: () => void, isHurried = false): void {
     const key = keyOf(piece)
     const known = this.#searches.get(key)
     if (known !== undefined) {
@@ -88,7 +88,7 @@ export class PieceRepair implements ReplyTarget {
       this.#askNext(search)
       return
     }
-    this.#ports.mended(node)
+    this.#ports.repaired(node)
     this.#end(search)
   }
 

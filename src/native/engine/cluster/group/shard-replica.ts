@@ -18,7 +18,7 @@ import type { Raft } from '../../protocol/raft/raft.ts'
 import { DueTimer, LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
 import type { ShardSender } from '../leader/outbox-relay.ts'
-import { Duties } from '../leader/tasks.ts'
+import { LeaderTasks } from '../leader/tasks.ts'
 import { CLOSED_SHARD, leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Watches } from '../stream/watches.ts'
@@ -29,7 +29,7 @@ import { PieceRepair, type Question } from './piece-repair.ts'
 import { Proposals } from './proposals.ts'
 import type { Read } from './reads.ts'
 import type { Traffic } from './traffic.ts'
-import type { Standstill } from './write-pause.ts'
+import type { WritePause } from './write-pause.ts'
 
 export interface ShardPorts extends TimePorts {
   readonly shards: ShardSender
@@ -40,7 +40,7 @@ export interface ShardPorts extends TimePorts {
   readonly core: Raft
   /** The level that the members have agreed on. */
   level(): Level
-  readonly standstill: Standstill
+  readonly writePause: WritePause
   /** The last index of the group's log. */
   last(): LogIndex
   /** The last index that the replica has executed. */
@@ -48,7 +48,7 @@ export interface ShardPorts extends TimePorts {
   term(): number
   peers(): readonly NodeId[]
   ask(to: NodeId, question: Question): void
-  mended(from: NodeId): void
+  repaired(from: NodeId): void
   /** Tells the host that there is something to propose or to send. */
   touch(): void
   /** Called when the commands so far fill a log entry. */
@@ -65,7 +65,7 @@ export class ShardReplica {
   /** The shard's number. */
   readonly shard: number
   readonly machine: Machine
-  readonly duties: Duties
+  readonly tasks: LeaderTasks
   readonly watches: Watches
   readonly proposals: Proposals = new Proposals()
   readonly time: LeaderTime
@@ -75,7 +75,7 @@ export class ShardReplica {
   /** Undefined unless this replica leads a range shard that the cluster may split. */
   traffic: Traffic | undefined = undefined
   readonly #ports: ShardPorts
-  readonly #repair: PieceRepair
+  readonly #pieceRepair: PieceRepair
   readonly #dueTimer: DueTimer
   #isDue = false
   /** Whether the work that only a leader does rests, because the shard is being restored from a backup. */
@@ -95,22 +95,22 @@ export class ShardReplica {
       this.#isDue = true
       ports.touch()
     })
-    this.duties = new Duties({
+    this.tasks = new LeaderTasks({
       isWatched: (map, key) => this.watches.has(map, key),
       propose: (target, id, command) => this.add(target, id, command),
       ...parts,
     })
-    const { standstill } = ports
+    const { writePause } = ports
     this.copies = new Copies({
       ...parts,
-      standStill: () => {
-        standstill.begin(this.shard)
+      pause: () => {
+        writePause.begin(this.shard)
         return ports.last()
       },
-      isStandingStill: () => standstill.has(this.shard),
-      release: () => standstill.end(this.shard),
+      isPaused: () => writePause.has(this.shard),
+      release: () => writePause.end(this.shard),
     })
-    this.#repair = new PieceRepair(parts)
+    this.#pieceRepair = new PieceRepair(parts)
   }
 
   /** Whether this replica leads the shard, and has executed everything that was committed before. */
@@ -160,7 +160,7 @@ export class ShardReplica {
       return
     }
     try {
-      this.duties.request(source, request)
+      this.tasks.request(source, request)
     } catch (error) {
       refuseFailed(source, request.id, error)
     }
@@ -192,14 +192,14 @@ export class ShardReplica {
   }
 
   /** Repairs a piece for a snapshot. Returns false, and never calls `done`, if the shard has no such piece. */
-  mend({ upload, offset }: Piece, done: () => void): boolean {
+  repair({ upload, offset }: Piece, done: () => void): boolean {
     const writer = new ByteWriter()
     writer.u8(QUEUE_QUERY.piece)
     // A shard finds an upload without the name of its queue.
     encodePieceName(writer, '', upload, offset)
     const query = writer.copy()
     const lost = this.machine.lostPiece(query)
-    if (lost !== undefined) this.#repair.mend(lost, query, done, true)
+    if (lost !== undefined) this.#pieceRepair.repair(lost, query, done, true)
     return lost !== undefined
   }
 
@@ -210,7 +210,7 @@ export class ShardReplica {
       return
     }
     if (operation === OPERATION.keepAlive) {
-      this.duties.leases.keepAlive(source, id, readLeases(bytes))
+      this.tasks.leases.keepAlive(source, id, readLeases(bytes))
       return
     }
     if (operation === OPERATION.copy) {
@@ -221,7 +221,7 @@ export class ShardReplica {
     const answer = machine.query(bytes, source.scratch)
     const lost = answer[0] === STATUS.absent ? machine.lostPiece(bytes) : undefined
     if (lost === undefined) source.reply(id, REPLY.answered, answer)
-    else this.#repair.mend(lost, bytes, () => source.reply(id, REPLY.answered, machine.query(bytes)))
+    else this.#pieceRepair.repair(lost, bytes, () => source.reply(id, REPLY.answered, machine.query(bytes)))
   }
 
   /** Measures the write that this connection has just sent, for a trace. */
@@ -262,7 +262,7 @@ export class ShardReplica {
     if (this.#due?.number === output.id) this.#due = undefined
     this.proposals.refused(output)
     this.acks?.placed(output.id, undefined)
-    if (output.reason === 'transferring') this.duties.leadLater(() => this.lead(applied()))
+    if (output.reason === 'transferring') this.tasks.leadLater(() => this.lead(applied()))
   }
 
   /** Does a leader's work after the entries up to `applied`. One batch for due items is under way at a time. */
@@ -277,7 +277,7 @@ export class ShardReplica {
     if (this.#due !== undefined && applied >= this.#due.index) this.#due = undefined
     if (this.time.isStale) this.tellTime()
     if (this.#due === undefined && !this.#isDue) this.#dueTimer.set(this.machine.dueAt)
-    this.duties.advance()
+    this.tasks.advance()
   }
 
   /**
@@ -292,7 +292,7 @@ export class ShardReplica {
     if (this.#isResting) return
     this.#isResting = true
     this.#dueTimer.set(Number.POSITIVE_INFINITY)
-    this.duties.stepDown()
+    this.tasks.stepDown()
   }
 
   stepDown(): void {
@@ -305,7 +305,7 @@ export class ShardReplica {
     this.proposals.abandon()
     this.acks?.abandon()
     this.watches.stepDown()
-    this.duties.stepDown()
+    this.tasks.stepDown()
   }
 }
 

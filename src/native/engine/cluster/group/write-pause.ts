@@ -5,8 +5,8 @@
 
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
 
-/** How long a shard stands still at most. A backup that needs more begins again. */
-export const STANDSTILL_MS: Millis = 1000
+/** How long a shard pauses its writes at most. A backup that needs more begins again. */
+export const WRITE_PAUSE_MS: Millis = 1000
 /** How many bytes of entries may wait. Beyond that, the log goes on at once. */
 const WAITING_BYTES = 32 * 1024 * 1024
 
@@ -16,19 +16,19 @@ interface Waiting {
   readonly payload: Uint8Array
 }
 
-export interface StandstillPorts extends TimePorts {
+export interface WritePausePorts extends TimePorts {
   /** Called when waiting entries can be proposed. */
   touch(): void
 }
 
-export class Standstill {
-  readonly #ports: StandstillPorts
-  /** The shards that stand still, each with the timer that ends it. */
+export class WritePause {
+  readonly #ports: WritePausePorts
+  /** The paused shards, each with the timer that ends its pause. */
   readonly #shards = new Map<number, Timer>()
   #entries: Waiting[] = []
   #bytes = 0
 
-  constructor(ports: StandstillPorts) {
+  constructor(ports: WritePausePorts) {
     this.#ports = ports
   }
 
@@ -41,7 +41,7 @@ export class Standstill {
     this.#shards.get(shard)?.cancel()
     this.#shards.set(
       shard,
-      scheduler.at(clock.now() + STANDSTILL_MS, () => this.end(shard)),
+      scheduler.at(clock.now() + WRITE_PAUSE_MS, () => this.end(shard)),
     )
   }
 
@@ -51,7 +51,7 @@ export class Standstill {
     this.#ports.touch()
   }
 
-  /** Ends the standstill of all shards of the group. */
+  /** Ends the pause of all shards of the group. */
   abandon(): void {
     for (const shard of this.#shards.keys()) this.end(shard)
   }

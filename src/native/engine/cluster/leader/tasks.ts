@@ -1,4 +1,4 @@
-/** The duties of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules and the outbox. */
+/** The tasks of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules and the outbox. */
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
@@ -17,7 +17,7 @@ import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
 import { Planner } from './planner.ts'
 import { Subscriptions } from './subscriptions.ts'
 
-export interface DutyPorts extends LeaderPorts {
+export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine
   readonly shards: ShardSender
   isWatched(map: string, key: string): boolean
@@ -26,8 +26,8 @@ export interface DutyPorts extends LeaderPorts {
 /** Pause before a leader proposes what it could not propose during a handover. */
 const RETRY_MS: Millis = 100
 
-export class Duties {
-  readonly #ports: DutyPorts
+export class LeaderTasks {
+  readonly #ports: LeaderTaskPorts
   readonly deliveries: Deliveries
   readonly leases: LeaseKeeper
   readonly #candidates: Candidates
@@ -38,7 +38,7 @@ export class Duties {
   /** A timer that runs while a handover of the leadership keeps this replica from proposing. */
   #retry: Timer | undefined
 
-  constructor(ports: DutyPorts) {
+  constructor(ports: LeaderTaskPorts) {
     this.#ports = ports
     const { machine } = ports
     this.deliveries = new Deliveries({ queues: () => machine.view.queues, ...ports })

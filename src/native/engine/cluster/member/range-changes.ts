@@ -225,14 +225,14 @@ export class RangeChanges {
   }
 
   /** Begins or continues a move, unless earlier ones use up the limit of concurrent moves. */
-  #divide({ shard, duties }: ShardReplica, move: Handover, { moves }: Ranges): void {
+  #divide({ shard, tasks }: ShardReplica, move: Handover, { moves }: Ranges): void {
     const { pace } = this.#ports.groups
     const { number } = move
     const isCancelled = (): boolean => number <= pace.rules.cancelled
     const place = moves.findIndex((one) => one.number === number)
     const isSealed = move !== moves[place]
     if (place >= (pace.rules.concurrency ?? moves.length) && !isSealed && !isCancelled()) return
-    duties.division.begin(move, {
+    tasks.division.begin(move, {
       pace,
       isPaused: () => pace.rules.isPaused,
       isCancelled,

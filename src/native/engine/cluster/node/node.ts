@@ -15,7 +15,7 @@ import { type GroupHandlers, Groups } from '../group/groups.ts'
 import { Members } from '../member/members.ts'
 import type { MemberRequest } from '../member/request.ts'
 import { Comparisons } from '../snapshot/comparison.ts'
-import { Leadership } from './contact/announcer.ts'
+import { Announcer } from './contact/announcer.ts'
 import { Health } from './contact/health.ts'
 import { Leaders } from './contact/leaders.ts'
 import { OwnRequests } from './contact/own-requests.ts'
@@ -25,7 +25,7 @@ import { StoredCharter } from './join/charter.ts'
 import { Introductions } from './join/introductions.ts'
 import { NodeRecovery } from './join/recovery.ts'
 import { Inspection, type Measured } from './serve/inspection.ts'
-import { Router } from './serve/router.ts'
+import { NodeRouter } from './serve/router.ts'
 import { NodeContext, type PartPorts, UNSETTLED_MS } from './shared/context.ts'
 import type { NodePorts } from './shared/ports.ts'
 import type { NodeSettings } from './shared/settings.ts'
@@ -153,7 +153,7 @@ export class ClusterNode {
   }
 
   #observe(event: GroupEvent): void {
-    if (event.type === 'mended') this.#parts.groups.mendedPieces++
+    if (event.type === 'piece-repaired') this.#parts.groups.repairedPieces++
     this.#context.ports.observe(event)
     if (event.type !== 'raft') return
     if (event.event.type === 'forgot') this.#parts.recovery.outdated()
@@ -182,15 +182,15 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const leaderless = new Leaderless(context, { ...core, storage })
   const health = new Health(context, core)
   const recovery = new NodeRecovery(context, { ...core, leaderless })
-  const leadership = new Leadership(context, { ...core, leaderless })
-  const replicas = new Replicas(context, { groups, disk, leadership })
+  const announcer = new Announcer(context, { ...core, leaderless })
+  const replicas = new Replicas(context, { groups, disk, announcer })
   const members = new Members({ ...settings, ...ports, ...core, copies })
   const inspection = new Inspection(context, core)
-  const router = new Router(context, { ...core, settings, disk, leaderless, members, inspection })
+  const router = new NodeRouter(context, { ...core, settings, disk, leaderless, members, inspection })
 
   // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.
   context.add([transport, introductions, readiness, health, router, storage, comparisons])
-  context.add([recovery, leadership, members, leaderless, replicas])
+  context.add([recovery, announcer, members, leaderless, replicas])
 
   return { ...core, storage, leaderless, recovery, members, inspection, router }
 }

@@ -42,7 +42,7 @@ const CHECK_MS: Millis = 1000
  */
 const SILENT_CHECKS = 6
 
-export class Programs {
+export class ProgramRelay {
   readonly #ports: ProgramPorts
   readonly #locals = new Set<LocalProgram>()
   readonly #byNumber = new Map<number, Program>()

@@ -38,7 +38,7 @@ export interface SnapshotExchangePorts {
   /** Called when this node's disk has damaged a snapshot. */
   damaged(group: GroupId, error: TroupeError): void
   /** Tries to repair a piece of a large payload that this node cannot read. May call `done` at once. */
-  mend(group: GroupId, piece: Piece, done: () => void): void
+  repair(group: GroupId, piece: Piece, done: () => void): void
   /** Runs a part of the work in a later turn of the event loop. An error there stops the node. */
   readonly guard: (task: () => void) => void
 }
@@ -66,7 +66,7 @@ interface Sending {
   /** Whether the next chunk waits for the limit. */
   isHeld: boolean
   /** Whether the next chunk waits for the repair of a piece. */
-  isMending: boolean
+  isRepairing: boolean
 }
 
 interface Receiving {
@@ -129,7 +129,7 @@ export class SnapshotExchange {
       limit: this.#ports.paceOf(group, to),
       unpaced: 0,
       isHeld: false,
-      isMending: false,
+      isRepairing: false,
     }
     this.#sending.set(key(group, to), sending)
     // Send one chunk first: the peer may have a part of the snapshot already, and its confirmation says how much.
@@ -185,18 +185,18 @@ export class SnapshotExchange {
 
   /** Repairs the next piece if it is damaged. Otherwise the peer would lack it too, and each move could lose a copy. */
   #awaitsRepair(sending: Sending): boolean {
-    if (sending.isMending) return true
+    if (sending.isRepairing) return true
     const { group, to, snapshot } = sending
     const piece = snapshot.takeMissing(sending.sent)
     if (piece === undefined) return false
     let hasWaited = false
-    sending.isMending = true
-    this.#ports.mend(group, piece, () => {
-      sending.isMending = false
+    sending.isRepairing = true
+    this.#ports.repair(group, piece, () => {
+      sending.isRepairing = false
       if (hasWaited && this.#sending.get(key(group, to)) === sending)
         this.#ports.guard(() => this.#fill(sending, CHUNK_BYTES))
     })
-    hasWaited = sending.isMending
+    hasWaited = sending.isRepairing
     return hasWaited
   }
 

@@ -92,7 +92,7 @@ async function readLog(
   begun: readonly StartedSegment[],
   { cacheBytes, yieldTurn }: RecoveryOptions,
 ): Promise<FoundLog> {
-  const recovery = new Recovery(files, cacheBytes)
+  const recovery = new LogRecovery(files, cacheBytes)
   for (const [at, segment] of begun.entries()) {
     if (!recovery.readSegment(segment, begun[at + 1])) break
     await yieldTurn?.((at + 1) / begun.length)
@@ -123,7 +123,7 @@ function missingEnd({ segments, sequence, end }: FoundLog, noted: LogEnd): Troup
   return sequence >= noted.sequence || end === undefined ? undefined : outdated(end)
 }
 
-class Recovery {
+class LogRecovery {
   readonly #files: SegmentFiles
   readonly #checksum: Checksum
   readonly #cacheBytes: number

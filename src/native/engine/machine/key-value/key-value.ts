@@ -98,7 +98,7 @@ export class KeyValue {
    * Moves about this many bytes of keys and values to the cold store, from each map in proportion to its size. Returns
    * how many have left the memory.
    */
-  chill(bytes: number, withKeys: boolean): number {
+  evict(bytes: number, withKeys: boolean): number {
     let total = 0
     for (const { table } of this.#maps.values()) total += table?.valueBytes ?? 0
     let moved = 0
@@ -106,7 +106,7 @@ export class KeyValue {
       if (table === undefined || table.valueBytes === 0) continue
       this.#due += (bytes * table.valueBytes) / total
       if (this.#due <= 0) continue
-      const left = table.chill(this.#due, withKeys)
+      const left = table.evict(this.#due, withKeys)
       this.#due -= left
       moved += left
     }

@@ -117,9 +117,9 @@ export class Memtable {
     return this.#values.coldBytes
   }
 
-  /** Moves keys and values to the cold store; see `ValueArena.chill`. */
-  chill(bytes: number, withKeys = false): number {
-    return this.#values.chill(bytes, withKeys)
+  /** Moves keys and values to the cold store; see `ValueArena.evict`. */
+  evict(bytes: number, withKeys = false): number {
+    return this.#values.evict(bytes, withKeys)
   }
 
   /**
@@ -393,7 +393,7 @@ export class Memtable {
 
   /** Stores the key and the value of a record at a new address. */
   #write(record: RecordNumber, key: Span, value: Span): void {
-    const region = this.#values.hasChilled ? this.#index.partOf(key, REGIONS) : 0
+    const region = this.#values.hasEvicted ? this.#index.partOf(key, REGIONS) : 0
     this.#records.setValue(record, this.#values.putWithHead(key, value, region), value.end - value.start)
   }
 

@@ -151,10 +151,10 @@ export class Messages extends MessageRows {
     this.lines = new Lines(cold)
   }
 
-  /** Moves rows to the cold store; see `Rows.chill`. */
-  chill(bytes: number): number {
-    const moved = this.rows.chill(bytes)
-    return moved + this.lines.items.chill(bytes - moved)
+  /** Moves rows to the cold store; see `Rows.evict`. */
+  evict(bytes: number): number {
+    const moved = this.rows.evict(bytes)
+    return moved + this.lines.items.evict(bytes - moved)
   }
 
   /** Removes all rows, also from the cold store. */
@@ -358,9 +358,9 @@ export class MemoryBodies implements BodyStore {
     return this.#bytes
   }
 
-  /** Moves bodies to the cold store; see `ValueArena.chill`. */
-  chill(bytes: number): number {
-    return this.#arena.chill(bytes)
+  /** Moves bodies to the cold store; see `ValueArena.evict`. */
+  evict(bytes: number): number {
+    return this.#arena.evict(bytes)
   }
 
   /** Deletes everything from the cold store, once the last `thaw` was called. The store must not be used any more. */

@@ -127,12 +127,12 @@ export class QueueTable implements Table, QueueView {
   }
 
   /** @param withRows whether the rows of messages leave the memory too, if their bodies are not enough */
-  chill(bytes: number, withRows = false): number {
-    let moved = this.#bodies.chill(bytes)
+  evict(bytes: number, withRows = false): number {
+    let moved = this.#bodies.evict(bytes)
     if (!withRows) return moved
     for (const { messages } of this.#queues.allAwake) {
       if (moved >= bytes) break
-      moved += messages.chill(bytes - moved)
+      moved += messages.evict(bytes - moved)
     }
     return moved
   }

@@ -88,9 +88,9 @@ export class ShardSet implements GroupMachine {
     return bytes
   }
 
-  chill(bytes: number, withKeys = false): number {
+  evict(bytes: number, withKeys = false): number {
     let moved = 0
-    for (const machine of this.shards.values()) if (moved < bytes) moved += machine.chill(bytes - moved, withKeys)
+    for (const machine of this.shards.values()) if (moved < bytes) moved += machine.evict(bytes - moved, withKeys)
     return moved
   }
 

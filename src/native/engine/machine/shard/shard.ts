@@ -293,9 +293,9 @@ export class Shard implements Machine {
     return this.#keyValue.coldBytes
   }
 
-  chill(bytes: number, withKeys = false): number {
-    const moved = this.#tables.chill(bytes, withKeys)
-    return moved < bytes ? moved + (this.#loading?.chill(bytes - moved, withKeys) ?? 0) : moved
+  evict(bytes: number, withKeys = false): number {
+    const moved = this.#tables.evict(bytes, withKeys)
+    return moved < bytes ? moved + (this.#loading?.evict(bytes - moved, withKeys) ?? 0) : moved
   }
 
   discard(): void {

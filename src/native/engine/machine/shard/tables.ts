@@ -127,23 +127,23 @@ export class Tables implements LeaderView {
 
   /**
    * Moves records of topics, values and messages to the cold store, until about `bytes` have left the memory. Returns how many have; see
-   * `ValueArena.chill`.
+   * `ValueArena.evict`.
    *
    * @param withKeys whether keys, the rows of messages and the newest records of topics leave the memory too, if that is not enough
    */
-  chill(bytes: number, withKeys: boolean): number {
+  evict(bytes: number, withKeys: boolean): number {
     const cold = this.#cold
     let moved = 0
-    const chillLogs = (chill: (log: RecordLog, store: ColdStore) => number): void => {
-      for (const log of this.topics.logs()) if (cold !== undefined && moved < bytes) moved += chill(log, cold)
+    const evictLogs = (evict: (log: RecordLog, store: ColdStore) => number): void => {
+      for (const log of this.topics.logs()) if (cold !== undefined && moved < bytes) moved += evict(log, cold)
     }
     // Old records are read least, so they go first.
-    chillLogs((log, store) => log.chill(bytes - moved, store))
-    if (withKeys) chillLogs((log, store) => log.chillLast(store))
-    if (moved < bytes) moved += this.#keyValue.chill(bytes - moved, withKeys)
-    if (moved < bytes) moved += this.queues.chill(bytes - moved, withKeys)
+    evictLogs((log, store) => log.evict(bytes - moved, store))
+    if (withKeys) evictLogs((log, store) => log.evictLast(store))
+    if (moved < bytes) moved += this.#keyValue.evict(bytes - moved, withKeys)
+    if (moved < bytes) moved += this.queues.evict(bytes - moved, withKeys)
     // This second search also takes the last segments of busy partitions.
-    if (withKeys) chillLogs((log, store) => log.chillLast(store))
+    if (withKeys) evictLogs((log, store) => log.evictLast(store))
     return moved
   }
 

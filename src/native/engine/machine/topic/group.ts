@@ -25,7 +25,7 @@ interface Share {
  *
  * Invariant: no partition has both an owner and a member that has yet to yield it.
  */
-export class Group {
+export class ConsumerGroup {
   readonly key: string
   generation = 0
   /** How long the group keeps its offsets while it has no member. */

@@ -15,7 +15,7 @@ import {
 } from '../../../format/command/topic.ts'
 import { limitAt, type MachineLimits } from '../table/limits.ts'
 import type { ShardServices, Task } from '../table/table.ts'
-import { Group } from './group.ts'
+import { ConsumerGroup } from './group.ts'
 
 /** The level from which on the commit of a member cannot move an offset back. */
 const FORWARD_LEVEL: Level = 2
@@ -23,13 +23,13 @@ const FORWARD_LEVEL: Level = 2
 /** The time and the level of the log entry that is being executed. */
 export type Moment = Pick<Task, 'time' | 'level'>
 
-export class Groups {
+export class ConsumerGroups {
   readonly #services: ShardServices
   readonly #limits: MachineLimits
-  readonly #groups: Map<string, Group> = new Map()
+  readonly #groups: Map<string, ConsumerGroup> = new Map()
   readonly keys: SortedNames = new SortedNames()
   /** The groups in which each lease is a member. */
-  readonly #byLease: Map<number, Set<Group>> = new Map()
+  readonly #byLease: Map<number, Set<ConsumerGroup>> = new Map()
 
   constructor(services: ShardServices, limits: MachineLimits) {
     this.#services = services
@@ -127,7 +127,7 @@ export class Groups {
     if (isUsed && members === MEMBERS.end) {
       this.#services.revise(time)
       // Only a deleted group has no partitions. Members of version 0.1.0 join again when they see its end.
-      this.#services.announce({ map: GROUP_MAP, key, value: new Group(key).announcement })
+      this.#services.announce({ map: GROUP_MAP, key, value: new ConsumerGroup(key).announcement })
     }
     this.#end(group, time)
   }
@@ -192,7 +192,7 @@ export class Groups {
     for (const group of this.#groupsOf(topic)) this.#end(group, time)
   }
 
-  #end(group: Group, time: LeaderMicros | undefined): void {
+  #end(group: ConsumerGroup, time: LeaderMicros | undefined): void {
     for (const lease of group.state.members) this.#unrelate(lease, group)
     this.#delete(group)
     if (time === undefined) return
@@ -252,14 +252,14 @@ export class Groups {
     for (const lease of group.state.members) this.#relate(lease, group)
   }
 
-  #found(key: string): Group {
-    const group = new Group(key)
+  #found(key: string): ConsumerGroup {
+    const group = new ConsumerGroup(key)
     this.#groups.set(key, group)
     this.keys.add(key)
     return group
   }
 
-  #delete({ key }: Group): void {
+  #delete({ key }: ConsumerGroup): void {
     this.#groups.delete(key)
     this.keys.delete(key)
   }
@@ -268,11 +268,11 @@ export class Groups {
     return this.#groups.size >= limitAt(level, this.#limits.groups)
   }
 
-  #isFullFor(group: Group, lease: number): boolean {
+  #isFullFor(group: ConsumerGroup, lease: number): boolean {
     return group.size >= this.#limits.members && !group.has(lease)
   }
 
-  #sorted(): readonly Group[] {
+  #sorted(): readonly ConsumerGroup[] {
     return this.keys.all().flatMap((key) => this.#groups.get(key) ?? [])
   }
 
@@ -280,8 +280,8 @@ export class Groups {
    * Returns the groups in the order of their keys. Only names of topics may contain a slash: `a/b/g` is group `g` of
    * topic `a/b`.
    */
-  #groupsOf(topic: string): readonly Group[] {
-    const found: Group[] = []
+  #groupsOf(topic: string): readonly ConsumerGroup[] {
+    const found: ConsumerGroup[] = []
     for (let after = `${topic}/`; ; ) {
       const [key] = this.keys.after(after, 1)
       if (key?.startsWith(`${topic}/`) !== true) return found
@@ -291,25 +291,25 @@ export class Groups {
     }
   }
 
-  #leave(group: Group, lease: number, { time, level }: Moment): void {
+  #leave(group: ConsumerGroup, lease: number, { time, level }: Moment): void {
     group.leave(lease, this.#services.revise(time))
     if (level >= CORRECTED_LEVEL) group.seen = time
     if (group.isBlank) this.#delete(group)
     this.#announce(group)
   }
 
-  #announce(group: Group): void {
+  #announce(group: ConsumerGroup): void {
     const value = this.#groups.has(group.key) ? group.announcement : new Uint8Array(0)
     this.#services.announce({ map: GROUP_MAP, key: group.key, value })
   }
 
-  #relate(lease: number, group: Group): void {
+  #relate(lease: number, group: ConsumerGroup): void {
     const groups = this.#byLease.get(lease)
     if (groups === undefined) this.#byLease.set(lease, new Set([group]))
     else groups.add(group)
   }
 
-  #unrelate(lease: number, group: Group): void {
+  #unrelate(lease: number, group: ConsumerGroup): void {
     const groups = this.#byLease.get(lease)
     groups?.delete(group)
     if (groups?.size === 0) this.#byLease.delete(lease)
@@ -332,10 +332,10 @@ function readGroupKey(reader: ByteReader): string {
 }
 
 /** Returns the topic of a group, whose key is `topic/group`. Only the topic may contain slashes. */
-function topicOf({ key }: Group): string {
+function topicOf({ key }: ConsumerGroup): string {
   return key.slice(0, key.lastIndexOf('/'))
 }
 
-function byKey(a: Group, b: Group): number {
+function byKey(a: ConsumerGroup, b: ConsumerGroup): number {
   return compareKeys(a.key, b.key)
 }

@@ -8,7 +8,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { RecordStore } from '../../../format/command/topic.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
-import { endOf, HEAD_BYTES, lowest, SEGMENT_BYTES, Segment } from './segment.ts'
+import { endOf, HEAD_BYTES, lowest, SEGMENT_BYTES, TopicSegment } from './segment.ts'
 
 const FIRST_BYTES = 512
 const CHUNK_BYTES = 50_000
@@ -29,9 +29,9 @@ export interface VisitedRecord {
  * kept.
  */
 export class RecordLog implements RecordStore {
-  #segments: Segment[] = []
+  #segments: TopicSegment[] = []
   #next = 0
-  /** The next offset at the last `chillLast`. */
+  /** The next offset at the last `evictLast`. */
   #nextAtSearch = 0
   #bytes = 0
   #count = 0
@@ -39,10 +39,10 @@ export class RecordLog implements RecordStore {
   /** The store that has taken segments; undefined before the first. */
   #store: ColdStore | undefined
   /** The cold segments that were loaded for readers, the oldest first. */
-  readonly #loaded: Segment[] = []
+  readonly #loaded: TopicSegment[] = []
   /** How many frozen copies may still read the segments, and the segments that were removed meanwhile. */
   #frozen = 0
-  readonly #removed: Segment[] = []
+  readonly #removed: TopicSegment[] = []
 
   get first(): number {
     const segment = this.#segments[0]
@@ -207,9 +207,9 @@ export class RecordLog implements RecordStore {
    * Moves segments to the cold store, the oldest first, until about `bytes` have left the memory. Returns how many have.
    * The last segment stays, because new records go there.
    */
-  chill(bytes: number, store: ColdStore): number {
+  evict(bytes: number, store: ColdStore): number {
     let moved = 0
-    for (let at = 0; at < this.#segments.length - 1 && moved < bytes; at++) moved += this.#segment(at).chill(store)
+    for (let at = 0; at < this.#segments.length - 1 && moved < bytes; at++) moved += this.#segment(at).evict(store)
     if (moved > 0) this.#store = store
     return moved
   }
@@ -218,8 +218,8 @@ export class RecordLog implements RecordStore {
    * Moves the last segment to the cold store, unless it has got a record since the last call: the next record loads it
    * again. Returns how many bytes have left the memory.
    */
-  chillLast(store: ColdStore): number {
-    const moved = this.#next === this.#nextAtSearch ? (this.#segments.at(-1)?.chill(store) ?? 0) : 0
+  evictLast(store: ColdStore): number {
+    const moved = this.#next === this.#nextAtSearch ? (this.#segments.at(-1)?.evict(store) ?? 0) : 0
     this.#nextAtSearch = this.#next
     if (moved > 0) this.#store = store
     return moved
@@ -247,7 +247,7 @@ export class RecordLog implements RecordStore {
     const isBeginning = chunk.u8() === 1
     const written = chunk.u53()
     let { last } = this
-    if (isBeginning) this.#segments.push(new Segment(Math.max(chunk.remaining, FIRST_BYTES)))
+    if (isBeginning) this.#segments.push(new TopicSegment(Math.max(chunk.remaining, FIRST_BYTES)))
     const segment = this.#segments.at(-1)
     if (segment === undefined || chunk.remaining === 0)
       throw malformed('a snapshot has the end of a segment of records without its beginning')
@@ -268,8 +268,8 @@ export class RecordLog implements RecordStore {
     segment.written = written
   }
 
-  #begin(bytes: number): Segment {
-    const segment = new Segment(Math.max(bytes, FIRST_BYTES))
+  #begin(bytes: number): TopicSegment {
+    const segment = new TopicSegment(Math.max(bytes, FIRST_BYTES))
     this.#segments.push(segment)
     return segment
   }
@@ -283,7 +283,7 @@ export class RecordLog implements RecordStore {
     }
     const before = this.#segments[at - 1]
     const joined = before !== undefined && before.size + bytes <= SEGMENT_BYTES / 2 ? before : undefined
-    const rewritten = new Segment(bytes + (joined?.size ?? 0))
+    const rewritten = new TopicSegment(bytes + (joined?.size ?? 0))
     for (const position of joined?.positions() ?? []) rewritten.copy(required(joined, 'a segment').record(position))
     for (const position of kept) rewritten.copy(segment.record(position))
     rewritten.written = rewritten.length
@@ -295,15 +295,15 @@ export class RecordLog implements RecordStore {
   }
 
   /** Returns a segment whose records are to be read. If it is cold, it takes the place of one that was loaded earlier. */
-  #open(index: number): Segment | undefined {
+  #open(index: number): TopicSegment | undefined {
     const segment = this.#segments[index]
     if (segment?.isCold !== true || this.#store === undefined) return segment
     if (!this.#loaded.includes(segment)) this.#loaded.push(segment)
-    if (this.#loaded.length > MOST_LOADED) this.#loaded.shift()?.chill(this.#store)
+    if (this.#loaded.length > MOST_LOADED) this.#loaded.shift()?.evict(this.#store)
     return segment
   }
 
-  #remove(segment: Segment): void {
+  #remove(segment: TopicSegment): void {
     if (this.#store === undefined) return
     if (this.#loaded.includes(segment)) this.#loaded.splice(this.#loaded.indexOf(segment), 1)
     if (this.#frozen > 0) this.#removed.push(segment)
@@ -315,14 +315,14 @@ export class RecordLog implements RecordStore {
     return lowest(this.#segments.length, (index) => this.#segment(index).lastOffset >= offset)
   }
 
-  #segment(index: number): Segment {
+  #segment(index: number): TopicSegment {
     return required(this.#segments[index], 'a segment')
   }
 }
 
 /** The records of a segment at one moment. Later records come after `length`. */
 interface FrozenSegment {
-  readonly segment: Segment
+  readonly segment: TopicSegment
   readonly start: number
   readonly length: number
   readonly written: number
@@ -347,7 +347,7 @@ function* chunksOf({ segment, start, length, written }: FrozenSegment): Generato
   }
 }
 
-function visited(segment: Segment, position: number): VisitedRecord {
+function visited(segment: TopicSegment, position: number): VisitedRecord {
   const reader = new ByteReader(segment.bytes, position + HEAD_BYTES)
   const key = reader.text()
   reader.blob()

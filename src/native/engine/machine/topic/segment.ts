@@ -29,7 +29,7 @@ interface Block extends BlockShape {
  * The bytes of a record never change, and a view of them stays valid even if the segment is replaced or leaves the
  * memory. Reading any record of a cold segment loads all of them.
  */
-export class Segment {
+export class TopicSegment {
   /** Where the first record of the segment that is kept begins. */
   start = 0
   length = 0
@@ -93,7 +93,7 @@ export class Segment {
   }
 
   /** Moves the segment to the cold store. Returns how many bytes have left the memory. */
-  chill(store: ColdStore): number {
+  evict(store: ColdStore): number {
     const bytes = this.#bytes
     if (bytes === undefined || this.length < LEAST_COLD_BYTES) return 0
     if (this.#block?.slotBytes !== this.length) {

@@ -23,7 +23,7 @@ import {
 import type { KnownPosition, TopicFollower, TopicView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
-import { Groups, type Moment } from './groups.ts'
+import { ConsumerGroups, type Moment } from './groups.ts'
 import { Partition } from './partition.ts'
 
 const VERSION = 1
@@ -76,7 +76,7 @@ export class TopicTable implements Table, TopicView {
   #sweepAt: LeaderMicros = 0
   readonly #services: ShardServices
   readonly #limits: MachineLimits
-  readonly #groups: Groups
+  readonly #groups: ConsumerGroups
   /** The partition to which the following sections of records belong. */
   #loading: Partition | undefined
   #lastSettings: TopicRules = EVERYTHING
@@ -84,7 +84,7 @@ export class TopicTable implements Table, TopicView {
   constructor(services: ShardServices, limits: MachineLimits = MACHINE_LIMITS) {
     this.#services = services
     this.#limits = limits
-    this.#groups = new Groups(services, limits)
+    this.#groups = new ConsumerGroups(services, limits)
   }
 
   get dueAt(): LeaderMicros {

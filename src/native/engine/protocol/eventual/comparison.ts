@@ -6,7 +6,7 @@ import { bytesOfItem, type EventualItem } from '../../../../contract/model/event
 import { rangeOf } from './digests.ts'
 import type { Change, Entry } from './entries.ts'
 import { type ListedEntry, type ListedItem, listed, type Wanted } from './message.ts'
-import type { Replica } from './replica.ts'
+import type { EventualReplica } from './replica.ts'
 
 export interface Differences {
   /** The changes that the other replica lacks. */
@@ -30,7 +30,7 @@ type Place = Pick<Entry, 'map' | 'key' | 'items'>
  * @param seen what the other replica has seen, at the latest when it made the list
  */
 export function compare(
-  replica: Replica,
+  replica: EventualReplica,
   ranges: readonly number[],
   theirs: readonly ListedEntry[],
   seen: VersionVector,
@@ -54,7 +54,11 @@ export function compare(
 }
 
 /** Like `compare`, for the listed keys alone. Leaves those for which there is no room to a later comparison. */
-export function compareHinted(replica: Replica, theirs: readonly ListedEntry[], seen: VersionVector): Differences {
+export function compareHinted(
+  replica: EventualReplica,
+  theirs: readonly ListedEntry[],
+  seen: VersionVector,
+): Differences {
   const found = new Findings(replica, seen)
   for (const { map, key, items } of theirs) {
     if (found.hasRoom) found.compare(replica.entries.get(map, key) ?? { map, key, items: [] }, items)
@@ -66,11 +70,11 @@ export function compareHinted(replica: Replica, theirs: readonly ListedEntry[], 
 class Findings {
   readonly changes: Change[] = []
   readonly wanted: Wanted[] = []
-  readonly #replica: Replica
+  readonly #replica: EventualReplica
   readonly #seen: VersionVector
   #bytes = 0
 
-  constructor(replica: Replica, seen: VersionVector) {
+  constructor(replica: EventualReplica, seen: VersionVector) {
     this.#replica = replica
     this.#seen = seen
   }
@@ -88,7 +92,7 @@ class Findings {
 }
 
 /** Returns the items that the other replica has asked for, as far as this one has them. */
-export function changeFor({ entries, seen }: Replica, { map, key, items, outdated }: Wanted): Change {
+export function changeFor({ entries, seen }: EventualReplica, { map, key, items, outdated }: Wanted): Change {
   const held = entries.get(map, key)?.items ?? []
   const find = finderOf(held, items.length + outdated.length)
   return {
@@ -100,7 +104,7 @@ export function changeFor({ entries, seen }: Replica, { map, key, items, outdate
 }
 
 function compareItems(
-  { seen: ownSeen }: Replica,
+  { seen: ownSeen }: EventualReplica,
   own: readonly EventualItem[],
   theirs: readonly ListedItem[],
   seen: VersionVector,

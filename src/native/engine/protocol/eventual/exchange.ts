@@ -19,7 +19,7 @@ import {
   type Wanted,
   writeMessage,
 } from './message.ts'
-import type { Replica } from './replica.ts'
+import type { EventualReplica } from './replica.ts'
 
 /** The pause between two comparisons with the same replica. */
 const COMPARE_EVERY_MS: Millis = 3000
@@ -78,7 +78,7 @@ export interface ExchangePorts {
 }
 
 export class Exchange {
-  readonly #replica: Replica
+  readonly #replica: EventualReplica
   readonly #ports: ExchangePorts
   readonly #hints: Hints
   readonly #peers = new Map<string, Peer>()
@@ -87,7 +87,7 @@ export class Exchange {
   #told: number
   #round = 0
 
-  constructor(replica: Replica, ports: ExchangePorts) {
+  constructor(replica: EventualReplica, ports: ExchangePorts) {
     this.#replica = replica
     this.#ports = ports
     this.#hints = new Hints((event, hints) => ports.hinted(event, hints))
@@ -126,7 +126,7 @@ export class Exchange {
     return earliest
   }
 
-  /** Lets the replica continue an earlier life; see `Replica.resume`. */
+  /** Lets the replica continue an earlier life; see `EventualReplica.resume`. */
   resume(life: number, now: Millis): void {
     this.flush(now)
     this.#told = this.#replica.resume(life)

@@ -7,7 +7,7 @@ import { type EventualItem, isDead, KIND, NO_BYTES, writeItem } from '../../../.
 import type { FoundEntry, Page, Selection } from '../../../../contract/model/eventual/page.ts'
 import { contestedItems } from './aging.ts'
 import { type Entry, isNewer, newestOf } from './entries.ts'
-import type { Replica } from './replica.ts'
+import type { EventualReplica } from './replica.ts'
 
 /** About how many bytes of a key one answer has. Separated nodes can together exceed the limits of a key. */
 const ENTRY_ROOM_BYTES: number = 6 * 2 ** 20
@@ -18,7 +18,12 @@ const CHARACTER_BYTES = 3
 const MOST_VISITED = 10_000
 
 /** Returns the parts of a key's value; none if the key has no value. */
-export function readItems({ entries }: Replica, map: string, key: string, isNewest: boolean): readonly EventualItem[] {
+export function readItems(
+  { entries }: EventualReplica,
+  map: string,
+  key: string,
+  isNewest: boolean,
+): readonly EventualItem[] {
   const entry = entries.get(map, key)
   return entry === undefined ? [] : withinRoom(partsOf(entry, isNewest), entry.bytes)
 }
@@ -29,7 +34,7 @@ export function readItems({ entries }: Replica, map: string, key: string, isNewe
  * @param room how many entries, and about how many bytes, the page may have; it has at least one entry if there is one
  */
 export function readPage(
-  replica: Replica,
+  replica: EventualReplica,
   { map, from, until, isNewest, isContested }: Selection,
   room: { readonly entries: number; readonly bytes: number },
 ): Page {
@@ -53,7 +58,7 @@ export function readPage(
 }
 
 /** The maps that have keys. In large maps, keys that were just deleted count, too, because counting takes time. */
-export function mapSizes({ entries }: Replica): readonly { readonly name: string; readonly keys: number }[] {
+export function mapSizes({ entries }: EventualReplica): readonly { readonly name: string; readonly keys: number }[] {
   const sizes = entries.maps.map((name) => {
     const all = entries.sizeOf(name)
     if (all > MOST_VISITED) return { name, keys: all }
@@ -65,7 +70,7 @@ export function mapSizes({ entries }: Replica): readonly { readonly name: string
 }
 
 /** Whether a replica has these changes, and all earlier ones of the same runs of replicas. */
-export function hasSeen({ seen }: Replica, after: readonly Dot[]): boolean {
+export function hasSeen({ seen }: EventualReplica, after: readonly Dot[]): boolean {
   return after.every((dot) => seen.covers(dot))
 }
 

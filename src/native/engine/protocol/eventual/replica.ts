@@ -23,7 +23,7 @@ import { PlainWrite } from './plain-write.ts'
  * Stores the state of a replica. The replica passes on each change immediately, and the journal must keep their order.
  */
 export interface Journal {
-  /** Stores encoded changes, for `Replica.replay`. The bytes are valid only during the call. */
+  /** Stores encoded changes, for `EventualReplica.replay`. The bytes are valid only during the call. */
   changed(changes: Uint8Array): void
   /** Notes that the replica has all changes of a life (one run of a replica) from one number to another. */
   seen(life: number, from: number, to: number): void
@@ -55,7 +55,7 @@ const LEFT_OUT = 1_000_000_007
 
 const NO_ENTRY: Present = { items: [], bytes: 0 }
 
-export class Replica {
+export class EventualReplica {
   #life: number
   readonly entries: Entries
   readonly seen: VersionVector = new VersionVector()

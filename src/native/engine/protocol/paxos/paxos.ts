@@ -13,10 +13,10 @@ import { type Acceptors, allAcceptors, hasLife } from './acceptors.ts'
 import { Collector } from './collector.ts'
 import { Listings, type ListRequest } from './listing.ts'
 import type { PaxosMessage } from './message.ts'
-import { Reads } from './reads.ts'
+import { RegisterReads } from './reads.ts'
 import { type ProposerPorts, REVIEW_MS, type RegisterRequest } from './request.ts'
 import { type Ballot, hasValue, isSameBallot, NO_BALLOT } from './state.ts'
-import { Writes } from './writes.ts'
+import { RegisterWrites } from './writes.ts'
 
 export interface PaxosPorts {
   readonly node: NodeId
@@ -43,8 +43,8 @@ export class Paxos implements ProposerPorts {
   /** The random number of this node as an acceptor; 0 while it is none. */
   life = 0
   readonly #ports: PaxosPorts
-  readonly #writes: Writes
-  readonly #reads: Reads
+  readonly #writes: RegisterWrites
+  readonly #reads: RegisterReads
   readonly #listings: Listings
   readonly #collector: Collector
   #scan: Scan | undefined
@@ -64,8 +64,8 @@ export class Paxos implements ProposerPorts {
     // Begin with a random id, so that an answer to an earlier start of this node is not taken for one to this start.
     this.#id = randomId(ports.random)
     this.registers = new Registers(ports.store)
-    this.#writes = new Writes(this)
-    this.#reads = new Reads(this, (request, at) => this.#writes.submit(request, at))
+    this.#writes = new RegisterWrites(this)
+    this.#reads = new RegisterReads(this, (request, at) => this.#writes.submit(request, at))
     this.#listings = new Listings(this)
     this.#collector = new Collector({
       registers: this.registers,

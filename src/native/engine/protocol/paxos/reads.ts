@@ -32,7 +32,7 @@ interface Read {
   isRetrying: boolean
 }
 
-export class Reads {
+export class RegisterReads {
   readonly #ports: ProposerPorts
   readonly #settle: (request: RegisterRequest, now: Millis) => void
   readonly #reads = new Map<number, Read>()

@@ -32,7 +32,7 @@ const LEASES_LIMIT = 65_536
 const LEASED_BYTES_LIMIT = 32 * 1024 * 1024
 const LONGEST_PAUSE_MS: Millis = 1000
 
-export class Writes {
+export class RegisterWrites {
   readonly #ports: ProposerPorts
   /** The registers that this proposer has changed lately, the last one last. */
   readonly #works = new Map<string, Work>()

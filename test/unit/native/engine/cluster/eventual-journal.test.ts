@@ -3,19 +3,19 @@ import { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { EventualStep } from '../../../../../src/contract/model/eventual/step.ts'
 import { LogJournal } from '../../../../../src/native/engine/cluster/eventual/log-journal.ts'
-import { NO_JOURNAL, Replica } from '../../../../../src/native/engine/protocol/eventual/replica.ts'
+import { EventualReplica, NO_JOURNAL } from '../../../../../src/native/engine/protocol/eventual/replica.ts'
 import { testSeeds } from '../../../../seeds.ts'
 import { received } from '../protocol/eventual/replicas.ts'
 import { MemoryLocalLog } from './memory-local-log.ts'
 
-function start(log: MemoryLocalLog, life: number): Replica {
+function start(log: MemoryLocalLog, life: number): EventualReplica {
   const journal = new LogJournal(log)
-  const replica = new Replica(life, journal)
+  const replica = new EventualReplica(life, journal)
   journal.load(replica, 0)
   return replica
 }
 
-function write(replica: Replica, key: string, step: EventualStep): Uint8Array {
+function write(replica: EventualReplica, key: string, step: EventualStep): Uint8Array {
   const { change } = replica.write(received({ map: 'map', key, context: [], steps: [step], shown: 0 }), {
     now: 0,
     wallTime: 1,
@@ -23,7 +23,7 @@ function write(replica: Replica, key: string, step: EventualStep): Uint8Array {
   return change.slice()
 }
 
-function stateOf({ entries, seen, aging }: Replica): unknown {
+function stateOf({ entries, seen, aging }: EventualReplica): unknown {
   const ranges: number[][] = []
   seen.visitRanges((...range) => void ranges.push(range))
   const items = Array.from(entries.from('map', ''), ({ key, items }) => [
@@ -46,7 +46,7 @@ testSeeds(
     for (const seed of seeds) {
       const random = new SeededRandom(seed)
       const log = new MemoryLocalLog()
-      const [replica, other] = [start(log, 1), new Replica(2, NO_JOURNAL)]
+      const [replica, other] = [start(log, 1), new EventualReplica(2, NO_JOURNAL)]
       const change = (times: number): void => {
         for (let left = times; left > 0; left--) {
           const key = random.below(30)
@@ -86,7 +86,7 @@ test('a snapshot lets other work run while it omits many keys', { tags: 'long' }
 test('a replica stores the changes before a malformed one, and starts again', () => {
   const log = new MemoryLocalLog()
   const frame = new ByteWriter()
-  frame.raw(write(new Replica(2, NO_JOURNAL), 'key', { type: 'newest', value: Uint8Array.of(1) }))
+  frame.raw(write(new EventualReplica(2, NO_JOURNAL), 'key', { type: 'newest', value: Uint8Array.of(1) }))
   frame.u32(1000)
   expect(() => start(log, 1).apply(frame.take(), 0)).toThrow('malformed')
   expect(start(log, 3).entries.sizeOf('map')).toBe(1)

@@ -6,7 +6,7 @@ import type { NodeId } from '../../../../../src/base/identity.ts'
 import type { EventualStep } from '../../../../../src/contract/model/eventual/step.ts'
 import { EventualMaps } from '../../../../../src/native/engine/cluster/eventual/eventual-maps.ts'
 import { LogJournal } from '../../../../../src/native/engine/cluster/eventual/log-journal.ts'
-import { Replica } from '../../../../../src/native/engine/protocol/eventual/replica.ts'
+import { EventualReplica } from '../../../../../src/native/engine/protocol/eventual/replica.ts'
 import { type EventualCall, readItems, writeEventualRequest } from '../../../../../src/native/format/wire/eventual.ts'
 import { REPLY } from '../../../../../src/native/format/wire/request.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
@@ -82,7 +82,7 @@ class Node {
   /** How many items the node would have after a restart. */
   get items(): number {
     const journal = new LogJournal(this.#log)
-    const replica = new Replica(2, journal)
+    const replica = new EventualReplica(2, journal)
     journal.load(replica, 0)
     return replica.entries.get('map', 'key')?.items.length ?? 0
   }

@@ -59,7 +59,7 @@ test.each([
   const shard = required(machine.shards.get(0), 'the shard')
   const apply = shard.apply.bind(shard)
   shard.apply = (entry, reply) => {
-    cluster.computers[at]?.standStill(role === 'leader' ? 100 : 300)
+    cluster.computers[at]?.spin(role === 'leader' ? 100 : 300)
     apply(entry, reply)
   }
   const { maps } = cluster.application(true)

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { NodeId } from '../../../../../src/base/identity.ts'
-import { Programs } from '../../../../../src/native/engine/cluster/program/programs.ts'
+import { ProgramRelay } from '../../../../../src/native/engine/cluster/program/programs.ts'
 import { Source } from '../../../../../src/native/engine/cluster/stream/source.ts'
 import { ITEM, programOf, writeFacts, writeHead } from '../../../../../src/native/format/wire/program.ts'
 import type { Request } from '../../../../../src/native/format/wire/request.ts'
@@ -11,7 +11,7 @@ const STREAM = 1
 
 /** A node with one program, whose frames and pauses the test controls. */
 class Node extends Source {
-  readonly programs: Programs
+  readonly programs: ProgramRelay
   readonly frames: Uint8Array[] = []
   readonly paused: (() => void)[] = []
   isFull = false
@@ -23,7 +23,7 @@ class Node extends Source {
   constructor(id: string) {
     super(false, () => true, [])
     const time = new EventQueue()
-    this.programs = new Programs({
+    this.programs = new ProgramRelay({
       time: { clock: time, scheduler: time },
       sendFrame: (_, frame) => !this.isFull && this.frames.push(frame) > 0,
       schedule: () => {},

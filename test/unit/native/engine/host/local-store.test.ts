@@ -6,7 +6,7 @@ import { LoggedStore } from '../../../../../src/native/engine/host/local-store.t
 import type { LogOptions } from '../../../../../src/native/engine/host/log/write-ahead-log.ts'
 import type { LogDevice } from '../../../../../src/native/engine/host/log-device.ts'
 import { SnapshotFiles } from '../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
-import { Replica } from '../../../../../src/native/engine/protocol/eventual/replica.ts'
+import { EventualReplica } from '../../../../../src/native/engine/protocol/eventual/replica.ts'
 import type { VirtualDisk } from '../../../../../src/testing/simulation/world/disk.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
 import { testSeeds } from '../../../../seeds.ts'
@@ -43,7 +43,7 @@ async function openStore(...given: Parameters<typeof openLocal>) {
 async function openMaps(disk: VirtualDisk, life: number) {
   const { local, settle } = await openLocal(disk, { group: LOCAL_GROUP.eventual, bytesBetween: 1 })
   const journal = new LogJournal(local)
-  const replica = new Replica(life, journal)
+  const replica = new EventualReplica(life, journal)
   journal.load(replica, 0)
   const set = (key: string, length: number): void => {
     const steps = [{ type: 'newest', value: new Uint8Array(length).fill(65) }] as const

@@ -10,7 +10,7 @@ const ROW_WORDS = 8
 const ROWS = [0, 7, 8, 500, 2047, 2048, 4095, 4096, 9000, 20_000]
 
 const step = fc.record({
-  what: fc.constantFrom('set', 'set', 'set', 'read', 'copy', 'clear', 'chill', 'fill disk'),
+  what: fc.constantFrom('set', 'set', 'set', 'read', 'copy', 'clear', 'evict', 'fill disk'),
   which: fc.nat(),
   row: fc.constantFrom(...ROWS),
   value: fc.integer(),
@@ -34,7 +34,7 @@ test('rows and their copies keep their own numbers, wherever their pages are', {
           rows.clear()
           model.clear()
         } else if (what === 'copy') all.push({ rows: rows.copy(), model: new Map(model) })
-        else if (what === 'chill') rows.chill(row * 20)
+        else if (what === 'evict') rows.evict(row * 20)
         else if (what === 'read') check({ rows, model }, row)
         else cold.isFull = value % 3 === 0
       }
@@ -51,12 +51,12 @@ test('a page that was only read leaves the memory again without a write to the d
   const cold = new MemoryCold()
   const rows = new Rows(4, cold)
   rows.setWord(10_000, 0, 7)
-  expect(rows.chill(Number.POSITIVE_INFINITY)).toBe(3 * SLAB_BYTES)
+  expect(rows.evict(Number.POSITIVE_INFINITY)).toBe(3 * SLAB_BYTES)
   expect(rows.word(10_000, 0)).toBe(7)
   cold.isFull = true
-  expect(rows.chill(Number.POSITIVE_INFINITY)).toBe(SLAB_BYTES)
+  expect(rows.evict(Number.POSITIVE_INFINITY)).toBe(SLAB_BYTES)
   rows.setWord(10_000, 0, 8)
-  expect(rows.chill(Number.POSITIVE_INFINITY)).toBe(0)
+  expect(rows.evict(Number.POSITIVE_INFINITY)).toBe(0)
   expect(rows.word(10_000, 0)).toBe(8)
 })
 
@@ -65,13 +65,13 @@ test('unchanged pages leave the memory while the disk is full, even if changed p
   const rows = new Rows(ROW_WORDS, cold)
   const firsts = Array.from({ length: 6 }, (_, page) => page * 2048)
   for (const row of firsts) rows.setWord(row, 0, 1)
-  rows.chill(Number.POSITIVE_INFINITY)
+  rows.evict(Number.POSITIVE_INFINITY)
   cold.isFull = true
   for (const [page, row] of firsts.entries()) {
     if (page % 2 === 0) rows.word(row, 0)
     else rows.setWord(row, 0, 2)
   }
-  expect(rows.chill(Number.POSITIVE_INFINITY)).toBe(3 * SLAB_BYTES)
+  expect(rows.evict(Number.POSITIVE_INFINITY)).toBe(3 * SLAB_BYTES)
   expect(firsts.map((row) => rows.word(row, 0))).toEqual([1, 2, 1, 2, 1, 2])
 })
 

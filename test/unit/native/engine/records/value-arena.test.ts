@@ -12,7 +12,7 @@ interface Stored {
 
 const length = fc.oneof(fc.nat(300), fc.constantFrom(0, 15, 16, 17, 256, 257, 16_383, 16_384, 16_385, 70_000))
 const step = fc.record({
-  type: fc.constantFrom('put' as const, 'put' as const, 'replace' as const, 'free' as const, 'chill' as const),
+  type: fc.constantFrom('put' as const, 'put' as const, 'replace' as const, 'free' as const, 'evict' as const),
   which: fc.nat(),
   length,
 })
@@ -42,7 +42,7 @@ describe('ValueArena', () => {
         steps.forEach((now, at) => {
           const value = new Uint8Array(now.length).fill(at + 1)
           const chosen = stored[now.which % Math.max(stored.length, 1)]
-          if (now.type === 'chill') arena.chill(1_000_000)
+          if (now.type === 'evict') arena.evict(1_000_000)
           else if (now.type === 'put' || chosen === undefined) stored.push({ address: arena.put(value), value })
           else if (now.type === 'replace') {
             if (arena.fits(chosen.address, chosen.value.length, value.length)) arena.write(chosen.address, value)
@@ -100,7 +100,7 @@ describe('ValueArena', () => {
     const filled = (at: number): Uint8Array => new Uint8Array(250).fill(at)
     const addresses = Array.from({ length: 5000 }, (_, at) => arena.put(filled(at)))
     const full = arena.size
-    expect(arena.chill(full)).toBe(full)
+    expect(arena.evict(full)).toBe(full)
     expect(arena.size).toBe(0)
     expect(addresses.every((address, at) => Buffer.compare(arena.view(address, 250), filled(at)) === 0)).toBe(true)
     const blocks = cold.blocks.size
@@ -130,11 +130,11 @@ describe('ValueArena', () => {
         expect([head, ...others].map((one) => arena.beginsWith(address, spanOf(one)))).toEqual([true, false, false])
       }
     }
-    arena.chill(Number.POSITIVE_INFINITY)
+    arena.evict(Number.POSITIVE_INFINITY)
     expect(arena.size).toBeLessThan(1000 * 20)
     expectHeads()
     expect(get).toHaveBeenCalledTimes(1)
-    arena.chill(Number.POSITIVE_INFINITY, true)
+    arena.evict(Number.POSITIVE_INFINITY, true)
     expect(arena.size).toBe(0)
     expectHeads()
   })
@@ -150,7 +150,7 @@ describe('ValueArena', () => {
       return { address, head }
     })
     for (const { address } of stored.filter((_, at) => at % 5 === 0)) arena.free(address)
-    arena.chill(Number.POSITIVE_INFINITY)
+    arena.evict(Number.POSITIVE_INFINITY)
     expect(arena.size).toBeLessThan(3000 * 5)
     const kept = stored.filter((_, at) => at % 5 !== 0)
     const spans = kept.map(({ address, head }) => arena.head(address, head.length, spanOf(head)))
@@ -162,7 +162,7 @@ describe('ValueArena', () => {
   test('a reader that passes the values on the disk does not change a value that somebody else has read', () => {
     const arena = new ValueArena(new MemoryCold())
     const [first = 0, second = 0] = [1, 2].map((byte) => arena.put(new Uint8Array(250).fill(byte)))
-    arena.chill(Number.POSITIVE_INFINITY)
+    arena.evict(Number.POSITIVE_INFINITY)
     const buffer = new Uint8Array(1024)
     expect(arena.pass(first, buffer)[0]).toBe(1)
     const view = arena.view(first, 250)
@@ -174,7 +174,7 @@ describe('ValueArena', () => {
     const arena = new ValueArena(new MemoryCold())
     const roundTrip = (byte: number): readonly [Address, number | undefined] => {
       const address = arena.put(new Uint8Array(20_000).fill(byte))
-      arena.chill(20_000)
+      arena.evict(20_000)
       const [first] = arena.view(address, 20_000)
       arena.free(address)
       return [address, first]
@@ -187,7 +187,7 @@ describe('ValueArena', () => {
     const arena = new ValueArena(new MemoryCold())
     for (let round = 0; round < 2; round++) {
       for (let at = 0; at < 1001; at++) arena.put(new Uint8Array(8000))
-      arena.chill(Number.POSITIVE_INFINITY)
+      arena.evict(Number.POSITIVE_INFINITY)
     }
     expect(arena.size).toBe(0)
   })
@@ -195,9 +195,9 @@ describe('ValueArena', () => {
   test('the last value that was read from the disk counts as memory, until it is freed or memory is needed', () => {
     const arena = new ValueArena(new MemoryCold())
     const address = arena.put(new Uint8Array(100_000))
-    arena.chill(Number.POSITIVE_INFINITY)
+    arena.evict(Number.POSITIVE_INFINITY)
     arena.view(address, 100_000)
-    expect([arena.size, arena.chill(1), arena.size]).toEqual([100_000, 100_000, 0])
+    expect([arena.size, arena.evict(1), arena.size]).toEqual([100_000, 100_000, 0])
     arena.view(address, 100_000)
     arena.free(address)
     expect(arena.size).toBe(0)
@@ -211,9 +211,9 @@ describe('ValueArena', () => {
       const arena = new ValueArena(new MemoryCold())
       const rest = spanOf(new Uint8Array(64))
       for (let at = 0; at < count; at++) arena.putWithHead(spanOf(new Uint8Array(64).fill(at)), rest)
-      arena.chill(Number.POSITIVE_INFINITY)
+      arena.evict(Number.POSITIVE_INFINITY)
       counter.reads = 0
-      while (arena.size > 0) arena.chill(1, true)
+      while (arena.size > 0) arena.evict(1, true)
       return counter.reads / count
     }
     expect(readsPerValue(80_000)).toBeLessThan(1.5 * readsPerValue(20_000))
@@ -225,8 +225,8 @@ describe('ValueArena', () => {
     vi.spyOn(cold, 'put').mockImplementation((bytes) => (bytes.length > 30_000 ? undefined : put(bytes)))
     const arena = new ValueArena(cold)
     for (const length of [40_000, 20_000]) arena.put(new Uint8Array(length))
-    arena.chill(20_000)
-    arena.chill(20_000)
+    arena.evict(20_000)
+    arena.evict(20_000)
     expect(arena.size).toBe(40_000)
   })
 
@@ -236,11 +236,11 @@ describe('ValueArena', () => {
     const values = Array.from({ length: 4 }, () => arena.put(new Uint8Array(20_000)))
     const inMemory = () => values.map((address) => arena.fits(address, 20_000, 20_000))
     cold.isFull = true
-    expect(arena.chill(20_000)).toBe(0)
+    expect(arena.evict(20_000)).toBe(0)
     cold.isFull = false
     arena.view(values[0] ?? 0, 20_000)
     arena.view(values[2] ?? 0, 20_000)
-    expect(arena.chill(40_000)).toBe(40_000)
+    expect(arena.evict(40_000)).toBe(40_000)
     expect(inMemory()).toEqual([true, false, true, false])
   })
 })

@@ -242,7 +242,7 @@ describe('a virtual disk', () => {
           'DISK_FAILED',
         ),
       ).toBe(true)
-      if (seed % 2 === 0) again.mend()
+      if (seed % 2 === 0) again.repair()
       else found.write(4096, filled(4096, 3))
       expect(found.read(4096, 4096).length).toBe(4096)
     }
@@ -260,10 +260,10 @@ describe('a virtual disk', () => {
     }
     let now = 0
     let syncMs = 1
-    const standStill = (forMs: Millis): void => {
+    const spin = (forMs: Millis): void => {
       now += forMs
     }
-    const time = { clock: { now: () => now, wallTime: () => now }, scheduler, syncMillis: () => syncMs, standStill }
+    const time = { clock: { now: () => now, wallTime: () => now }, scheduler, syncMillis: () => syncMs, spin }
     const disk = new VirtualDisk({ random: new SeededRandom(1), time })
     disk.open('a', 8 * 4096)
     const file = disk.openAppended('a')

@@ -78,8 +78,8 @@ describe('a computer', () => {
     const computer = new Computer(queue, 'c')
     const seen: (string | number)[] = []
     computer.at(1, () => {
-      computer.standStill(4)
-      computer.standStill(1)
+      computer.spin(4)
+      computer.spin(1)
       seen.push('stood until', computer.now())
       cancelled.cancel()
       computer.defer(() => seen.push('deferred', queue.now()))

@@ -79,7 +79,7 @@ describe('a stream', () => {
       a.computer.defer(() => {
         for (const number of [first, first + 1]) {
           a.port.send(B, Uint8Array.of(number))
-          a.computer.standStill(100)
+          a.computer.spin(100)
         }
       })
     }

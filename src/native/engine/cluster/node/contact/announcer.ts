@@ -18,7 +18,7 @@ import type { Leaders, Led } from './leaders.ts'
 import type { Readiness } from './readiness.ts'
 import type { Transport } from './transport.ts'
 
-interface LeadershipParts {
+interface AnnouncerParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
@@ -29,10 +29,10 @@ interface LeadershipParts {
 /** How long after a new connection each review repeats the announcement, and how often it is repeated later. */
 const REPEAT_MS: Millis = 10_000
 
-export class Leadership implements NodePart {
+export class Announcer implements NodePart {
   readonly frames: readonly number[] = [FRAME.leaders]
   readonly #context: NodeContext
-  readonly #parts: LeadershipParts
+  readonly #parts: AnnouncerParts
   /** The terms that were announced, of the groups that this node has led. */
   readonly #announced = new Map<GroupId, Term>()
   /** When the last node was connected. */
@@ -41,7 +41,7 @@ export class Leadership implements NodePart {
   /** Whether this node has ever had all data that it should have. Replicas that it gets later do not change this. */
   #hasArrived = false
 
-  constructor(context: NodeContext, parts: LeadershipParts) {
+  constructor(context: NodeContext, parts: AnnouncerParts) {
     this.#context = context
     this.#parts = parts
   }

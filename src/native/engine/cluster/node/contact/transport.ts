@@ -33,7 +33,7 @@ interface Peer {
   /** See `isTrustedBy`. */
   hasTrusted: boolean
   /** Flow control of requests and replies; undefined for an earlier version, which confirms none. */
-  window: Window | undefined
+  window: SendWindow | undefined
   /** Bytes of requests and replies that were handled since the last confirmation. */
   handledBytes: number
   /** Requests and data of programs that came before this node trusted the peer. The peer does not repeat them. */
@@ -140,7 +140,7 @@ export class Transport implements NodePart {
     const peer = this.#peers.get(node)
     if (peer === undefined) return
     peer.isTrusted = true
-    if (isCurrent) peer.window = new Window((frame) => this.sendFrame(node, frame), this.#windowBytes)
+    if (isCurrent) peer.window = new SendWindow((frame) => this.sendFrame(node, frame), this.#windowBytes)
     for (const part of this.#context.parts) part.trusted?.(node, isCurrent)
     for (const frame of peer.early.splice(0)) this.received(node, frame)
   }
@@ -315,7 +315,7 @@ const WINDOW_BYTES: number = 2 * 2 ** 20
 const WAITING_BYTES = 32 * 2 ** 20
 
 /** Limits the unconfirmed bytes of requests and replies to a peer, so that Raft's messages need not wait for them. */
-export class Window {
+export class SendWindow {
   readonly #send: (frame: Uint8Array) => boolean
   readonly #bytes: number
   #underWay = 0

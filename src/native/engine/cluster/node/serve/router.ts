@@ -21,7 +21,7 @@ import {
 import { READS } from '../../group/reads.ts'
 import type { Members } from '../../member/members.ts'
 import { isRemovalOf, type MemberRequest, readMemberRequest } from '../../member/request.ts'
-import { Programs } from '../../program/programs.ts'
+import { ProgramRelay } from '../../program/programs.ts'
 import { Collectors } from '../../stream/collectors.ts'
 import { Forwards } from '../../stream/forwards.ts'
 import { LEFT, LOADING, leaderHint, refusal, unknownOperation } from '../../stream/refusal.ts'
@@ -48,12 +48,12 @@ interface RouterParts extends NodeView {
   readonly inspection: Inspection
 }
 
-export class Router implements NodePart {
+export class NodeRouter implements NodePart {
   readonly frames: readonly number[] = [FRAME.requests, FRAME.replies, FRAME.epoch, FRAME.programs]
   readonly #ports: PartPorts
   readonly #parts: RouterParts
   readonly #forwards: Forwards
-  readonly #programs: Programs
+  readonly #programs: ProgramRelay
   readonly #collectors = new Collectors(() => this.#sendTopology())
   readonly #dirty: Source[]
   readonly #peers = new Map<NodeId, Source>()
@@ -71,7 +71,7 @@ export class Router implements NodePart {
     this.#forwards = parts.requests.forwards
     this.#dirty = parts.requests.dirty
     const sendFrame = (to: NodeId, frame: Uint8Array): boolean => parts.transport.sendForApplications(to, frame)
-    this.#programs = new Programs({ ...ports, time: ports, sendFrame })
+    this.#programs = new ProgramRelay({ ...ports, time: ports, sendFrame })
   }
 
   /** Serves an application until its channel closes. */

@@ -27,7 +27,7 @@ export function statusOf(view: NodeView): ClusterStatus {
     cluster: settings.cluster,
     answeredBy: settings.node,
     level: groups.level,
-    mendedPieces: groups.mendedPieces,
+    mendedPieces: groups.repairedPieces,
     members,
     membersVersion: groups.memberList.version,
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),

@@ -2,7 +2,7 @@
 
 import { needsMemory } from '../../../../format/command/admission.ts'
 import { INTERVAL_COMMAND } from '../../../../format/command/interval.ts'
-import type { Relieve } from '../../group/eviction.ts'
+import type { Evict } from '../../group/eviction.ts'
 
 export interface MemoryUse {
   /** Resident memory, as the operating system counts it. */
@@ -26,7 +26,7 @@ const COLD_KEYS = 1 / 16
 /** The same for the copies of moves, which are refused. It is less than `COLD_KEYS`, so the disk takes data first. */
 const NO_MOVES = 1 / 32
 /** The part of the limit that must become free before writes are accepted again. This prevents rapid switching. */
-const RELIEF = 1 / 50
+const HYSTERESIS = 1 / 50
 /** The part of the limit by which memory may grow although buffers were freed: large ones do not fit where small ones were. */
 const USUAL_GROWTH = 1 / 16
 /** Values leave this part of the limit free, so that the heap can grow. */
@@ -35,7 +35,7 @@ const HEAP_GROWTH = RESERVE + COLD_VALUES
 export class MemoryBudget {
   readonly limitBytes: number
   /** Set by a node that can move data to its disk. */
-  relieve: Relieve | undefined
+  evict: Evict | undefined
   /** The memory of data that was deleted or has moved to the disk, which new data uses first. It does not count as used. */
   spare: { readonly size: number } = { size: 0 }
   /** The memory above which the node refuses writes. */
@@ -109,12 +109,12 @@ export class MemoryBudget {
   }
 
   /** Notes that so many bytes have moved to the disk. Measurements show that only after V8 has freed their buffers. */
-  relieved(bytes: number): void {
+  evicted(bytes: number): void {
     this.#judge(this.#used - bytes)
   }
 
   #judge(used: number): void {
     this.#used = used
-    this.#isFull = used > (this.#isFull ? this.#most - this.limitBytes * RELIEF : this.#most)
+    this.#isFull = used > (this.#isFull ? this.#most - this.limitBytes * HYSTERESIS : this.#most)
   }
 }

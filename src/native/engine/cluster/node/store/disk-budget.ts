@@ -30,7 +30,7 @@ interface DiskParts {
 /** The room for writes that are under way when the disk becomes full, as a part of the reserve's base. */
 const MARGIN = 1 / 2
 /** The room that must become free before writes are accepted again, likewise. This prevents rapid switching. */
-const RELIEF = 1 / 4
+const HYSTERESIS = 1 / 4
 /** A written byte takes room in the log and in a snapshot. The node measures again when half of the room may be gone. */
 const COST_OF_BYTE = 4
 /** The reserve holds at most this many times its base for snapshots: 256 MiB. Further room is only counted. */
@@ -167,7 +167,7 @@ export class DiskBudget {
     this.#allowance = Math.max(spareBytes / COST_OF_BYTE, reserve.baseBytes / 32)
     this.#measuredUntil = log.loggedBytes + this.#allowance
     reserve.leave(spareBytes)
-    this.#judge(spareBytes - (this.#context.isDiskFull ? RELIEF * reserve.baseBytes : 0), log.isBlocked)
+    this.#judge(spareBytes - (this.#context.isDiskFull ? HYSTERESIS * reserve.baseBytes : 0), log.isBlocked)
     meters?.diskMeasured(Math.max(0, spareBytes), this.#context.isDiskFull)
     return { ...footprint, neededBytes, roomBytes: this.#roomBytes, spareBytes }
   }
@@ -180,7 +180,7 @@ export class DiskBudget {
     if (!isFull && clock.now() - this.#bornAt < YOUTH_MS) return
     this.#context.isDiskFull = isFull
     if (isFull) images?.clear()
-    const lackingBytes = RELIEF * this.#baseBytes + Math.max(0, -spareBytes)
+    const lackingBytes = HYSTERESIS * this.#baseBytes + Math.max(0, -spareBytes)
     observe(isFull ? { type: 'disk-full', lackingBytes } : { type: 'disk-back' })
     // The review tells the peers.
     this.#context.reviewAfter(0)

@@ -5,14 +5,14 @@ import type { NodeId } from '../../../../../base/identity.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { readGroupMessage } from '../../../wire/envelope.ts'
 import type { Groups } from '../../group/groups.ts'
-import type { Leadership } from '../contact/announcer.ts'
+import type { Announcer } from '../contact/announcer.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import type { DiskBudget } from './disk-budget.ts'
 
 interface ReplicaParts {
   readonly groups: Groups
   readonly disk: DiskBudget
-  readonly leadership: Leadership
+  readonly announcer: Announcer
 }
 
 export class Replicas implements NodePart {
@@ -37,7 +37,7 @@ export class Replicas implements NodePart {
   trusted(node: NodeId): void {
     this.#context.isTopologyStale = true
     this.#parts.groups.submit({ type: 'reachable', node })
-    this.#parts.leadership.rebalance()
+    this.#parts.announcer.rebalance()
   }
 
   silent(node: NodeId): void {

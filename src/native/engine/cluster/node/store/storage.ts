@@ -62,7 +62,7 @@ export class NodeStorage implements NodePart {
       mayLead: (group, node, term) => groups.get(group)?.core.mayLead(node, term) ?? false,
       paceOf: (group, to) => snapshotPace(groups.pace, groups.get(group), to),
       submit: (group, request) => groups.get(group)?.submit(request),
-      mend: (group, piece, done) => mend(groups.get(group), piece, done),
+      repair: (group, piece, done) => repair(groups.get(group), piece, done),
     })
   }
 
@@ -113,8 +113,8 @@ function snapshotPace(pace: MovePace, group: Group | undefined, to: NodeId): Sna
   return { pace, owed: () => (pace.rules.isPaused ? 0 : 2 * core.bytes(begun, core.last.index)) }
 }
 
-function mend(group: Group | undefined, piece: Piece, done: () => void): void {
-  for (const shard of group?.machine.shards.keys() ?? []) if (group?.shard(shard)?.mend(piece, done)) return
+function repair(group: Group | undefined, piece: Piece, done: () => void): void {
+  for (const shard of group?.machine.shards.keys() ?? []) if (group?.shard(shard)?.repair(piece, done)) return
   // No shard has the piece, so an entry after the snapshot has deleted it.
   done()
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
 import { Copies } from '../../../../../../src/native/engine/cluster/group/copies.ts'
-import { STANDSTILL_MS, Standstill } from '../../../../../../src/native/engine/cluster/group/write-pause.ts'
+import { WRITE_PAUSE_MS, WritePause } from '../../../../../../src/native/engine/cluster/group/write-pause.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../../../../../src/native/format/wire/copy.ts'
 import { Computer } from '../../../../../../src/testing/simulation/world/computer.ts'
@@ -12,7 +12,7 @@ import { apply, contents, setting } from '../../machine/operations.ts'
 function makeShard() {
   const queue = new EventQueue()
   const computer = new Computer(queue, 'node')
-  const standstill = new Standstill({ clock: computer, scheduler: computer, touch: () => {} })
+  const writePause = new WritePause({ clock: computer, scheduler: computer, touch: () => {} })
   const machine = new Shard()
   const log = { applied: 1, last: 2 }
   apply(machine, 1, setting('a', 1))
@@ -21,12 +21,12 @@ function makeShard() {
     scheduler: computer,
     machine,
     shards: { shard: 3 },
-    standStill: () => {
-      standstill.begin(0)
+    pause: () => {
+      writePause.begin(0)
       return log.last
     },
-    isStandingStill: () => standstill.has(0),
-    release: () => standstill.end(0),
+    isPaused: () => writePause.has(0),
+    release: () => writePause.end(0),
     applied: () => log.applied,
   })
   const answers: number[] = []
@@ -44,19 +44,19 @@ function makeShard() {
     const end = queue.now() + ms
     while (queue.step(end));
   }
-  return { machine, log, copies, standstill, answers, ask, pass, read: () => bytes }
+  return { machine, log, copies, writePause, answers, ask, pass, read: () => bytes }
 }
 
 test('for a backup, the leader copies its shard after it has executed its log, and later writes do not change the copy', () => {
-  const { machine, log, copies, standstill, answers, ask, read } = makeShard()
+  const { machine, log, copies, writePause, answers, ask, read } = makeShard()
   ask('begin')
-  expect([answers, standstill.keeps(1, new Uint8Array(1))]).toEqual([[], true])
+  expect([answers, writePause.keeps(1, new Uint8Array(1))]).toEqual([[], true])
   apply(machine, 2, setting('b', 2))
   const expected = contents(machine)
   log.applied = 2
   copies.advance()
   ask('confirm')
-  expect([answers, standstill.hasReleased]).toEqual([[COPY_ANSWER.done, COPY_ANSWER.done], true])
+  expect([answers, writePause.hasReleased]).toEqual([[COPY_ANSWER.done, COPY_ANSWER.done], true])
   apply(machine, 3, setting('c', 3))
   ask('read')
   const restored = new Shard()
@@ -71,7 +71,7 @@ test('a shard refuses to confirm its copy for a backup if it has accepted writes
   const { log, answers, ask, pass } = makeShard()
   log.applied = 2
   ask('begin')
-  pass(STANDSTILL_MS + 1)
+  pass(WRITE_PAUSE_MS + 1)
   ask('confirm')
   ask('begin', 0, 8)
   ask('confirm')

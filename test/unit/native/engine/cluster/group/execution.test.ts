@@ -33,11 +33,11 @@ test.each([
 )
 
 test.for([
-  { keys: 'on the disk', chilledBytes: Number.POSITIVE_INFINITY, executed: 1 },
-  { keys: 'in memory', chilledBytes: 0, executed: 3 },
+  { keys: 'on the disk', evictedBytes: Number.POSITIVE_INFINITY, executed: 1 },
+  { keys: 'in memory', evictedBytes: 0, executed: 3 },
 ])(
   'once its node has waited long for the disk, a follower executes $executed of 3 entries with keys $keys',
-  async ({ chilledBytes, executed }) => {
+  async ({ evictedBytes, executed }) => {
     const cold = new MemoryCold()
     const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { cold })
     const { maps } = cluster.application(true)
@@ -48,7 +48,7 @@ test.for([
       .map(({ groups }) => groups.get(1 as GroupId))
       .find((group) => group?.isLeader === false)
     if (follower === undefined) throw new Error('the group has a follower')
-    follower.machine.chill(chilledBytes)
+    follower.machine.evict(evictedBytes)
     cold.patience = -1
     const before = follower.applied.index
     for (let at = 0; follower.core.commit < before + 3; at++) {

@@ -16,7 +16,7 @@ const QUERY = Uint8Array.of(9)
 let queue: EventQueue
 let asked: { readonly to: NodeId; readonly question: Question }[]
 let stored: Uint8Array[]
-let mendedFrom: NodeId[]
+let repairedFrom: NodeId[]
 let repair: PieceRepair
 
 beforeEach(() => {
@@ -24,7 +24,7 @@ beforeEach(() => {
   const computer = new Computer(queue, 'n1')
   asked = []
   stored = []
-  mendedFrom = []
+  repairedFrom = []
   repair = new PieceRepair({
     clock: computer,
     scheduler: computer,
@@ -37,7 +37,7 @@ beforeEach(() => {
     },
     peers: () => ['n2', 'n3'] as NodeId[],
     ask: (to, question) => asked.push({ to, question }),
-    mended: (from) => mendedFrom.push(from),
+    repaired: (from) => repairedFrom.push(from),
   })
 })
 
@@ -55,7 +55,7 @@ function answer(at: number, bytes: Uint8Array | undefined): void {
 function reading(readers = 1): () => number {
   let calls = 0
   for (let at = 0; at < readers; at++) {
-    repair.mend(PIECE, QUERY, () => {
+    repair.repair(PIECE, QUERY, () => {
       calls++
     })
   }
@@ -68,7 +68,7 @@ describe('a damaged piece of a payload', () => {
     expect(asked.map(({ to, question }) => [to, question.query])).toEqual([['n2', QUERY]])
     expect(done()).toBe(0)
     answer(0, CONTENT)
-    expect([done(), mendedFrom, stored]).toEqual([3, ['n2'], [CONTENT]])
+    expect([done(), repairedFrom, stored]).toEqual([3, ['n2'], [CONTENT]])
     // The search is over: a late answer changes nothing, and the next reader starts another.
     answer(0, CONTENT)
     reading()
@@ -79,11 +79,11 @@ describe('a damaged piece of a payload', () => {
     const done = reading()
     answer(0, undefined)
     answer(1, CONTENT)
-    expect([done(), mendedFrom]).toEqual([1, ['n3']])
+    expect([done(), repairedFrom]).toEqual([1, ['n3']])
     reading()
     answer(2, Uint8Array.of(1, 2, 4))
     answer(3, CONTENT)
-    expect([asked.length, mendedFrom]).toEqual([4, ['n3', 'n3']])
+    expect([asked.length, repairedFrom]).toEqual([4, ['n3', 'n3']])
   })
 
   test('if another replica refuses to send a piece of a payload, or does not reply for two seconds, the piece is requested from the next replica', () => {
@@ -101,14 +101,14 @@ describe('a damaged piece of a payload', () => {
     const done = reading(2)
     answer(0, undefined)
     answer(1, undefined)
-    expect([done(), mendedFrom, stored]).toEqual([2, [], []])
+    expect([done(), repairedFrom, stored]).toEqual([2, [], []])
   })
 })
 
 test('after a replica was silent, a reader asks it last, and a snapshot leaves it out for 30 s', () => {
   const askedBy = (isHurried: boolean): NodeId[] => {
     asked = []
-    repair.mend(PIECE, QUERY, () => {}, isHurried)
+    repair.repair(PIECE, QUERY, () => {}, isHurried)
     for (let at = 0; at < asked.length; at++) answer(at, undefined)
     return asked.map(({ to }) => to)
   }

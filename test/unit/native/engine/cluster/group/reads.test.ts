@@ -54,7 +54,7 @@ async function waitingRead(read: 'linearizable' | 'local') {
   for (let at = 0; at < 100; at++) set(`cold${at}`, 1)
   await cluster.run(3000)
   const group = cluster.nodes[0]?.groups.get(1 as GroupId) as Group
-  group.machine.chill(Number.POSITIVE_INFINITY)
+  group.machine.evict(Number.POSITIVE_INFINITY)
   set('hot', 2)
   await cluster.run(100)
   get('cold0')

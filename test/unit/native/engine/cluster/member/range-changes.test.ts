@@ -27,8 +27,8 @@ test('a further shard is refused before the shard map becomes too large for the 
     observe: () => undefined,
     isAlive: () => true,
     leaderOf: () => node,
-    towardsMeta: () => undefined,
-    tell: () => undefined,
+    leaders: { towardsMeta: () => undefined },
+    requests: { tell: () => undefined },
   })
   const leading = { meta: {} as Group, shardMap }
   const full = expect.objectContaining({ code: 'FULL' })

@@ -55,7 +55,7 @@ class Transfer {
   /** A node that may not lead any more, as the late peer knows. */
   deposed: NodeId | undefined
   /** Repairs a piece that a sender cannot read. */
-  mend = (_: Piece, done: () => void): void => done()
+  repair = (_: Piece, done: () => void): void => done()
   /** How many frames the network holds before it refuses more. */
   mostUnderWay = Number.POSITIVE_INFINITY
 
@@ -115,7 +115,7 @@ class Transfer {
     const ports = { store, machine: () => machine, mayLead, sendFrame, submit, damaged, guard }
     this.#exchanges.set(
       node,
-      new SnapshotExchange({ ...ports, paceOf: () => undefined, mend: (_, piece, done) => this.mend(piece, done) }),
+      new SnapshotExchange({ ...ports, paceOf: () => undefined, repair: (_, piece, done) => this.repair(piece, done) }),
     )
   }
 }
@@ -272,7 +272,7 @@ describe('a snapshot whose sender cannot read a piece', () => {
     pieces.delete(2)
     const transfer = new Transfer(new Map([[LEADER, shard]]))
     const repairs: { readonly piece: Piece; readonly done: () => void }[] = []
-    transfer.mend = (piece, done) => void repairs.push({ piece, done })
+    transfer.repair = (piece, done) => void repairs.push({ piece, done })
     transfer.send(LEADER)
     transfer.carry()
     const [repair] = repairs

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { spanOf } from '../../../../../../src/base/binary/span.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
-import { newRelief } from '../../../../../../src/native/engine/cluster/group/eviction.ts'
+import { newEvictor } from '../../../../../../src/native/engine/cluster/group/eviction.ts'
 import { Memtable } from '../../../../../../src/native/engine/machine/key-value/memtable.ts'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { keyOf } from '../../../../../../src/native/engine/records/key.ts'
@@ -18,7 +18,7 @@ test('when a shard with many maps is asked to move a number of bytes to the disk
   const setIn = (at: number): Uint8Array =>
     command(COMMAND.set, (writer) => encodeSet(writer, { map: `m${at}`, key: 'k', value }))
   apply(shard, 1, ...Array.from({ length: 200 }, (_, at) => setIn(at)))
-  const moved = Array.from({ length: 10 }, () => shard.chill(10_000)).reduce((sum, bytes) => sum + bytes)
+  const moved = Array.from({ length: 10 }, () => shard.evict(10_000)).reduce((sum, bytes) => sum + bytes)
   expect(moved).toBeGreaterThan(90_000)
   expect(moved).toBeLessThan(110_000)
 })
@@ -39,15 +39,15 @@ test('the keys of a shard stay in memory while another shard has values that can
       ),
     )
   fill(idle, 1000)
-  idle.chill(Number.POSITIVE_INFINITY)
+  idle.evict(Number.POSITIVE_INFINITY)
   fill(busy, 5000)
-  const relieve = newRelief(() => [idle, busy])
-  for (let round = 0; round < 5; round++) expect(relieve(100_000)).toBeGreaterThanOrEqual(100_000)
+  const evict = newEvictor(() => [idle, busy])
+  for (let round = 0; round < 5; round++) expect(evict(100_000)).toBeGreaterThanOrEqual(100_000)
   // Keys stay if only values are asked for.
-  expect(relieve(10_000_000, 0)).toBeGreaterThan(0)
-  const keyBytes = (shard: Shard): number => shard.chill(Number.POSITIVE_INFINITY, true)
+  expect(evict(10_000_000, 0)).toBeGreaterThan(0)
+  const keyBytes = (shard: Shard): number => shard.evict(Number.POSITIVE_INFINITY, true)
   expect(keyBytes(idle)).toBeGreaterThan(2000)
-  relieve(10_000_000)
+  evict(10_000_000)
   expect(keyBytes(busy)).toBe(0)
 })
 
@@ -63,7 +63,7 @@ test('after keys were overwritten in random order, a reader of neighbouring keys
     const at = revision <= keys ? revision - 1 : random.below(keys)
     contents[at] = revision
     table.set(keyOf(Buffer.from(`k${100_000 + at}`), HASH), spanOf(new Uint8Array(256).fill(revision)), revision)
-    if (revision % 500 === 0) table.chill(table.valueBytes - memoryBytes)
+    if (revision % 500 === 0) table.evict(table.valueBytes - memoryBytes)
   }
   const get = vi.spyOn(cold, 'get')
   const next = table.freeze(4 * keys).cursor()
@@ -86,14 +86,14 @@ test('the slabs that take new values of a large map leave the memory last, after
   const set = (at: number, revision: number): void =>
     table.set(keyOf(Buffer.from(`k${100_000 + at}`), HASH), spanOf(new Uint8Array(1000)), revision)
   for (let at = 0; at < 10_000; at++) set(at, 1 + at)
-  table.chill(Number.POSITIVE_INFINITY)
+  table.evict(Number.POSITIVE_INFINITY)
   for (let at = 0; at < 10_000; at += 200) set(at, 20_000 + at)
-  table.chill(Number.POSITIVE_INFINITY)
+  table.evict(Number.POSITIVE_INFINITY)
   const withKeys = table.valueBytes
   expect(withKeys).toBeGreaterThan(4 * 60_000)
-  table.chill(10_000, true)
+  table.evict(10_000, true)
   expect(withKeys - table.valueBytes).toBeLessThan(30_000)
-  table.chill(Number.POSITIVE_INFINITY, true)
+  table.evict(Number.POSITIVE_INFINITY, true)
   expect(table.valueBytes).toBe(0)
 })
 
@@ -103,7 +103,7 @@ test('a small map whose key is written between moves to the disk keeps small sla
   for (let revision = 1; revision <= 10; revision++) {
     table.set(keyOf(Buffer.from('key'), HASH), spanOf(new Uint8Array(100)), revision)
     expect(table.valueBytes).toBeLessThanOrEqual(4096)
-    table.chill(Number.POSITIVE_INFINITY)
+    table.evict(Number.POSITIVE_INFINITY)
   }
   expect([...cold.blocks.values()].map(({ length }) => length <= 4096)).toEqual([true])
 })
@@ -113,7 +113,7 @@ test('a key that is in memory needs no read of its value from the disk, also whe
   const table = new Memtable(HASH, undefined, cold)
   const named = (name: string) => keyOf(Buffer.from(name), HASH)
   for (const name of ['a', 'b']) table.set(named(name), spanOf(new Uint8Array(100_000)), 1)
-  table.chill(Number.POSITIVE_INFINITY)
+  table.evict(Number.POSITIVE_INFINITY)
   const get = vi.spyOn(cold, 'get')
   expect([...table.keyOf(table.find(named('b')))]).toEqual([...Buffer.from('b')])
   expect(get).not.toHaveBeenCalled()
@@ -141,7 +141,7 @@ test('keys that had to leave the memory return little by little once many values
     return 0 - cold.patience
   }
   write(0, 2000)
-  table.chill(Number.POSITIVE_INFINITY, true)
+  table.evict(Number.POSITIVE_INFINITY, true)
   expect([readsOfFinding(), table.valueBytes < 10_000]).toEqual([2000, true])
 
   // These values stay in memory, which shows that there is room.
@@ -153,6 +153,6 @@ test('keys that had to leave the memory return little by little once many values
     write(from, from + 50)
     readsOfFinding()
   }
-  table.chill(Number.POSITIVE_INFINITY)
+  table.evict(Number.POSITIVE_INFINITY)
   expect([readsOfFinding(), table.coldBytes > 6_000_000]).toEqual([0, true])
 })

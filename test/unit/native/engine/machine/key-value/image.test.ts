@@ -64,7 +64,7 @@ class Run {
     }
     if (random.below(10) === 0) this.#others.push(this.table.freeze(this.#revision))
     if (random.below(6) === 0) this.#others.splice(random.below(this.#others.length + 1), 1)[0]?.release()
-    if (random.below(4) === 0) this.#chill(this.table)
+    if (random.below(4) === 0) this.#evict(this.table)
   }
 
   /** Adds or deletes a run of neighbouring keys. */
@@ -85,7 +85,7 @@ class Run {
     for (let left = 400; left > 0; left--) this.#set(`brief-${left}`, 10)
     // These deletes leave more vacant records than the next writes take.
     for (let left = 400; left > 0; left--) this.delete(`brief-${left}`)
-    this.table.chill(this.table.valueBytes / 2)
+    this.table.evict(this.table.valueBytes / 2)
     const image: Image = { parts: [], blocks: [], model: new Map(this.model) }
     const frozen = this.table.freeze(this.#revision)
     this.change(300)
@@ -113,7 +113,7 @@ class Run {
     for (const part of parts) {
       this.table.loadImage(new ByteReader(part))
       part.fill(0xff)
-      if (this.#random.below(30) === 0) this.#chill(this.table)
+      if (this.#random.below(30) === 0) this.#evict(this.table)
     }
     for (const block of blocks) this.cold.delete(block)
   }
@@ -150,9 +150,9 @@ class Run {
     if (extra !== undefined) expect.fail(`the deleted key ${extra} is found`)
   }
 
-  #chill(table: Memtable): void {
+  #evict(table: Memtable): void {
     this.cold.isFull = this.#random.below(8) === 0
-    table.chill(this.#random.below(1 + table.valueBytes), this.#random.below(4) === 0)
+    table.evict(this.#random.below(1 + table.valueBytes), this.#random.below(4) === 0)
     this.cold.isFull = false
   }
 
@@ -183,7 +183,7 @@ test.each(Array.from({ length: sizeOf('storage', 2) }, (_, seed) => seed))(
     run.check()
     run.releaseOthers()
     for (const name of run.model.keys()) run.delete(name)
-    run.table.chill(Number.POSITIVE_INFINITY)
+    run.table.evict(Number.POSITIVE_INFINITY)
     const { size, bytes, valueBytes, coldBytes } = run.table
     expect([size, bytes, valueBytes, coldBytes, run.cold.blocks.size]).toEqual([0, 0, 0, 0, 0])
   },
@@ -194,7 +194,7 @@ test('an image of a table at rest is written and loaded without reading a value 
   const [table, copy] = [new Memtable(HASH, undefined, cold), new Memtable(HASH, undefined, cold)]
   const keys = Array.from({ length: 3000 }, (_, at) => keyOf(Buffer.from(`key-${10_000 + at}`), HASH))
   for (const [at, key] of keys.entries()) table.set(key, spanOf(new Uint8Array(200)), at + 1)
-  table.chill(Number.POSITIVE_INFINITY)
+  table.evict(Number.POSITIVE_INFINITY)
   const writer = new ByteWriter()
   cold.patience = 0
   for (const _ of new ImageWriter(table.freeze(keys.length), writer).parts(() => {}))

@@ -17,7 +17,7 @@ const LONG_KEY = 'b'.repeat(LARGE)
 const KEYS: readonly string[] = ['', 'a', 'a\0', LONG_KEY, 'é', '\ue000', '\uffff', '𐀀', '🙂']
 
 const step = fc.record({
-  type: fc.constantFrom('set', 'set', 'load', 'delete', 'freeze', 'release', 'chill'),
+  type: fc.constantFrom('set', 'set', 'load', 'delete', 'freeze', 'release', 'evict'),
   which: fc.nat(KEYS.length - 1),
   length: fc.constantFrom(1, 10, 40, LARGE),
 })
@@ -50,8 +50,8 @@ class Pair {
       this.frozen.push({ generation: this.table.freeze(revision), content: this.content() })
     } else if (type === 'release') {
       this.frozen.splice(which % Math.max(this.frozen.length, 1), 1)[0]?.generation.release()
-    } else if (type === 'chill') {
-      this.table.chill(length === LARGE ? 1_000_000 : 1, which % 2 === 0)
+    } else if (type === 'evict') {
+      this.table.evict(length === LARGE ? 1_000_000 : 1, which % 2 === 0)
     }
   }
 
@@ -126,7 +126,7 @@ describe('a memtable', () => {
     const colliding = (key: string) => ({ ...spanOf(bytesOf(key)), hash: 7 })
     for (const [at, key] of ['a', 'b', 'cc'].entries())
       table.set(colliding(key), spanOf(bytesOf(key.repeat(200))), at + 1)
-    if (where === 'on the disk') table.chill(1_000_000)
+    if (where === 'on the disk') table.evict(1_000_000)
     expect(cold.blocks.size > 0).toBe(where === 'on the disk')
     const value = spanOf(new Uint8Array(0))
     for (const key of ['cc', 'b', 'a']) {

@@ -54,7 +54,7 @@ class Run {
     }
     if (random.below(5) === 0) this.freeze()
     this.cold.isFull = random.below(8) === 0
-    const moved = this.table.chill(random.below(1 + 2 * this.table.valueBytes), random.below(4) === 0)
+    const moved = this.table.evict(random.below(1 + 2 * this.table.valueBytes), random.below(4) === 0)
     if (moved < 0) throw new Error(`moving data to the disk has taken ${-moved} more bytes of memory`)
     this.readers = this.readers.filter((read) => read())
   }
@@ -108,7 +108,7 @@ test.each(Array.from({ length: sizeOf('storage', 5) }, (_, seed) => seed))(
     for (const name of run.model.keys()) run.delete(name)
     while (run.readers.length > 0) run.readers = run.readers.filter((read) => read())
     expect([run.table.size, run.table.bytes, run.cold.blocks.size]).toEqual([0, 0, 0])
-    run.table.chill(Number.POSITIVE_INFINITY)
+    run.table.evict(Number.POSITIVE_INFINITY)
     expect(run.table.valueBytes).toBe(0)
   },
 )

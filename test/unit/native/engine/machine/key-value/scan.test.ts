@@ -9,13 +9,13 @@ import { apply, command } from '../operations.ts'
 
 const KEYS = Array.from({ length: 300 }, (_, at) => `k${1000 + at}`)
 
-function coldShard(chilledBytes = Number.POSITIVE_INFINITY) {
+function coldShard(evictedBytes = Number.POSITIVE_INFINITY) {
   const cold = new MemoryCold()
   const shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
   const set = (key: string): Uint8Array =>
     command(COMMAND.set, (writer) => encodeSet(writer, { map: 'm', key, value: Buffer.from(key.repeat(50)) }))
   apply(shard, 1, ...KEYS.map(set))
-  shard.chill(chilledBytes)
+  shard.evict(evictedBytes)
   return { cold, shard }
 }
 

@@ -64,7 +64,7 @@ const CALLS: readonly ((observed: Observed, key: Key) => unknown)[] = [
   (observed) => observed.table.scan({ from: NOTHING, until: keyNamed('z') }, true, seeFirst(observed)),
   (observed) => observed.frozen.push(observed.table.freeze(observed.revision)),
   (observed) => observed.thaw(),
-  ({ table }) => void table.chill(table.valueBytes / 2),
+  ({ table }) => void table.evict(table.valueBytes / 2),
   ({ table, revision }, key) => table.set(key, spanOf(Buffer.from('moved here')), revision - 1000),
   (observed, key) => observed.table.delete(observed.table.find(key), ++observed.revision),
   (observed, key) => {
@@ -130,7 +130,7 @@ test('a large table buffers its writes, except while it has a key to report or i
   expect(isBuffered()).toBe(false)
   table.delete(other, revision)
   expect(isBuffered()).toBe(true)
-  table.chill(Number.POSITIVE_INFINITY, true)
+  table.evict(Number.POSITIVE_INFINITY, true)
   expect(isBuffered()).toBe(false)
 })
 

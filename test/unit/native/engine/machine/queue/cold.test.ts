@@ -21,23 +21,23 @@ test('a queue whose messages leave the memory again and again delivers like one 
   tags: 'long',
 }, () => {
   const cold = new MemoryCold()
-  const [chilled, plain] = [filled(cold), filled()]
-  chilled.shard.chill(ALL)
-  expect(chilled.shard.chill(ALL, true)).toBeGreaterThanOrEqual(COUNT * 48)
+  const [evicted, plain] = [filled(cold), filled()]
+  evicted.shard.evict(ALL)
+  expect(evicted.shard.evict(ALL, true)).toBeGreaterThanOrEqual(COUNT * 48)
   const step = (machine: TestShard): string[] => {
     const held = machine.hold()
     if (held !== undefined) machine.ok(retrying(held.id))
     return machine.work(700)
   }
   for (let worked = 0; worked < COUNT; worked += 700) {
-    expect(step(chilled)).toEqual(step(plain))
-    expect(chilled.shard.digest()).toBe(plain.shard.digest())
-    chilled.shard.chill(ALL, true)
+    expect(step(evicted)).toEqual(step(plain))
+    expect(evicted.shard.digest()).toBe(plain.shard.digest())
+    evicted.shard.evict(ALL, true)
   }
-  expect(chilled.stats().waiting).toBe(0)
+  expect(evicted.stats().waiting).toBe(0)
   expect(cold.blocks.size).toBe(0)
-  chilled.send('again')
-  expect(chilled.work()).toEqual(['again'])
+  evicted.send('again')
+  expect(evicted.work()).toEqual(['again'])
 })
 
 test('a snapshot has the messages of its moment, although they were on the disk and the queue is empty by now', {
@@ -46,7 +46,7 @@ test('a snapshot has the messages of its moment, although they were on the disk 
   const cold = new MemoryCold()
   const { shard } = filled()
   const machine = filled(cold)
-  machine.shard.chill(ALL, true)
+  machine.shard.evict(ALL, true)
   const frozen = machine.shard.freeze()
   expect(machine.work(COUNT)).toHaveLength(COUNT)
   machine.send('later')
@@ -70,7 +70,7 @@ test.each([
     for (let at = 0; at < 5 * COUNT; at += 100)
       machine.do(...Array.from({ length: 100 }, () => sending('other', { due: others })))
     machine.do(sending('last', { due: own }))
-    machine.shard.chill(ALL, true)
+    machine.shard.evict(ALL, true)
     const get = vi.spyOn(cold, 'get')
     expect(machine.peek(what)).toHaveLength(1)
     expect(get.mock.calls.length).toBeLessThan(5)
@@ -80,7 +80,7 @@ test.each([
 test('a shard that is discarded deletes its messages from the disk', () => {
   const cold = new MemoryCold()
   const { shard } = filled(cold)
-  shard.chill(ALL, true)
+  shard.evict(ALL, true)
   shard.discard()
   expect(cold.blocks.size).toBe(0)
 })

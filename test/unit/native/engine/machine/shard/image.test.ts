@@ -73,7 +73,7 @@ function coldShard(cold: MemoryCold): Shard {
     shard,
     Array.from({ length: 600 }, (_, at) => writing('m', `k${at}`, 200)),
   )
-  shard.chill(ALL)
+  shard.evict(ALL)
   return shard
 }
 
@@ -115,12 +115,12 @@ class Twins {
       for (const { shard, commands, replies } of entries) expect(run(shards.get(shard), commands, time)).toBe(replies)
     }
     repeat(this.group)
-    if (this.#random.below(10) === 0) this.#chill()
+    if (this.#random.below(10) === 0) this.#evict()
     return repeat
   }
 
   restart(): void {
-    this.group.chill(ALL)
+    this.group.evict(ALL)
     const digest = this.twin.digest()
     const frozen = this.group.freeze()
     const blocks: BlockId[] = []
@@ -153,13 +153,13 @@ class Twins {
       buffer.set(chunk)
       restoration.push(buffer.subarray(0, chunk.length))
       at += chunk.length
-      if (this.#random.below(4) === 0) this.#chill()
+      if (this.#random.below(4) === 0) this.#evict()
     }
     restoration.finish()
   }
 
-  #chill(): void {
-    this.group.chill(this.#random.below(200_000), this.#random.below(3) === 0)
+  #evict(): void {
+    this.group.evict(this.#random.below(200_000), this.#random.below(3) === 0)
   }
 }
 
@@ -230,7 +230,7 @@ test('a map that was empty in an image does not shorten the list of maps', () =>
     shard,
     ['a', 'b', 'c', 'd'].map((map) => writing(map, 'k', 3000)),
   )
-  shard.chill(ALL)
+  shard.evict(ALL)
   // An older snapshot keeps the value of the emptied map on the disk.
   shard.freeze()
   run(shard, [removing('a', 'k')])
@@ -249,9 +249,9 @@ test('the bytes of an image change only together with IMAGE_LAYOUT', () => {
   const fill = (from: number, length: number, size: number): Uint8Array[] =>
     Array.from({ length }, (_, at) => writing('m', `orders/${from + at}`.padEnd(16, '.'), size - 16, at))
   run(shard, fill(10_000, 300, 128), 2 ** 50)
-  shard.chill(ALL, true)
+  shard.evict(ALL, true)
   run(shard, [...fill(20_000, 7000, 64), ...fill(30_000, 1, 20_000), removing('m', 'orders/20007....')])
-  shard.chill(ALL)
+  shard.evict(ALL)
   run(shard, [...fill(40_000, 10, 32), ...fill(50_000, 1, 17_000)])
   const hash = createHash('sha256')
   for (const frame of framesOf(shard.freeze()).filter(isOfMap)) hash.update(frame)

@@ -71,7 +71,7 @@ describe('a frozen state', () => {
       chunks.push(chunk.slice())
       // The first chunk has no records. The second one is full, so the next record was already read from memory.
       if (chunks.length === 1) continue
-      expect(shard.chill(Number.POSITIVE_INFINITY)).toBeGreaterThan(0)
+      expect(shard.evict(Number.POSITIVE_INFINITY)).toBeGreaterThan(0)
       fill(1 + chunks.length)
     }
     copy.restore(chunks)

@@ -30,7 +30,7 @@ function digestOf(frozen: ReturnType<Partition['log']['freeze']>): number {
 }
 
 const step = fc.record({
-  what: fc.constantFrom('publish', 'publish', 'publish', 'chill', 'read', 'drop', 'freeze', 'release'),
+  what: fc.constantFrom('publish', 'publish', 'publish', 'evict', 'read', 'drop', 'freeze', 'release'),
   number: fc.nat(30),
 })
 
@@ -50,9 +50,9 @@ testRuns(
         if (what === 'publish')
           for (let left = 6; left > 0; left--, time++)
             for (const one of both) publish(one, time, `${(number + left) % 9}`)
-        else if (what === 'chill')
+        else if (what === 'evict')
           moved +=
-            both[1].log.chill(number * 100_000, store) + both[1].log.chillLast(store) + both[1].log.chillLast(store)
+            both[1].log.evict(number * 100_000, store) + both[1].log.evictLast(store) + both[1].log.evictLast(store)
         else if (what === 'drop') for (const one of both) one.dropBefore(one.log.first + number)
         else if (what === 'read')
           same(({ log }) => [hashBytes(log.read(log.first + number, 99_000).records), log.offsetAt(number)])
@@ -79,10 +79,10 @@ test('a reader of a cold partition loads only a few segments at a time', () => {
   const content = new ByteWriter()
   for (const field of [0, 0, 60_000]) content.blob(new Uint8Array(field))
   for (let time = 0; time < 100; time++) log.append(time, content.bytes.subarray(0, content.length))
-  const moved = log.chill(Number.POSITIVE_INFINITY, store)
+  const moved = log.evict(Number.POSITIVE_INFINITY, store)
   expect(moved).toBeGreaterThan(5_000_000)
   for (let offset = 0; offset < 100; ) offset = log.read(offset, 1).next
-  expect(log.chill(Number.POSITIVE_INFINITY, store)).toBeLessThan(moved / 5)
+  expect(log.evict(Number.POSITIVE_INFINITY, store)).toBeLessThan(moved / 5)
 })
 
 test('the last segment of a partition leaves the memory only if it has got no record since the last search', () => {
@@ -90,7 +90,7 @@ test('the last segment of a partition leaves the memory only if it has got no re
   const partition = new Partition({ ...RULES, compact: false })
   const moved = [1, 2, undefined].map((time) => {
     if (time !== undefined) publish(partition, time, 'key')
-    return partition.log.chillLast(store) > 0
+    return partition.log.evictLast(store) > 0
   })
   expect(moved).toEqual([false, false, true])
 })
@@ -111,7 +111,7 @@ test('the newest records of many small topics leave the memory if nothing else c
     )
   }
   const before = shard.digest()
-  expect(shard.chill(Number.POSITIVE_INFINITY)).toBe(0)
-  expect(shard.chill(Number.POSITIVE_INFINITY, true)).toBeGreaterThan(100 * 10_000)
+  expect(shard.evict(Number.POSITIVE_INFINITY)).toBe(0)
+  expect(shard.evict(Number.POSITIVE_INFINITY, true)).toBeGreaterThan(100 * 10_000)
   expect(shard.digest()).toBe(before)
 })

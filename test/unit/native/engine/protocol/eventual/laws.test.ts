@@ -3,7 +3,7 @@ import { compareDots } from '../../../../../../src/base/causality/dot.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import type { EventualStep } from '../../../../../../src/contract/model/eventual/step.ts'
 import type { Change } from '../../../../../../src/native/engine/protocol/eventual/entries.ts'
-import { NO_JOURNAL, Replica } from '../../../../../../src/native/engine/protocol/eventual/replica.ts'
+import { EventualReplica, NO_JOURNAL } from '../../../../../../src/native/engine/protocol/eventual/replica.ts'
 import { testSeeds } from '../../../../../seeds.ts'
 import { decoded, encoded } from './replicas.ts'
 
@@ -31,7 +31,7 @@ const TYPES: Readonly<Record<string, Draw>> = {
 
 /** Returns the changes of three replicas, each of which knows some changes of the others. */
 function changesOf(draw: Draw, random: SeededRandom): readonly Change[] {
-  const replicas = [1, 2, 3].map((life) => new Replica(life, NO_JOURNAL))
+  const replicas = [1, 2, 3].map((life) => new EventualReplica(life, NO_JOURNAL))
   const changes: Change[] = []
   for (let round = 0; round < 6; round++) {
     for (const replica of replicas) {
@@ -44,7 +44,7 @@ function changesOf(draw: Draw, random: SeededRandom): readonly Change[] {
 }
 
 function stateAfter(changes: readonly Change[]): unknown {
-  const replica = new Replica(4, NO_JOURNAL)
+  const replica = new EventualReplica(4, NO_JOURNAL)
   for (const change of changes) replica.apply(encoded(change), 0)
   return replica.entries.get('map', 'key')?.items.toSorted(compareDots)
 }
@@ -56,7 +56,7 @@ function shuffled(changes: readonly Change[], random: SeededRandom): readonly Ch
 
 /** Joins changes into one. */
 function joined(changes: readonly Change[]): Change {
-  const replica = new Replica(4, NO_JOURNAL)
+  const replica = new EventualReplica(4, NO_JOURNAL)
   for (const change of changes) replica.apply(encoded(change), 0)
   const added = replica.entries.get('map', 'key')?.items ?? []
   return { map: 'map', key: 'key', added, removed: changes.flatMap(({ removed }) => removed) }

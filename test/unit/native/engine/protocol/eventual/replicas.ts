@@ -14,7 +14,11 @@ import {
 import { Exchange } from '../../../../../../src/native/engine/protocol/eventual/exchange.ts'
 import type { HintEvent } from '../../../../../../src/native/engine/protocol/eventual/hints.ts'
 import { readPlainWrite } from '../../../../../../src/native/engine/protocol/eventual/plain-write.ts'
-import { NO_JOURNAL, Replica, type Written } from '../../../../../../src/native/engine/protocol/eventual/replica.ts'
+import {
+  EventualReplica,
+  NO_JOURNAL,
+  type Written,
+} from '../../../../../../src/native/engine/protocol/eventual/replica.ts'
 
 const MAP = 'map'
 
@@ -37,7 +41,7 @@ export function received(write: Write): Write {
 
 export interface Site {
   readonly name: string
-  replica: Replica
+  replica: EventualReplica
   exchange: Exchange
 }
 
@@ -111,7 +115,7 @@ export class Replicas {
   }
 
   /** Starts a replica again with the state that `from` has, which may be an older copy of its own state. */
-  restart(at: number, from: Replica = this.site(at).replica): void {
+  restart(at: number, from: EventualReplica = this.site(at).replica): void {
     const site = this.site(at)
     this.isolate(site.name)
     Object.assign(site, this.#newReplica(site.name))
@@ -120,14 +124,14 @@ export class Replicas {
   }
 
   /** Copies the state of a replica, as a backup of its data directory would. */
-  copy(at: number): Replica {
+  copy(at: number): EventualReplica {
     const { replica } = this.site(at)
-    const copy = new Replica(replica.life, NO_JOURNAL)
+    const copy = new EventualReplica(replica.life, NO_JOURNAL)
     this.#restore(copy, replica)
     return copy
   }
 
-  #restore(replica: Replica, from: Replica): void {
+  #restore(replica: EventualReplica, from: EventualReplica): void {
     const writer = new ByteWriter()
     Array.from(from.entries.writeAll(writer, 0, from.seen))
     replica.absorb(from.seen)
@@ -169,7 +173,7 @@ export class Replicas {
 
   #newReplica(self: string): Pick<Site, 'replica' | 'exchange'> {
     this.#lives++
-    const replica = new Replica(this.#lives, NO_JOURNAL)
+    const replica = new EventualReplica(this.#lives, NO_JOURNAL)
     const send = (to: string, frame: Uint8Array): boolean => this.#send(self, to, frame)
     const repaired = (keys: number): void => {
       this.repairs += keys

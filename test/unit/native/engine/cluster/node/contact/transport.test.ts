@@ -3,7 +3,7 @@ import { defineQueue } from '../../../../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../../../../src/api/message/topic.ts'
 import { createTroupe } from '../../../../../../../src/api/runtime/open-troupe.ts'
 import type { GroupId, NodeId } from '../../../../../../../src/base/identity.ts'
-import { Transport, Window } from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
+import { SendWindow, Transport } from '../../../../../../../src/native/engine/cluster/node/contact/transport.ts'
 import type { NodeContext } from '../../../../../../../src/native/engine/cluster/node/shared/context.ts'
 import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
 import { EventQueue } from '../../../../../../../src/testing/simulation/world/event-queue.ts'
@@ -111,9 +111,9 @@ test('a node confirms requests later if its connection has no room, although the
 const MEBIBYTE = 2 ** 20
 
 /** A window over a connection that takes everything, and the lengths of the frames that were sent. */
-function open(): { readonly window: Window; readonly sent: number[] } {
+function open(): { readonly window: SendWindow; readonly sent: number[] } {
   const sent: number[] = []
-  const window = new Window((frame) => sent.push(frame.length) > 0)
+  const window = new SendWindow((frame) => sent.push(frame.length) > 0)
   return { window, sent }
 }
 
@@ -139,7 +139,7 @@ test('when much data waits for a peer, a node refuses to send it long frames, an
 test('a frame that a full connection refuses is sent later, before the frames that follow it', () => {
   const sent: number[] = []
   let hasRoom = false
-  const window = new Window((frame) => hasRoom && sent.push(frame.length) > 0)
+  const window = new SendWindow((frame) => hasRoom && sent.push(frame.length) > 0)
   window.send(new Uint8Array(1))
   hasRoom = true
   window.send(new Uint8Array(2))
@@ -149,7 +149,7 @@ test('a frame that a full connection refuses is sent later, before the frames th
 test('a frame that waits keeps its content when its sender reuses the memory', () => {
   const sent: number[][] = []
   let hasRoom = false
-  const window = new Window((frame) => hasRoom && sent.push([...frame]) > 0)
+  const window = new SendWindow((frame) => hasRoom && sent.push([...frame]) > 0)
   const frame = Buffer.of(1, 2)
   window.send(frame)
   window.send(frame.fill(3))

@@ -103,8 +103,8 @@ test('a node moves values and then keys from its memory to the disk before it is
 test('a node whose data has just moved to the disk accepts writes, although V8 has not freed the buffers yet', () => {
   const memory = new MemoryBudget(1000 * MB)
   memory.look(use(900, 700))
-  memory.relieved(10 * MB)
+  memory.evicted(10 * MB)
   expect(memory.isFull).toBe(true)
-  memory.relieved(memory.excess)
+  memory.evicted(memory.excess)
   expect([memory.isFull, memory.excess]).toEqual([false, 0])
 })
