@@ -42,7 +42,7 @@ export interface Difference {
 interface Timing {
   /** The length of a slot, which is a group of calls with enough time after them for everything that is due. */
   readonly slotMs: Millis
-  /** The time between two calls; see `workload/mixed/durations.ts`. */
+  /** The time between two calls; see `workload/mixed/choice.ts`. */
   readonly callEveryMs: Millis
   /**
    * The time from the first call of a slot (a group of calls) to the crash of nodes, if the slot has one. No call of the
@@ -495,7 +495,7 @@ class Normalizer {
 
 /**
  * Returns the second in which a time lies. Seconds begin at moments when nothing is due; see
- * `workload/mixed/durations.ts`.
+ * `workload/mixed/choice.ts`.
  */
 function secondOf(time: WallMillis): number {
   return Math.floor((time - EPOCH) / 1000 + 0.3)
