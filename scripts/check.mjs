@@ -6,8 +6,8 @@
  *   npm run check -- --update       rewrites the generated reference pages and the golden files. Read the difference
  *                                   before you commit it
  *
- * The steps are types, style, promises, layers, unused (code), api (the public interface has not changed by accident)
- * and canaries (each planted bug still fits the code).
+ * The steps are types, style, promises, layers, mechanisms (none is written twice), unused (code), api (the public
+ * interface has not changed by accident) and canaries (each planted bug still fits the code).
  */
 
 import { spawn, spawnSync } from 'node:child_process'
@@ -25,6 +25,7 @@ const STEPS = new Map([
   ['style', 'biome ci --error-on-warnings --colors=off'],
   ['promises', 'oxlint --type-aware --deny-warnings'],
   ['layers', 'depcruise src console --config && node scripts/lint/folder-cycles.mjs'],
+  ['mechanisms', 'node scripts/lint/second-mechanisms.mjs'],
   ['unused', 'knip --no-config-hints'],
   ['api', 'node scripts/api.mjs'],
   ['canaries', 'node scripts/canary.mjs --check'],

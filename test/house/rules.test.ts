@@ -117,6 +117,17 @@ const folderCycles: readonly Violation[] = [
   { file: 'src/platform/down.ts', content: "export { low } from './system/low.ts'", rule: 'cycle' },
 ]
 
+const secondMechanisms: readonly Violation[] = [
+  {
+    file: 'src/adapter/nats/again.ts',
+    content: 'for (let pause = 10; ; pause = Math.min(pause * 2, 99)) {}',
+    rule: 'twice',
+  },
+  { file: 'src/adapter/nats/later.ts', content: 'export const ms = FIRST_MS * 2 ** this.#failures', rule: 'twice' },
+  { file: 'src/api/data/nap.ts', content: 'export function sleep(): void {}', rule: 'twice' },
+  { file: 'src/api/data/times.ts', content: 'export class CallDeadlines {}', rule: 'twice' },
+]
+
 const many = (count: number, line: string) => Array.from({ length: count }, () => line).join('\n')
 
 const style: readonly Violation[] = [
@@ -281,6 +292,7 @@ afterAll(() => rmSync(project, { recursive: true, force: true }))
 describe.each([
   { name: 'dependency-cruiser', violations: layers, find: cruise },
   { name: 'folder-cycles', violations: folderCycles, find: findFolderCycles },
+  { name: 'second-mechanisms', violations: secondMechanisms, find: findSecondMechanisms },
   { name: 'biome', violations: style, find: lintStyle },
   { name: 'oxlint', violations: purity, find: lintPromises },
 ])('$name', { tags: 'long' }, ({ violations, find }) => {
@@ -341,8 +353,16 @@ function cruise(): readonly string[] {
 }
 
 function findFolderCycles(): readonly string[] {
-  const { stderr } = spawnSync(process.execPath, ['scripts/lint/folder-cycles.mjs'], { cwd: project, encoding: 'utf8' })
-  return stderr.split('\n').flatMap((line) => (line === '' ? [] : [`${/: (\S+) imports/.exec(line)?.[1]} cycle`]))
+  return complaintsOf('folder-cycles').map((line) => `${/: (\S+) imports/.exec(line)?.[1]} cycle`)
+}
+
+function findSecondMechanisms(): readonly string[] {
+  return complaintsOf('second-mechanisms').map((line) => `${line.split(' ')[0]} twice`)
+}
+
+function complaintsOf(script: string): readonly string[] {
+  const { stderr } = spawnSync(process.execPath, [`scripts/lint/${script}.mjs`], { cwd: project, encoding: 'utf8' })
+  return stderr.split('\n').filter((line) => line !== '')
 }
 
 function lintStyle(): readonly string[] {
