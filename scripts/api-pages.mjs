@@ -70,6 +70,9 @@ const OPTIONS = {
   excludeReferences: true,
   hidePageHeader: true,
   hideBreadcrumbs: true,
+  // TypeDoc numbers equal names differently from GitHub, so its links need anchors of their own.
+  useHTMLAnchors: true,
+  anchorPrefix: 'api-',
   useCodeBlocks: true,
   expandParameters: true,
   indexFormat: 'table',
