@@ -66,7 +66,9 @@ export class EngineMeters implements NodeMeters {
   }
 
   observe(event: NodeEvent): void {
-    if (event.type !== 'raft') this.#events.of(event.type).add()
+    // Alerts select a repaired piece by the label `mended`.
+    if (event.type === 'piece-repaired') this.#events.of('mended').add()
+    else if (event.type !== 'raft') this.#events.of(event.type).add()
     else if (event.event.type === 'became') this.#events.of(`became-${event.event.role}`).add()
   }
 }

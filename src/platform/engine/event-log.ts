@@ -277,7 +277,7 @@ function reportOfRange(event: MovedEvent | UnsplitEvent): LogReport {
   const module = 'cluster'
   if (event.type === 'unsplit') {
     const { code, cause } = OBSTACLES[event.obstacle]
-    return { level: 'warn', module, code, message: `a split would not evict shard ${event.shard}, because ${cause}` }
+    return { level: 'warn', module, code, message: `a split would not relieve shard ${event.shard}, because ${cause}` }
   }
   const { from, to, outcome } = event
   if (outcome === 'differs') {

@@ -69,3 +69,10 @@ test('the log promises a repair of damaged data only if another node has a copy'
     expect.stringMatching(/byte 9\)\. No other node has this data, .* run `troupe repair`/),
   ])
 })
+
+test('the log says why a split would not help a busy shard', () => {
+  const lines: string[] = []
+  const log = new Log({ wallTime: () => 0 }, ({ code, message }) => lines.push(`${code}: ${message}`))
+  new EventLog('a', log).add({ type: 'unsplit', shard: 7, obstacle: 'hot-key' })
+  expect(lines).toEqual([expect.stringMatching(/^HOT_KEY: a split would not relieve shard 7, because one key gets/)])
+})
