@@ -80,8 +80,10 @@ async function runCommand(words: readonly string[], terminal: Terminal): Promise
   const { command, rest } = findCommand(COMMANDS, words)
   const line = parseCommandLine(command, rest)
   let exitCode: number = EXIT.done
-  for await (const result of eachResult(command.run(line, terminal))) {
-    await printResult(result, line, terminal)
+  const results = eachResult(command.run(line, terminal))
+  for await (const result of results) {
+    // The command gets the error, because it may ignore it: Ctrl-C also ends the program that reads the output.
+    await printResult(result, line, terminal).catch((error: unknown) => results.throw(error))
     exitCode = result.exitCode ?? EXIT.done
   }
   return exitCode

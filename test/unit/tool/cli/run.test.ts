@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { COMMANDS, run } from '../../../../src/tool/cli/run.ts'
+import { OutputError } from '../../../../src/tool/cli/terminal/output.ts'
 import { FakeTerminal } from './fake-terminal.ts'
 
 describe('map commands', () => {
@@ -300,4 +301,18 @@ test('`troupe bench` prints a row for each workload and number of concurrent ope
     ['troupe', 'map.set', 2],
   ])
   expect(rows[0].opsPerSecond).toBeGreaterThan(0)
+})
+
+test.each([
+  ['ends with 141 when its reader closes the pipe', false, 141],
+  ['ends with 0 after Ctrl-C, even if Ctrl-C has also ended its reader', true, 0],
+])('`troupe topic tail` %s', async (_, isInterrupted, exitCode) => {
+  const terminal = new FakeTerminal()
+  await terminal.run('topic publish orders first')
+  terminal.print = async () => {
+    if (isInterrupted) terminal.interrupt()
+    throw new OutputError(Object.assign(new Error('write EPIPE'), { code: 'EPIPE' }))
+  }
+  expect(await terminal.run('topic tail orders --from earliest')).toBe(exitCode)
+  expect([terminal.errors, terminal.closed]).toEqual([[], 2])
 })
