@@ -156,13 +156,8 @@ async function read(files: TlsFiles, option: keyof TlsFiles): Promise<string> {
   try {
     return await readFile(files[option], 'utf8')
   } catch (cause) {
-    throw new TroupeError(
-      'INVALID_ARGUMENT',
-      `\`${option}\` must be a file that this process can read: ${messageOf(cause)}`,
-      {
-        cause,
-      },
-    )
+    const message = `\`${option}\` must be a file that this process can read: ${messageOf(cause)}`
+    throw new TroupeError('INVALID_ARGUMENT', message, { cause })
   }
 }
 

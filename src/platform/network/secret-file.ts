@@ -50,11 +50,6 @@ function checked(secrets: readonly Uint8Array[], path: string): readonly Uint8Ar
 
 function unreadable(cause: unknown): never {
   if (cause instanceof TroupeError) throw cause
-  throw new TroupeError(
-    'INVALID_ARGUMENT',
-    `\`secretFile\` must be a file that this process can read: ${messageOf(cause)}`,
-    {
-      cause,
-    },
-  )
+  const message = `\`secretFile\` must be a file that this process can read: ${messageOf(cause)}`
+  throw new TroupeError('INVALID_ARGUMENT', message, { cause })
 }

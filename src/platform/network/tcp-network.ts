@@ -1,7 +1,6 @@
 /** The TCP network of a node: one socket for peers and clients, and one lasting connection to each peer. */
 
-import type { Socket } from 'node:net'
-import { createServer, type Server } from 'node:net'
+import { createServer, type Server, type Socket } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
 import { formatAddress, parseAddress } from '../../api/runtime/address.ts'

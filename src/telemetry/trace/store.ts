@@ -4,8 +4,15 @@ import type { SpanRecord } from '../span.ts'
 import { isSampled } from './sample.ts'
 import { limitSpan, spanBytes } from './size.ts'
 import { UsualDurations } from './slow.ts'
-import type { TraceFilter, TraceParts, TraceSummary } from './summary.ts'
-import { fits, joinSummaries, newest, summarize } from './summary.ts'
+import {
+  fits,
+  joinSummaries,
+  newest,
+  summarize,
+  type TraceFilter,
+  type TraceParts,
+  type TraceSummary,
+} from './summary.ts'
 
 /** The most spans of a trace, both here and where the trace is exported to: tracing systems refuse larger traces. */
 export const MAX_TRACE_SPANS = 5_000

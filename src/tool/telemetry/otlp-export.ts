@@ -10,8 +10,7 @@ import { otlpHeaders } from '../../telemetry/export/headers.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import { otlpLogs } from '../../telemetry/log/otlp.ts'
 import { otlpMetrics } from '../../telemetry/metric/otlp.ts'
-import type { ExporterPorts } from './collector.ts'
-import { LAST_EXPORT_MS, post } from './collector.ts'
+import { type ExporterPorts, LAST_EXPORT_MS, post } from './collector.ts'
 
 const PERIOD_MS: Millis = 60_000
 /** How long the node may take to add its part of the metrics. */

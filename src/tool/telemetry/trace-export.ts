@@ -10,8 +10,7 @@ import { sampleRatio } from '../../telemetry/trace/sample.ts'
 import { spanBytes } from '../../telemetry/trace/size.ts'
 import { TraceStore } from '../../telemetry/trace/store.ts'
 import { zipkinSpans } from '../../telemetry/trace/zipkin.ts'
-import type { ExporterPorts } from './collector.ts'
-import { type Collector, LAST_EXPORT_MS, post } from './collector.ts'
+import { type Collector, type ExporterPorts, LAST_EXPORT_MS, post } from './collector.ts'
 
 export interface TraceExportPorts extends ExporterPorts {
   /** Counts spans that a collector, or all of them, never get. */
@@ -23,7 +22,7 @@ type Format = (spans: readonly SpanRecord[], version: string) => unknown
 export class TraceExport {
   readonly store: TraceStore
   readonly #ports: TraceExportPorts
-  readonly #deliveries: ExportQueue<SpanRecord>[] = []
+  readonly #queues: ExportQueue<SpanRecord>[] = []
 
   constructor({ otlp, zipkin }: Pick<Settings, 'otlp' | 'zipkin'>, ports: TraceExportPorts) {
     const { environment } = ports
@@ -31,14 +30,14 @@ export class TraceExport {
     this.store = new TraceStore({ ratio: sampleRatio(environment) })
     if (otlp !== undefined) {
       const headers = otlpHeaders(environment, 'TRACES')
-      this.#deliverTo('otlp', { url: `${otlp}/v1/traces`, headers }, otlpTraces)
+      this.#exportTo('otlp', { url: `${otlp}/v1/traces`, headers }, otlpTraces)
     }
-    if (zipkin !== undefined) this.#deliverTo('zipkin', { url: `${zipkin}/api/v2/spans`, headers: {} }, zipkinSpans)
+    if (zipkin !== undefined) this.#exportTo('zipkin', { url: `${zipkin}/api/v2/spans`, headers: {} }, zipkinSpans)
   }
 
   add(spans: readonly SpanRecord[]): void {
     const chosen = this.store.add(spans)
-    for (const delivery of this.#deliveries) delivery.add(chosen)
+    for (const queue of this.#queues) queue.add(chosen)
   }
 
   /** Counts spans that were lost on their way to this thread. */
@@ -47,19 +46,19 @@ export class TraceExport {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#deliveries.map((delivery) => delivery.close(LAST_EXPORT_MS)))
+    await Promise.all(this.#queues.map((queue) => queue.close(LAST_EXPORT_MS)))
   }
 
-  #deliverTo(name: 'otlp' | 'zipkin', collector: Collector, format: Format): void {
+  #exportTo(name: 'otlp' | 'zipkin', collector: Collector, format: Format): void {
     const ports = this.#ports
-    const delivery = new ExportQueue<SpanRecord>({
+    const queue = new ExportQueue<SpanRecord>({
       ...ports,
       send: (spans, signal) => post(collector, JSON.stringify(format(spans, VERSION)), spans.length, signal),
       bytesOf: spanBytes,
       lose: (spans) => ports.lost(name, spans),
       warn: (reason) => ports.warn(failure(name, collector.url, reason), 'UNREACHABLE'),
     })
-    this.#deliveries.push(delivery)
+    this.#queues.push(queue)
   }
 }
 

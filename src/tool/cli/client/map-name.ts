@@ -31,13 +31,13 @@ export async function fullMapName(
   if (placement?.startsWith('+') === true && !isRanged(given))
     throw line.wrong(unknownName('there is no sharding', placement, SHARDINGS))
   if (placement !== undefined || (line.text('kind') ?? 'strong') !== 'strong') return given
-  const namesakes = (await twinsNamed(client, line, terminal, name)).filter(
+  const namesakes = (await namesakesOf(client, line, terminal, name)).filter(
     ({ kind }) => kind === 'strong' || !line.has('kind'),
   )
   const [first, second] = namesakes
   if (first === undefined) return name
   if (second === undefined && first.kind === 'strong' && !isChanged) return first.name
-  const meant = namesakes.map((twin) => (twin.kind === 'strong' ? twin.name : `${twin.name} --kind ${twin.kind}`))
+  const meant = namesakes.map((map) => (map.kind === 'strong' ? map.name : `${map.name} --kind ${map.kind}`))
   throw line.wrong(
     `the map ${name} has no keys: write ${meant.join(' or ')} if you mean that map, or ${name}@${HASH_PLACEMENT} for the empty one`,
   )
@@ -50,7 +50,7 @@ export function storedMapName(map: string, line: CommandLine, terminal: Terminal
 }
 
 /** Returns none if the cluster cannot list its maps now. */
-async function twinsNamed(
+async function namesakesOf(
   client: Client,
   line: CommandLine,
   terminal: Terminal,

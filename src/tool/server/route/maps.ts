@@ -8,8 +8,7 @@ import { type Field, integer, optionalText, text, textOrEmpty } from '../schema/
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, refuseShortName } from '../service/dataset.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
-import type { Call } from './route.ts'
-import { type Routes, route } from './route.ts'
+import { type Call, type Routes, route } from './route.ts'
 
 const KEY = text('The key.')
 const PREFIX = textOrEmpty('Only keys with this prefix.')

@@ -4,8 +4,7 @@ import type { ScheduleItem } from '../schema/answer.ts'
 import { text } from '../schema/field.ts'
 import { QUEUE } from '../service/dataset.ts'
 import { listFields, pageOf } from './list.ts'
-import type { Route } from './route.ts'
-import { type Routes, route } from './route.ts'
+import { type Route, type Routes, route } from './route.ts'
 
 const SHOWN_TIMES = 5
 const ID = text('The id of the schedule.')

@@ -13,8 +13,7 @@ import {
 } from '../../../api/data/map/map-kind.ts'
 import { placeOf } from '../../../api/data/name.ts'
 import { defineQueue, type QueueDefinition } from '../../../api/message/queue.ts'
-import type { TroupeTopic } from '../../../api/message/topic.ts'
-import { defineTopic, type TopicDefinition } from '../../../api/message/topic.ts'
+import { defineTopic, type TopicDefinition, type TroupeTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
@@ -61,7 +60,7 @@ export async function refuseShortName(troupe: Troupe, { query: { map, kind }, op
   })
   const meant = namesakes
     .filter(({ name }) => may('read', 'map', name))
-    .map((twin) => (twin.kind === 'strong' ? `map=${twin.name}` : `kind=${twin.kind}`))
+    .map((other) => (other.kind === 'strong' ? `map=${other.name}` : `kind=${other.kind}`))
   if (meant.length === 0) return
   const empty = `map=${encodeURIComponent(`${map}@${HASH_PLACEMENT}`)}`
   throw invalidArgument(

@@ -1,7 +1,6 @@
 /** `troupe maps` and `troupe map …`: list, read, write and watch maps. */
 
-import type { MapChange, TroupeMap, Versioned } from '../../../../api/data/map/map.ts'
-import { defineMap } from '../../../../api/data/map/map.ts'
+import { defineMap, type MapChange, type TroupeMap, type Versioned } from '../../../../api/data/map/map.ts'
 import { hasCrdtValue, type KindEntry } from '../../../../api/data/map/map-kind.ts'
 import { checkName, placeOf } from '../../../../api/data/name.ts'
 import { defined } from '../../../../base/argument.ts'

@@ -1,7 +1,6 @@
 /** `troupe schedules` and `troupe schedule …`: list, set, pause and remove schedules. */
 
-import type { ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
-import { MISSED, OVERLAPS, type ScheduleState } from '../../../../api/message/schedule/schedule.ts'
+import { MISSED, OVERLAPS, type ScheduleState, type ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import { defined } from '../../../../base/argument.ts'
 import { calendarText } from '../../../../base/calendar/calendar.ts'
 import { nextFirings } from '../../../../platform/next-firings.ts'

@@ -7,8 +7,7 @@ import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.
 import { CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command } from '../../line/command.ts'
 import { EXIT } from '../../line/failure.ts'
-import type { Layout } from '../../terminal/layout.ts'
-import { loadLayout } from '../../terminal/layout.ts'
+import { type Layout, loadLayout } from '../../terminal/layout.ts'
 import { size } from '../../terminal/text.ts'
 
 const SAMPLE_MS = 1_000

@@ -8,8 +8,7 @@ import { findProblems } from '../../../server/diagnosis/problems.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { Result } from '../../line/result.ts'
-import type { Layout } from '../../terminal/layout.ts'
-import { loadLayout } from '../../terminal/layout.ts'
+import { type Layout, loadLayout } from '../../terminal/layout.ts'
 import { elapsed, size } from '../../terminal/text.ts'
 
 const PATIENCE_MS = 2_000

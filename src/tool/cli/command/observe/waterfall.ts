@@ -2,8 +2,7 @@
 
 import type { SpanRecord } from '../../../../telemetry/span.ts'
 import type { TraceParts } from '../../../../telemetry/trace/summary.ts'
-import type { Layout } from '../../terminal/layout.ts'
-import { inTree } from '../../terminal/layout.ts'
+import { inTree, type Layout } from '../../terminal/layout.ts'
 
 /** The least width of the bars. Narrower bars would say nothing. */
 const LEAST_BAR = 10
