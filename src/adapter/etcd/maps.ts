@@ -17,6 +17,7 @@ import type {
 } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
 import type { WatchStarts } from '../shared/watch-starts.ts'
+import { WriteOrder } from '../shared/write-order.ts'
 import {
   below,
   condition,
@@ -35,7 +36,6 @@ import type { EtcdClient } from './client.ts'
 import type { EtcdKeys } from './names.ts'
 import type { Message } from './protobuf.ts'
 import { scan } from './scan.ts'
-import { WriteOrder } from './write-order.ts'
 
 const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'disk' }
 /** The receipt of a local read. Its age is unknown, because a member of etcd does not tell how old its answer is. */

@@ -7,11 +7,10 @@ import type { NamedTopic, Receipt, TopicRules } from '../../contract/contract.ts
 import { otherPartitions } from '../../contract/errors.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import type { KafkaCluster } from './cluster.ts'
-import { checkInSync, type Replication } from './durability.ts'
 import { kafkaTopic } from './names.ts'
 import { isRefusal, KafkaRefusal } from './protocol/refusal.ts'
 import { type ClusterMetadata, createTopic, readSettings, type TopicMetadata } from './protocol/topic-calls.ts'
-import { RULE_SETTINGS, settingsOf, warnOfDeletion } from './rules.ts'
+import { checkInSync, type Replication, RULE_SETTINGS, settingsOf, warnOfDeletion } from './settings.ts'
 
 export interface WantedTopic extends NamedTopic {
   /** Whether an existing topic may have another number of partitions than the rules say. */

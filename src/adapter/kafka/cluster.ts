@@ -156,6 +156,18 @@ export class KafkaCluster {
     return leader === undefined ? undefined : this.#brokers.get(leader)
   }
 
+  /** Groups items by the leaders of their partitions. The key undefined has those without a known leader. */
+  byLeader<Item>(items: Iterable<Item>, placeOf: (item: Item) => Place): ReadonlyMap<Address | undefined, Item[]> {
+    const groups = new Map<Address | undefined, Item[]>()
+    for (const item of items) {
+      const leader = this.leaderOf(placeOf(item))
+      const led = groups.get(leader)
+      if (led === undefined) groups.set(leader, [item])
+      else led.push(item)
+    }
+    return groups
+  }
+
   /**
    * Asks the leaders of partitions, until each leader has answered for its own partitions. Partitions of unknown topics
    * keep their error.
@@ -172,19 +184,22 @@ export class KafkaCluster {
     while (left.length > 0) {
       if (signal.aborted) throw reasonOf(signal.reason, last)
       const asked = await Promise.all(
-        byLeader(left, (place) => this.leaderOf(place)).map(async ([leader, led]) => {
-          if (leader === undefined) return led
-          const answered = await this.ask(leader, call(led), signal).catch((error: unknown) => {
-            if (signal.aborted || !isPassing(error)) throw error
-            last = error
-            return []
-          })
-          const done = answered.filter(({ error }) => error === 0 || !new KafkaRefusal(error).isPassing)
-          answers.push(...done)
-          return led.filter(
-            ({ topic, partition }) => !done.some((one) => one.topic === topic && one.partition === partition),
-          )
-        }),
+        Array.from(
+          this.byLeader(left, (place) => place),
+          async ([leader, led]) => {
+            if (leader === undefined) return led
+            const answered = await this.ask(leader, call(led), signal).catch((error: unknown) => {
+              if (signal.aborted || !isPassing(error)) throw error
+              last = error
+              return []
+            })
+            const done = answered.filter(({ error }) => error === 0 || !new KafkaRefusal(error).isPassing)
+            answers.push(...done)
+            return led.filter(
+              ({ topic, partition }) => !done.some((one) => one.topic === topic && one.partition === partition),
+            )
+          },
+        ),
       )
       left = asked.flat()
       if (left.length === 0) break
@@ -284,20 +299,6 @@ export class KafkaCluster {
 /** Whether the same request can succeed later, or at another broker, after this error. */
 function isPassing(error: unknown): boolean {
   return error instanceof LostConnection || (isRefusal(error) && error.isPassing)
-}
-
-function byLeader<Item extends Place>(
-  places: readonly Item[],
-  leaderOf: (place: Place) => Address | undefined,
-): readonly (readonly [leader: Address | undefined, led: readonly Item[]])[] {
-  const groups = new Map<Address | undefined, Item[]>()
-  for (const place of places) {
-    const leader = leaderOf(place)
-    const led = groups.get(leader)
-    if (led === undefined) groups.set(leader, [place])
-    else led.push(place)
-  }
-  return [...groups]
 }
 
 function lateFor(what: string): string {

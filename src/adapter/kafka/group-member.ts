@@ -6,6 +6,7 @@
 import { clearTimeout, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { aborted } from '../../call/aborts.ts'
 import type { DenialRetry } from '../../call/denial.ts'
 import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
@@ -144,7 +145,7 @@ export class KafkaGroupMember {
       } catch (error) {
         if (!isRefusal(error, ...OUTDATED)) throw error
       }
-      await orAborted(whenAborted(change), signal)
+      await orAborted(aborted(change), signal)
     }
   }
 
@@ -215,13 +216,6 @@ export class KafkaGroupMember {
 
 /** The error when a group was deleted while it had members. */
 export class GroupDeleted extends Error {}
-
-function whenAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve()
-    else signal.addEventListener('abort', () => resolve(), { once: true })
-  })
-}
 
 /**
  * Gives the partitions of each topic to the members in turn, so that neighbouring partitions have different readers.

@@ -93,11 +93,8 @@ export class GroupSource {
 
   /** @param offsets see {@link KafkaGroupMember.commit} */
   async commit(offsets: () => readonly GroupOffset[], signal: AbortSignal): Promise<void> {
-    await this.#throughDenials(async () => this.#member?.commit(offsets, signal), signal)
-  }
-
-  #throughDenials<Result>(call: () => Promise<Result>, signal: AbortSignal): Promise<Result> {
-    return this.denials?.run(call, signal) ?? call()
+    const commit = async (): Promise<void> => this.#member?.commit(offsets, signal)
+    await (this.denials?.run(commit, signal) ?? commit())
   }
 
   /**
@@ -154,7 +151,8 @@ export class GroupSource {
       this.denials?.admitted()
       return
     }
-    const { committed, begun } = await this.#throughDenials(() => this.#positions(group, places, signal), signal)
+    const find = (): Promise<Positions> => this.#positions(group, places, signal)
+    const { committed, begun } = await (this.denials?.run(find, signal) ?? find())
     const offsets = (): readonly GroupOffset[] => {
       signal.throwIfAborted()
       return begun

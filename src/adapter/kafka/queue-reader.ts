@@ -4,6 +4,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { TurnoverSet } from '../../base/collection/turnover.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, Timer } from '../../base/time.ts'
+import { onAbort } from '../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { warn } from '../shared/warning.ts'
@@ -70,12 +71,11 @@ export class QueueReader implements GroupReader {
         this.#delivered.add(entry)
         return entry
       }
-      const wake = (): void => this.#wake?.()
-      signal.addEventListener('abort', wake)
+      const leave = onAbort(signal, () => this.#wake?.())
       await new Promise<void>((resolve) => {
         this.#wake = resolve
       })
-      signal.removeEventListener('abort', wake)
+      leave()
     }
   }
 

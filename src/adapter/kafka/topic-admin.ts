@@ -29,7 +29,7 @@ import { type DecodedBatches, type FetchedRecord, readBatches } from './protocol
 import { fetchRecords, type ReadPlace } from './protocol/record-calls.ts'
 import { isRefusal, KafkaRefusal } from './protocol/refusal.ts'
 import { deleteTopic, readSettings, readSizes, type TopicMetadata } from './protocol/topic-calls.ts'
-import { RULE_SETTINGS, rulesOf } from './rules.ts'
+import { RULE_SETTINGS, rulesOf } from './settings.ts'
 import type { ReadingParts } from './subscription.ts'
 import { isReadable, placesIn, placesOf } from './topic-source.ts'
 
@@ -228,13 +228,9 @@ export class KafkaTopicAdmin implements TopicAdmin {
   }
 
   async #sizes(places: readonly Place[], signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
-    const leaders = new Set(places.map((place) => this.#cluster.leaderOf(place)))
+    const leaders = this.#cluster.byLeader(places, (place) => place)
     const sizes = await Promise.all(
-      Array.from(leaders, async (leader) => {
-        if (leader === undefined) return []
-        const led = places.filter((place) => this.#cluster.leaderOf(place) === leader)
-        return this.#cluster.ask(leader, readSizes(led), signal)
-      }),
+      Array.from(leaders, async ([leader, led]) => (leader ? this.#cluster.ask(leader, readSizes(led), signal) : [])),
     )
     return new Map(sizes.flat().map(({ partition, bytes }) => [partition, bytes]))
   }

@@ -132,20 +132,13 @@ export class RecordWriter {
   }
 
   #flush(): void {
-    const byLeader = new Map<Address, PartitionWriter[]>()
-    const lost = new Set<string>()
-    for (const writer of this.#active) {
-      const leader = this.#cluster.leaderOf(writer.place)
-      const led = leader === undefined ? undefined : byLeader.get(leader)
-      if (leader === undefined) lost.add(writer.place.topic)
-      else if (led === undefined) byLeader.set(leader, [writer])
-      else led.push(writer)
-    }
+    const byLeader = this.#cluster.byLeader(this.#active, ({ place }) => place)
+    const lost = new Set(byLeader.get(undefined)?.map(({ place }) => place.topic))
     const producer = this.#producer
     if (lost.size > 0 || producer === undefined) void this.#prepare([...lost])
     if (producer === undefined) return
     for (const [leader, writers] of byLeader) {
-      if (!this.#busy.has(`${leader.host}:${leader.port}`)) void this.#send(leader, writers, producer)
+      if (leader && !this.#busy.has(`${leader.host}:${leader.port}`)) void this.#send(leader, writers, producer)
     }
   }
 

@@ -31,6 +31,11 @@ export class NatsCatalog<Named extends Wanted, Stream extends object> {
     return this.#client.until(deadline, (signal) => orAborted(this.#known.refresh(name, search), signal))
   }
 
+  findAgain(wanted: Named, deadline: Deadline): Promise<Stream> {
+    this.forget(wanted.name)
+    return this.find(wanted, deadline)
+  }
+
   /** Forgets a stream, so that the next `find` of its name looks at the stream again. */
   forget(name: string): void {
     this.#known.forget(name)

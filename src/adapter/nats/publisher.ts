@@ -43,19 +43,19 @@ export function checkSize(api: JetStream, message: Omit<Outgoing, 'subject'>, re
 /**
  * Stores a message in its stream.
  *
- * @param again finds the stream of the message again, or creates it, and returns its name
+ * @param again finds the stream of the message again, or creates it
  */
 export async function publish(
   api: JetStream,
   message: Outgoing,
   deadline: Deadline,
-  again: () => Promise<string>,
+  again: () => Promise<{ readonly stream: string }>,
 ): Promise<Stored> {
   if (!message.headers.has(MESSAGE_ID)) message.headers.set(MESSAGE_ID, randomBytes(12).toString('base64url'))
   for (;;) {
     const stored = await api.store({ ...message, effect: 'write-once' }, deadline)
     if (stored !== undefined) return stored
-    const stream = await again()
+    const { stream } = await again()
     await api.client.until(deadline, (signal) => pauseUnlessAborted(REAL_TIME, PAUSE_MS, signal))
     if (deadline.isOver) {
       throw new TroupeError('NO_QUORUM', `the stream ${stream} of NATS has no leader: check the servers of the cluster`)

@@ -9,6 +9,7 @@ import type { Millis } from '../../base/time.ts'
 import { Once } from '../../call/once.ts'
 import { orAborted } from '../../call/pause.ts'
 import { warn } from '../shared/warning.ts'
+import { WriteOrder } from '../shared/write-order.ts'
 import { ERRORS, type JetStream, type Stored } from './api.ts'
 import { Deadline } from './client.ts'
 import { type Outgoing, sizeOf } from './publisher.ts'
@@ -32,8 +33,8 @@ export class QueueLimits {
   readonly #known = new Once<Known>()
   /** The queues whose `max_age` has caused a warning. */
   readonly #warned = new RecentNames<true>()
-  /** The last call that waits for its turn, by the name of a limited stream. */
-  readonly #lines = new Map<string, Promise<unknown>>()
+  /** Lets the messages to a limited stream take turns, so that each sees the room that the one before has left. */
+  readonly #order = new WriteOrder()
 
   constructor(api: JetStream) {
     this.#api = api
@@ -48,16 +49,15 @@ export class QueueLimits {
     store: () => Promise<Stored>,
   ): Promise<Stored> {
     const { stream } = target
+    const { client } = this.#api
     let known = this.#known.get(stream)
     if (known === undefined || performance.now() >= known.until) {
-      known = await this.#wait(
-        this.#known.refresh(stream, () => this.#look(target)),
-        deadline,
-      )
+      const look = (): Promise<Known> => this.#look(target)
+      known = await client.until(deadline, (signal) => orAborted(this.#known.refresh(stream, look), signal))
     }
     if (!known.isLimited) return store()
-    const before = this.#lines.get(stream) ?? Promise.resolve()
-    const stored = this.#wait(before, deadline).then(async () => {
+    const storeIfRoom = async (signal: AbortSignal): Promise<Stored> => {
+      signal.throwIfAborted()
       for (;;) {
         const info = await streamInfo(this.#api, stream, deadline)
         if (info !== undefined && !hasRoom(info, message)) throw full(target)
@@ -66,12 +66,8 @@ export class QueueLimits {
         const result = await unless(store(), ERRORS.wrongSequence, ERRORS.unsettledSequence)
         if (result !== undefined) return result
       }
-    })
-    const line = Promise.allSettled([before, stored]).then(() => {
-      if (this.#lines.get(stream) === line) this.#lines.delete(stream)
-    })
-    this.#lines.set(stream, line)
-    return stored
+    }
+    return client.until(deadline, (signal) => this.#order.run(stream, signal, () => storeIfRoom(signal)))
   }
 
   /** Finds out whether NATS deletes messages at a limit of the stream. All callers wait for the same request. */
@@ -93,10 +89,6 @@ export class QueueLimits {
     this.#warned.set(name, true)
     const message = `the stream ${stream} has a \`max_age\`, so NATS deletes messages of the queue '${name}' that no worker has handled: remove this limit to keep them`
     warn('TROUPE_NATS', message)
-  }
-
-  #wait<Result>(promised: Promise<Result>, deadline: Deadline): Promise<Result> {
-    return this.#api.client.until(deadline, (signal) => orAborted(promised, signal))
   }
 }
 

@@ -135,10 +135,7 @@ export class NatsQueues implements Queues {
   }
 
   #publish(queue: WantedQueue, target: QueueStream, message: Outgoing, deadline: Deadline): Promise<Stored> {
-    const again = async (): Promise<string> => {
-      this.#catalog.forget(queue.name)
-      return (await this.#catalog.find(queue, deadline)).stream
-    }
+    const again = (): Promise<QueueStream> => this.#catalog.findAgain(queue, deadline)
     return this.#limits.admit(target, message, deadline, () => publish(this.#api, message, deadline, again))
   }
 

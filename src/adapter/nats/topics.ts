@@ -1,6 +1,5 @@
 /** Provides topics in JetStream: a stream keeps the records, and each partition is a subject. */
 
-import type { Feed } from '../../call/feed.ts'
 import type {
   CallOptions,
   NamedTopic,
@@ -15,7 +14,7 @@ import type {
 import { checkOffset, partitionOf } from '../../contract/convention/topic.ts'
 import { topicDeleted } from '../shared/errors.ts'
 import { OpenFeeds } from '../shared/feeds.ts'
-import { type GroupParts, GroupSubscription } from '../shared/group/subscription.ts'
+import { subscribe, type TopicReader } from '../shared/group/subscription.ts'
 import type { JetStream } from './api.ts'
 import type { Deadline } from './client.ts'
 import { GroupStore } from './group-store.ts'
@@ -58,43 +57,29 @@ export class NatsTopics implements Topics {
       checkSize(this.#api, { payload, headers })
       const partition = key === '' ? this.#records++ % target.partitions : partitionOf(key, target.partitions)
       const record = { subject: `${target.subject}.${partition}`, payload, headers }
-      const { sequence } = await publish(this.#api, record, deadline, async () => {
-        this.#catalog.forget(topic.name)
-        return (await this.#catalog.find(topic, deadline)).stream
-      })
+      const { sequence } = await publish(this.#api, record, deadline, () => this.#catalog.findAgain(topic, deadline))
       return { partition, offset: BigInt(sequence - 1), receipt: this.#receipt }
     }
     return client.run(options, (deadline) => backlog.during(value, () => store(deadline)))
   }
 
   subscribe(topic: NamedTopic, options: SubscribeOptions): AsyncIterable<RecordBatch> {
-    const { group } = options
-    return {
-      [Symbol.asyncIterator]: () =>
-        group === undefined ? this.#read(topic, options) : this.#join(topic, group, options),
+    const [feeds, payloads] = [this.#subscriptions, this.#payloads]
+    const reader: TopicReader = {
+      topic: topic.name,
+      calls: this.#api.client.calls,
+      feeds,
+      storeOf: (group) => new GroupStore(this.#streams, topic.name, group),
+      starts: (from, signal) => this.starts(topic, from, signal),
+      read: (reading, partition) =>
+        new NatsSubscription(this.#api, this.#catalog, topic, { ...reading, partition, payloads, feeds }).feed,
     }
+    return subscribe(reader, options)
   }
 
   /** Ends all subscriptions with `CLOSED`. Resolves when their consumer groups know it. */
   close(): Promise<void> {
     return this.#subscriptions.close()
-  }
-
-  #read(topic: NamedTopic, options: SubscribeOptions, partition?: number): Feed<RecordBatch> {
-    const reading = { ...options, partition, payloads: this.#payloads, feeds: this.#subscriptions }
-    return new NatsSubscription(this.#api, this.#catalog, topic, reading).feed
-  }
-
-  #join(topic: NamedTopic, group: string, options: SubscribeOptions): Feed<RecordBatch> {
-    const parts: GroupParts = {
-      topic: topic.name,
-      store: new GroupStore(this.#streams, topic.name, group),
-      calls: this.#api.client.calls,
-      feeds: this.#subscriptions,
-      starts: (signal) => this.starts(topic, options.from ?? 'earliest', signal),
-      read: (partition, reading) => this.#read(topic, reading, partition),
-    }
-    return new GroupSubscription(parts, group, options).feed
   }
 
   /** Ends the subscriptions of this process to a topic that was deleted. */

@@ -8,7 +8,7 @@ import { checkChildResult, staleDelivery, wrongRevision } from '../../contract/e
 import type { Statement } from './database.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 import { columnsOf, full, storable, wholeOf } from './sending.ts'
 import { type Lease, surely } from './settling.ts'
 
@@ -26,7 +26,7 @@ export interface Committed extends Lease {
 }
 
 export async function commit(
-  { database, defined, own, notifier }: QueueParts,
+  { database, defined, own, notifier }: PostgresParts,
   { queue, id, token }: Committed,
   effects: readonly Effect[],
   options: CallOptions,

@@ -7,11 +7,11 @@ import { atDeadline } from '../../call/deadlines.ts'
 import { orAborted } from '../../call/pause.ts'
 import { isRetryable, type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions, Receipt } from '../../contract/contract.ts'
+import { missingClient } from '../../contract/errors.ts'
 import { Calls } from '../shared/calls.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { type StoredValues, TYPES } from './encoding.ts'
 import { failureOf, LATE, late } from './failure.ts'
-import { loadClient } from './load-client.ts'
 
 export interface Statement {
   /** The SQL of the statement, in which `@.` stands for the driver's schema. */
@@ -183,4 +183,46 @@ export class Database {
       )
     })
   }
+}
+
+interface ClientPackage {
+  readonly Client: new (config?: ClientConfig) => Client
+  readonly Pool: typeof Pool
+}
+
+/** The callback of `pg` for the end of an attempt to connect. */
+type Connected = ((error: Error) => void) | ((error: null, client: Client) => void)
+
+/**
+ * Loads the client.
+ *
+ * @param password takes the place of the one in the address, to which `pg` itself gives priority
+ */
+async function loadClient(password: ClientConfig['password']): Promise<ClientPackage> {
+  const { default: pg } = await import('pg').catch((cause: unknown) => {
+    throw missingClient('PostgreSQL', 'pg@8', cause)
+  })
+  const OwnClient = class extends pg.Client {
+    constructor(config?: ClientConfig) {
+      super(config)
+      if (password !== undefined) Object.assign(this, { password })
+      // Without a listener, an error after a failed attempt to connect would end the process.
+      this.on('error', () => {})
+    }
+
+    override connect(): Promise<Client>
+    override connect(callback: Connected): void
+    override connect(callback?: Connected): Promise<Client> | undefined {
+      const connecting = super.connect().catch((error: unknown) => {
+        // Close the connection, which would otherwise stay open after a refused login and keep the process alive.
+        this.end().catch(() => {})
+        throw error
+      })
+      if (callback === undefined) return connecting
+      const tell = callback as (error: unknown, client?: Client) => void
+      connecting.then((client) => tell(null, client), tell)
+      return undefined
+    }
+  }
+  return { Client: OwnClient, Pool: pg.Pool }
 }

@@ -12,7 +12,7 @@ import { RECEIPT, type Statement } from './database.ts'
 import { bytesOf } from './encoding.ts'
 import type { PostgresMessages } from './messages.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 import { columnsOf, storable } from './sending.ts'
 
 const SEND: Statement = {
@@ -26,10 +26,10 @@ const CHILDREN: Statement = {
 
 /** The driver omits `outcomes`, so flows always wait for dead letters. */
 export class PostgresFlows implements Flows {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
   readonly #messages: PostgresMessages
 
-  constructor(parts: QueueParts, messages: PostgresMessages) {
+  constructor(parts: PostgresParts, messages: PostgresMessages) {
     this.#parts = parts
     this.#messages = messages
   }

@@ -18,12 +18,11 @@ import type {
 } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
 import { leaseEnded } from '../shared/errors.ts'
-import type { WatchStarts } from '../shared/watch-starts.ts'
 import { PostgresBatches } from './batches.ts'
-import { type Database, RECEIPT, type Statement } from './database.ts'
+import { RECEIPT, type Statement } from './database.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
-import { type PostgresNotifier, topicOf } from './notifier.ts'
-import type { OwnTransactions } from './own-transactions.ts'
+import { topicOf } from './notifier.ts'
+import type { PostgresParts } from './parts.ts'
 import { scan } from './scan.ts'
 
 /** The answer about a read that would also accept an older value: the server always has the newest one. */
@@ -68,16 +67,13 @@ interface Changed {
 }
 
 export class PostgresMaps implements Maps {
-  readonly #database: Database
-  readonly #notifier: PostgresNotifier
-  readonly #own: OwnTransactions
+  readonly #parts: PostgresParts
   readonly #reads: PostgresBatches<Place, StoredValue | Absent>
   readonly #writes: PostgresBatches<Change, Changed>
 
-  constructor(database: Database, notifier: PostgresNotifier, own: OwnTransactions, starts: WatchStarts) {
-    this.#database = database
-    this.#own = own
-    this.#notifier = notifier
+  constructor(parts: PostgresParts) {
+    const { database, starts } = parts
+    this.#parts = parts
     this.#reads = new PostgresBatches(database.calls, {
       send: (_, places, signal) => this.#read(places, signal),
       concurrency: CONCURRENT_READS,
@@ -119,8 +115,8 @@ export class PostgresMaps implements Maps {
     change: Pick<Change, 'key' | 'value' | 'lease'>,
     { ifRevision: condition, fence, ...call }: WriteOptions,
   ): Promise<{ readonly revision: bigint; readonly existed: boolean }> {
-    this.#own.refuse('a change of a map')
-    const value = change.value && this.#database.values.toStored(change.value)
+    this.#parts.own.refuse('a change of a map')
+    const value = change.value && this.#parts.database.values.toStored(change.value)
     const changed = await this.#writes.add(map, { ...change, value, condition, fence }, call)
     const present = changed.present ?? 0n
     if (condition !== undefined && condition !== present) throw wrongRevision(condition, present)
@@ -128,24 +124,24 @@ export class PostgresMaps implements Maps {
   }
 
   async clear(map: string, options: CallOptions): Promise<number> {
-    const [answer] = await this.#database.query<{ count: bigint }>(options, CLEAR, [map])
-    this.#notifier.notify(topicOf('map', map))
+    const [answer] = await this.#parts.database.query<{ count: bigint }>(options, CLEAR, [map])
+    this.#parts.notifier.notify(topicOf('map', map))
     return Number(answer?.count ?? 0)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {
-    return scan(this.#database, map, range, options)
+    return scan(this.#parts.database, map, range, options)
   }
 
   list(options: CallOptions): Promise<readonly MapSize[]> {
-    return this.#database.query<MapSize>(options, LIST, [])
+    return this.#parts.database.query<MapSize>(options, LIST, [])
   }
 
   async #read(places: readonly Place[], signal: AbortSignal): Promise<readonly (StoredValue | Absent)[]> {
     const answers: (StoredValue | Absent)[] = places.map(() => ({ value: undefined, receipt: RECEIPT }))
-    const { values } = this.#database
+    const { values } = this.#parts.database
     const asked = [places.map(({ map }) => map), bytesArray(places.map(({ key }) => bytesOf(key)))] as const
-    const rows = await this.#database.attempt<Found>(READ, asked, signal)
+    const rows = await this.#parts.database.attempt<Found>(READ, asked, signal)
     for (const { at, value, revision } of rows)
       if (value !== null) answers[Number(at) - 1] = { value: values.fromStored(value), revision, receipt: RECEIPT }
     return answers
@@ -153,7 +149,7 @@ export class PostgresMaps implements Maps {
 
   async #write(map: string, changes: readonly Change[], signal: AbortSignal): Promise<(Changed | TroupeError)[]> {
     const { fence, lease } = changes[0] ?? {}
-    const rows = await this.#database.attempt<Changed & { readonly at: bigint }>(
+    const rows = await this.#parts.database.attempt<Changed & { readonly at: bigint }>(
       WRITE,
       [
         map,
@@ -166,7 +162,7 @@ export class PostgresMaps implements Maps {
       ],
       signal,
     )
-    if (rows.some(({ revision }) => revision !== null)) this.#notifier.notify(topicOf('map', map))
+    if (rows.some(({ revision }) => revision !== null)) this.#parts.notifier.notify(topicOf('map', map))
     if (rows.length === 0) return changes.map(() => (fence === undefined ? leaseEnded() : fenced(fence)))
     const answers: Changed[] = []
     for (const row of rows) answers[Number(row.at) - 1] = row

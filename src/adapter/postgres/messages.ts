@@ -15,7 +15,7 @@ import { doneMessage, messageId, readMessageId } from '../../contract/convention
 import type { Statement, Values } from './database.ts'
 import { bytesOf, numbersArray, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 import { full } from './sending.ts'
 
 const PAGE = 100
@@ -62,9 +62,9 @@ interface MessageRow {
 }
 
 export class PostgresMessages implements Messages {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
 
-  constructor(parts: QueueParts) {
+  constructor(parts: PostgresParts) {
     this.#parts = parts
   }
 

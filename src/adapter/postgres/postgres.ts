@@ -17,8 +17,8 @@ import { PostgresMessages } from './messages.ts'
 import { prepareSchema } from './migration.ts'
 import { PostgresNotifier } from './notifier.ts'
 import { OwnTransactions } from './own-transactions.ts'
+import type { PostgresParts } from './parts.ts'
 import { PostgresQueueAdmin } from './queue-admin.ts'
-import type { QueueParts } from './queue-parts.ts'
 import { DefinedQueues } from './queue-rules.ts'
 import { PostgresQueues } from './queues.ts'
 import { PostgresSchedules } from './schedules.ts'
@@ -106,20 +106,24 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
   const database = new Database(config, { schema, connections, values: codec === 'json' ? asJson() : AS_ENCODED })
   const notifier = new PostgresNotifier(database)
   const own = new OwnTransactions()
-  const starts = new WatchStarts()
-  const maps = new PostgresMaps(database, notifier, own, starts)
+  const parts: PostgresParts = {
+    database,
+    notifier,
+    own,
+    defined: new DefinedQueues(database),
+    starts: new WatchStarts(),
+  }
+  const maps = new PostgresMaps(parts)
   const leases = new PostgresLeases(database, maps)
   const locks = new PostgresLocks(database, notifier, leases)
   let isCleaning = false
-  const defined = new DefinedQueues(database)
-  const parts: QueueParts = { database, notifier, defined, own }
   const queues = new PostgresQueues(parts)
   const messages = new PostgresMessages(parts)
   const schedules = new PostgresSchedules(parts)
   return {
     name: 'postgres',
     maps,
-    watches: new PostgresWatches(database, notifier, starts),
+    watches: new PostgresWatches(parts),
     locks,
     elections: locks,
     leases,

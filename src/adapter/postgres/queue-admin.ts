@@ -12,7 +12,7 @@ import type {
 import { checkUnused } from '../../contract/errors.ts'
 import type { Statement } from './database.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 
 const NAMES: Statement = { text: "SELECT name FROM @.queues WHERE name <> '' ORDER BY name", isWrite: false }
 /** The statement that counts the messages of a queue; without a name, those of all queues. */
@@ -39,9 +39,9 @@ interface CountedConsumer extends ConsumerStatus {
 }
 
 export class PostgresQueueAdmin implements QueueAdmin {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
 
-  constructor(parts: QueueParts) {
+  constructor(parts: PostgresParts) {
     this.#parts = parts
   }
 

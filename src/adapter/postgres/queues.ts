@@ -25,7 +25,7 @@ import { commit } from './committing.ts'
 import type { Statement } from './database.ts'
 import { newId, numbersArray, type StoredValues, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 import { Sending } from './sending.ts'
 import { type Change, type Lease, Settling } from './settling.ts'
 
@@ -63,13 +63,13 @@ interface PostgresMessage extends HeldMessage {
 }
 
 export class PostgresQueues implements Queues {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
   readonly #sending: Sending
   readonly #settling: Settling
   /** After the end of a consumer, its queue has no trace of it. */
   readonly #consumers = new Consumers({ awaitsFeeding: true })
 
-  constructor(parts: QueueParts) {
+  constructor(parts: PostgresParts) {
     this.#parts = parts
     this.#sending = new Sending(parts)
     this.#settling = new Settling(parts)
@@ -93,14 +93,14 @@ export class PostgresQueues implements Queues {
 
 class PostgresConsumer implements Settler<PostgresMessage> {
   readonly supports = ['postpone', 'progress', 'commit'] as const
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
   readonly #settling: Settling
   readonly #queue: NamedQueue
   readonly #name: string
   readonly #id = newId()
   readonly #held = new Map<bigint, PostgresMessage>()
 
-  constructor(parts: QueueParts, settling: Settling, queue: NamedQueue, name: string) {
+  constructor(parts: PostgresParts, settling: Settling, queue: NamedQueue, name: string) {
     this.#parts = parts
     this.#settling = settling
     this.#queue = queue

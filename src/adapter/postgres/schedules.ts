@@ -18,7 +18,7 @@ import { Wakeup } from '../shared/wakeup.ts'
 import type { Statement } from './database.ts'
 import { bytesArray, bytesOf, numbersArray, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 
 const COLUMNS = `queue, id, rule::text, payload, next_at::float8 AS "nextAt", version, is_paused AS "isPaused",
   last_firing AS "lastFiring", missed_count::float8 AS "missedCount", skipped_count::float8 AS "skippedCount",
@@ -61,12 +61,12 @@ interface ScheduleRow {
 }
 
 export class PostgresSchedules implements Schedules {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
   readonly #times = new ScheduleTimes(planCron)
   /** Ends its wait each second, to find the schedules that other processes have set. */
   readonly #wakeup = new Wakeup()
 
-  constructor(parts: QueueParts) {
+  constructor(parts: PostgresParts) {
     this.#parts = parts
   }
 

@@ -12,7 +12,7 @@ import { PostgresBatches } from './batches.ts'
 import { type PostgresClient, RECEIPT, type Statement, type Values } from './database.ts'
 import { bytesArray, bytesOf, numbersArray, type StoredValues } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 
 /** A sender that waits for room makes its last attempt at least so many milliseconds before a long timeout. */
 const LAST_ATTEMPT_MS = 1000
@@ -41,10 +41,10 @@ interface Answer {
 }
 
 export class Sending {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
   readonly #batches: PostgresBatches<Outgoing, Answer>
 
-  constructor(parts: QueueParts) {
+  constructor(parts: PostgresParts) {
     this.#parts = parts
     this.#batches = new PostgresBatches(parts.database.calls, {
       send: (queue, items, signal) => this.#send(queue, items, signal),

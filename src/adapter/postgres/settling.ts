@@ -9,7 +9,7 @@ import { PostgresBatches } from './batches.ts'
 import type { PostgresClient, Statement } from './database.ts'
 import { bytesArray, numbersArray } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { QueueParts } from './queue-parts.ts'
+import type { PostgresParts } from './parts.ts'
 
 const CONCURRENT_STATEMENTS = 2
 const ACKNOWLEDGE: Statement = { text: 'SELECT @.acknowledge($1, $2, $3) AS id', isWrite: true }
@@ -32,11 +32,11 @@ export interface Change extends Lease {
 }
 
 export class Settling {
-  readonly #parts: QueueParts
+  readonly #parts: PostgresParts
   readonly #done: PostgresBatches<Lease, true>
   readonly #changes: PostgresBatches<Change, true>
 
-  constructor(parts: QueueParts) {
+  constructor(parts: PostgresParts) {
     const { database } = parts
     this.#parts = parts
     // A statement answers with the ids of messages, so it can have only one delivery of each.

@@ -1,14 +1,14 @@
 /** Provides watches of maps in PostgreSQL. They read the table of changes, which keeps the changes for a while. */
 
-import { TroupeError } from '../../base/error.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
+import { changesCompacted } from '../shared/errors.ts'
 import { denialRetry } from '../shared/warning.ts'
-import type { WatchStarts } from '../shared/watch-starts.ts'
-import type { Database, Statement } from './database.ts'
+import type { Statement } from './database.ts'
 import { bytesOf, textOf } from './encoding.ts'
-import { type PostgresNotifier, topicOf } from './notifier.ts'
+import { topicOf } from './notifier.ts'
+import type { PostgresParts } from './parts.ts'
 
 const NEWEST: Statement = { text: 'SELECT @.newest($1) AS revision', isWrite: false }
 const NEXT: Statement = { text: 'SELECT * FROM @.changes_after($1, $2, $3, $4)', isWrite: false }
@@ -22,20 +22,16 @@ interface StoredChange {
 }
 
 export class PostgresWatches implements Watches {
-  readonly #database: Database
-  readonly #notifier: PostgresNotifier
-  readonly #starts: WatchStarts
+  readonly #parts: PostgresParts
 
-  constructor(database: Database, notifier: PostgresNotifier, starts: WatchStarts) {
-    this.#database = database
-    this.#notifier = notifier
-    this.#starts = starts
+  constructor(parts: PostgresParts) {
+    this.#parts = parts
   }
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
     return {
       [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#database.calls, options.signal, (signal) =>
+        new EndableIterator(this.#parts.database.calls, options.signal, (signal) =>
           this.#changes(map, range, options, signal),
         ),
     }
@@ -48,37 +44,37 @@ export class PostgresWatches implements Watches {
     signal: AbortSignal,
   ): AsyncGenerator<Change, void> {
     const topic = topicOf('map', map)
-    const wakeup = this.#notifier.add(topic)
+    const wakeup = this.#parts.notifier.add(topic)
     try {
-      let at = from === undefined ? await this.#starts.add(map, this.#newest(map, signal)) : revisionOf(from)
+      let at = from === undefined ? await this.#parts.starts.add(map, this.#newest(map, signal)) : revisionOf(from)
       const denials = denialRetry(`the watch of '${map}'`)
       if (from === undefined) denials.admitted()
       await onStanding?.()
       for (;;) {
         const until = range.until === '' ? null : bytesOf(range.until)
         const values = [map, at, bytesOf(range.from), until]
-        const page = await denials.poll(() => this.#database.run<StoredChange>(NEXT, values, signal), signal)
+        const page = await denials.poll(() => this.#parts.database.run<StoredChange>(NEXT, values, signal), signal)
         let isIdle = true
         for (const { revision, key, value } of page) {
-          if (revision === null) throw compacted(map, at)
+          if (revision === null) throw changesCompacted(map, at)
           at = revision
           if (key === null) continue
           isIdle = false
           const change = { key: textOf(key), revision, cursor: `${revision}` }
           yield value === null
             ? { type: 'delete', ...change }
-            : { type: 'set', ...change, value: this.#database.values.fromStored(value) }
+            : { type: 'set', ...change, value: this.#parts.database.values.fromStored(value) }
         }
         if (isIdle) await wakeup.wait(signal)
         signal.throwIfAborted()
       }
     } finally {
-      this.#notifier.remove(topic, wakeup)
+      this.#parts.notifier.remove(topic, wakeup)
     }
   }
 
   async #newest(map: string, signal: AbortSignal): Promise<bigint> {
-    const [row] = await this.#database.run<{ revision: bigint }>(NEWEST, [map], signal)
+    const [row] = await this.#parts.database.run<{ revision: bigint }>(NEWEST, [map], signal)
     return row?.revision ?? 0n
   }
 }
@@ -87,11 +83,4 @@ function revisionOf(from: bigint | string): bigint {
   if (typeof from === 'bigint') return from
   if (!/^\d{1,18}$/.test(from)) throw invalidCursor(from)
   return BigInt(from)
-}
-
-function compacted(map: string, revision: bigint): TroupeError {
-  return new TroupeError(
-    'COMPACTED',
-    `the changes of '${map}' after revision ${revision} are no longer kept: start a new watch, then read the map`,
-  )
 }

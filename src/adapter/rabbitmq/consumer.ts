@@ -1,6 +1,5 @@
 /** Fetches the messages of a queue for one consumer, over a channel of its own. */
 
-import { clearInterval, setInterval } from 'node:timers'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
 import { Backoff } from '../../base/backoff.ts'
 import { TurnoverMap } from '../../base/collection/turnover.ts'
@@ -14,19 +13,13 @@ import { REAL_TIME } from '../shared/time.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { Envelopes } from './envelope.ts'
 import { type Origin, type RabbitmqMessage, RabbitmqSettler } from './held-message.ts'
-import { PAUSES, type RabbitmqLink, type Session } from './link.ts'
+import { consumerEnd, PAUSES, type RabbitmqLink, type Session } from './link.ts'
 import { denialOf } from './refusal.ts'
 import type { Sender } from './sender.ts'
 import type { Destination, QueueTopology } from './topology.ts'
 
 /** How long a channel stays open after its consumer has ended, for messages that are being settled. */
 const SETTLE_MS: Millis = 2000
-/**
- * How long a consumer waits for a message until it asks anew, at the latest after twice this time. If a queue is
- * deleted and created again within some milliseconds, RabbitMQ does not tell its consumers, and they would get nothing
- * any more.
- */
-const IDLE_MS: Millis = 5000
 /** The most messages that a consumer can have: the protocol has two bytes for their number. */
 const MOST_PREFETCHED = 65_535
 /** The codes of errors that do not pass by themselves. */
@@ -81,8 +74,6 @@ class ConsumerChannel implements Origin {
   #missed = Number.POSITIVE_INFINITY
   #isOver = false
   #settled: (() => void) | undefined
-  /** Ends the waiting for the end of the consumer. */
-  #leave = (): void => {}
 
   constructor(
     session: Session,
@@ -112,10 +103,9 @@ class ConsumerChannel implements Origin {
       await channel.basicQos({ prefetchCount: Math.min(credit, MOST_PREFETCHED) })
       const { consumerTag } = await channel.basicConsume({ queue: this.queue }, receive)
       const cancel = (): void => void channel.basicCancel(consumerTag).catch(() => undefined)
-      const leave = whenAborted(draining, cancel)
-      const end = await this.#end(feed.signal, cancel)
-      this.#leave()
-      leave()
+      const leaves = [whenAborted(draining, cancel), whenAborted(feed.signal, cancel)]
+      const end = await consumerEnd(channel, feed.signal, () => [this.#received, this.#held.size === 0])
+      for (const leave of leaves) leave()
       if (feed.signal.aborted) await this.#settleAll()
       return end
     } finally {
@@ -157,27 +147,6 @@ class ConsumerChannel implements Origin {
     const { leaseMs, attemptMs } = this.rules
     const message = { id, key, payload, headers, attempt, sentAt, leaseMs, attemptMs, original, settled: undefined }
     this.#held.set(deliveryTag, feed.deliver<RabbitmqMessage>(message, this.#settler))
-  }
-
-  /** Resolves when the consumer ends or is idle, or when RabbitMQ has ended it and has its messages back. */
-  #end(signal: AbortSignal, cancel: () => void): Promise<'ended' | 'idle'> {
-    return new Promise((resolve) => {
-      let received = this.#received
-      const watch = setInterval(() => {
-        if (this.#held.size === 0 && received === this.#received) resolve('idle')
-        received = this.#received
-      }, IDLE_MS).unref()
-      const leave = whenAborted(signal, () => {
-        cancel()
-        resolve('ended')
-      })
-      this.#leave = () => {
-        clearInterval(watch)
-        leave()
-      }
-      this.#channel.on('close', () => resolve('ended'))
-      this.#channel.on('basic.cancel', () => resolve('ended'))
-    })
   }
 
   /** Waits until messages that are being sent again have left this queue. The consumer returns the others itself. */

@@ -1,11 +1,13 @@
 /** Keeps a connection to RabbitMQ, which is opened when it is first needed, and again whenever it breaks. */
 
 import { Socket } from 'node:net'
+import { clearInterval, setInterval } from 'node:timers'
 import { setImmediate as turn } from 'node:timers/promises'
 import type { Channel, Connection } from 'rabbitmq-client'
 import type { Pauses } from '../../base/backoff.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import { onAbort } from '../../call/aborts.ts'
 import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'
 import { retry } from '../../call/retry.ts'
 import { missingClient } from '../../contract/errors.ts'
@@ -220,4 +222,40 @@ export class RabbitmqLink {
     }
     return session
   }
+}
+
+/**
+ * How long a consumer waits for a message until it asks anew, at the latest after twice this time. RabbitMQ does not tell
+ * its consumers of every change, such as of a queue that is deleted and created again within some milliseconds.
+ */
+const IDLE_MS: Millis = 5000
+
+/**
+ * Resolves when the signal aborts, RabbitMQ ends the consumer of a channel, or the consumer is idle.
+ *
+ * @param progress returns the number of received messages, and whether the consumer could begin anew now
+ */
+export function consumerEnd(
+  channel: Channel,
+  signal: AbortSignal,
+  progress: () => readonly [received: number, canRestart: boolean],
+): Promise<'ended' | 'idle'> {
+  return new Promise((resolve) => {
+    let [before] = progress()
+    const watch = setInterval(() => {
+      const [received, canRestart] = progress()
+      if (canRestart && received === before) end('idle')
+      before = received
+    }, IDLE_MS).unref()
+    const end = (how: 'ended' | 'idle'): void => {
+      clearInterval(watch)
+      leave()
+      resolve(how)
+    }
+    const ended = (): void => end('ended')
+    const leave = onAbort(signal, ended)
+    if (signal.aborted) ended()
+    channel.on('close', ended)
+    channel.on('basic.cancel', ended)
+  })
 }

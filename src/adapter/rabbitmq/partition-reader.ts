@@ -1,6 +1,5 @@
 /** Reads a stream from a position on, also through outages of RabbitMQ. */
 
-import { clearInterval, setInterval } from 'node:timers'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
 import { Backoff } from '../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
@@ -12,17 +11,12 @@ import { reportGap } from '../../contract/convention/topic.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { denialRetry } from '../shared/warning.ts'
 import { type Envelopes, timeOf } from './envelope.ts'
-import { PAUSES, type RabbitmqLink } from './link.ts'
+import { consumerEnd, PAUSES, type RabbitmqLink } from './link.ts'
 import { codeOf, denialOf } from './refusal.ts'
 import { type Partition, type StreamTopology, streamOf } from './streams.ts'
 
 /** The most records of a partition that wait in this process. */
 const WINDOW = 256
-/**
- * How long a reader waits for a record until it asks anew, because RabbitMQ does not tell the reader of every change of
- * a stream.
- */
-const IDLE_MS: Millis = 5000
 /** The precision with which RabbitMQ finds a time: a second. */
 const SECOND_MS: Millis = 1000
 
@@ -97,7 +91,10 @@ export class PartitionReader {
   async #read(channel: Channel, signal: AbortSignal): Promise<'ended' | 'idle'> {
     let failure: TroupeError | undefined
     let isOver = false
-    const ended = this.#end(channel, signal)
+    const ended = consumerEnd(channel, signal, () => {
+      const isResumable = this.#next !== undefined || this.#start === 'earliest'
+      return [this.#received, isResumable && this.#waiting.length === 0]
+    })
     try {
       await channel.basicQos({ prefetchCount: WINDOW })
       const receive = (message: AsyncMessage): void => {
@@ -116,27 +113,6 @@ export class PartitionReader {
       isOver = true
       void channel.close()
     }
-  }
-
-  #end(channel: Channel, signal: AbortSignal): Promise<'ended' | 'idle'> {
-    return new Promise((resolve) => {
-      let received = this.#received
-      const watch = setInterval(() => {
-        const isResumable = this.#next !== undefined || this.#start === 'earliest'
-        if (isResumable && this.#waiting.length === 0 && received === this.#received) end('idle')
-        received = this.#received
-      }, IDLE_MS).unref()
-      const end = (how: 'ended' | 'idle'): void => {
-        clearInterval(watch)
-        signal.removeEventListener('abort', aborted)
-        resolve(how)
-      }
-      const aborted = (): void => end('ended')
-      if (signal.aborted) aborted()
-      signal.addEventListener('abort', aborted, { once: true })
-      channel.on('close', aborted)
-      channel.on('basic.cancel', aborted)
-    })
   }
 
   /**

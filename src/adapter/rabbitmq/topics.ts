@@ -18,7 +18,7 @@ import { closed } from '../../contract/errors.ts'
 import { unsupported } from '../../contract/middleware/lacking.ts'
 import { OpenFeeds } from '../shared/feeds.ts'
 import type { Start } from '../shared/group/state.ts'
-import { type GroupParts, GroupSubscription } from '../shared/group/subscription.ts'
+import { subscribe, type TopicReader } from '../shared/group/subscription.ts'
 import { GroupLog, type LogParts } from './group-log.ts'
 import { PartitionReader, type Start as ReaderStart } from './partition-reader.ts'
 
@@ -53,50 +53,31 @@ export class RabbitmqTopics implements Topics {
   }
 
   subscribe(topic: NamedTopic, options: SubscribeOptions): AsyncIterable<RecordBatch> {
-    const { group } = options
-    return {
-      [Symbol.asyncIterator]: () =>
-        group === undefined ? this.#read(topic, options) : this.#join(topic, group, options),
+    const feeds = this.#subscriptions
+    const reader: TopicReader = {
+      topic: topic.name,
+      calls: this.#parts.calls,
+      feeds,
+      storeOf: (group) => new GroupLog(this.#parts, topic, group),
+      starts: async (from) => startsOf(topic, from),
+      read: (reading, partition) => new RabbitmqSubscription({ ...this.#parts, feeds }, topic, reading, partition).feed,
     }
+    return subscribe(reader, options)
   }
 
   /** Ends all subscriptions with `CLOSED`. Resolves when their consumer groups know it. */
   close(): Promise<void> {
     return this.#subscriptions.close()
   }
-
-  #read(topic: NamedTopic, options: SubscribeOptions, partition?: number): Feed<RecordBatch> {
-    const all = Array.from({ length: topic.rules.partitions }, (_, number) => number)
-    const partitions = partition === undefined ? all : [partition]
-    return new RabbitmqSubscription(this.#parts, { topic, partitions }, options, this.#subscriptions).feed
-  }
-
-  #join(topic: NamedTopic, group: string, options: SubscribeOptions): Feed<RecordBatch> {
-    const parts: GroupParts = {
-      topic: topic.name,
-      store: new GroupLog(this.#parts, topic, group),
-      calls: this.#parts.calls,
-      feeds: this.#subscriptions,
-      starts: async () => startsOf(topic, options.from),
-      read: (partition, reading) => this.#read(topic, reading, partition),
-    }
-    return new GroupSubscription(parts, group, options).feed
-  }
 }
 
 /** Returns the positions at which a new consumer group begins. RabbitMQ does not tell where a stream ends. */
-function startsOf({ rules }: NamedTopic, from: Position = 'earliest'): readonly Start[] {
+function startsOf({ rules }: NamedTopic, from: Position): readonly Start[] {
   const now = Date.now()
   return Array.from({ length: rules.partitions }, (_, partition) => {
     if (typeof from === 'string') return from === 'earliest' ? 0 : { time: now }
     return 'time' in from ? from : Number(from.offsets.get(partition) ?? 0n)
   })
-}
-
-/** The partitions that a subscription reads. */
-interface Reading {
-  readonly topic: NamedTopic
-  readonly partitions: readonly number[]
 }
 
 class RabbitmqSubscription {
@@ -106,9 +87,16 @@ class RabbitmqSubscription {
   readonly #ending = new AbortController()
   #isServing = false
 
-  constructor(parts: LogParts, { topic, partitions }: Reading, options: SubscribeOptions, feeds: OpenFeeds) {
+  /** @param only the partition to read; undefined for all */
+  constructor(
+    parts: LogParts & { readonly feeds: OpenFeeds },
+    topic: NamedTopic,
+    options: SubscribeOptions,
+    only?: number,
+  ) {
+    const partitions = only === undefined ? Array.from({ length: topic.rules.partitions }, (_, at) => at) : [only]
     this.#topic = topic.name
-    this.feed = feeds.create(topic.name, options.signal, {
+    this.feed = parts.feeds.create(topic.name, options.signal, {
       begin: () => this.#begin(),
       take: () => this.#take(options.batch),
       end: () => this.#ending.abort(closed()),

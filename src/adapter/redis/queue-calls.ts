@@ -8,13 +8,18 @@ import type { RedisKeys } from './names.ts'
 import { type QueueScript, queueScripts } from './queue-script.ts'
 import type { Script } from './script.ts'
 
-export const QUEUE_SCRIPTS: Readonly<Record<QueueScript, Script>> = queueScripts(rulesText(DEFAULT_QUEUE_RULES))
+/** Writes the rules of a queue that the scripts know. */
+export const queueRulesText: (rules: QueueRules | undefined) => string = rulesWriter((rules: QueueRules) => {
+  const { order, maxAttempts, leaseMs, limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs } = rules
+  return { order, maxAttempts, leaseMs, limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs }
+})
+
+export const QUEUE_SCRIPTS: Readonly<Record<QueueScript, Script>> = queueScripts(queueRulesText(DEFAULT_QUEUE_RULES))
 
 export class QueueScripts {
   readonly #link: RedisLink
   readonly #names: RedisKeys
   readonly #batches: RedisBatches
-  readonly #texts = new WeakMap<QueueRules, string>()
 
   constructor(link: RedisLink, names: RedisKeys, batches: RedisBatches) {
     this.#link = link
@@ -34,7 +39,7 @@ export class QueueScripts {
     given: readonly Argument[],
     options: CallOptions,
   ): Promise<Reply> {
-    const args = [this.#textOf(queue.rules), ...given]
+    const args = [queueRulesText(queue.rules), ...given]
     const executed = await this.#link.run(options, (signal) =>
       this.#link.script(QUEUE_SCRIPTS[name], this.#names.queue(queue.name), args, { signal, isRepeatable: true }),
     )
@@ -42,7 +47,7 @@ export class QueueScripts {
   }
 
   async send(queue: NamedQueue, given: readonly Argument[], options: CallOptions): Promise<readonly Reply[]> {
-    const [script, key, first] = [QUEUE_SCRIPTS.send, this.#names.queue(queue.name), this.#textOf(queue.rules)]
+    const [script, key, first] = [QUEUE_SCRIPTS.send, this.#names.queue(queue.name), queueRulesText(queue.rules)]
     const { reply } = await this.#batches.run({ script, key, first, isRepeatable: false }, given, options)
     return Buffer.isBuffer(reply) ? [reply] : listOf(reply)
   }
@@ -51,21 +56,20 @@ export class QueueScripts {
     const shared = { script: QUEUE_SCRIPTS.settle, key: this.#names.queue(queue), first: '', isRepeatable }
     return this.#batches.run(shared, given, options)
   }
-
-  #textOf(rules: QueueRules | undefined): string {
-    if (rules === undefined) return ''
-    const known = this.#texts.get(rules)
-    if (known !== undefined) return known
-    const text = rulesText(rules)
-    this.#texts.set(rules, text)
-    return text
-  }
 }
 
-/** Writes the rules of a queue that the scripts know. Rules without a limit are left out. */
-export function rulesText(rules: QueueRules): string {
-  const { order, maxAttempts, leaseMs, limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs } = rules
-  const known = { order, maxAttempts, leaseMs, limit, overflow, concurrency, rate, ratePeriodMs, deadKeepMs, attemptMs }
-  const finite = Object.entries(known).filter(([, value]) => value !== Number.POSITIVE_INFINITY)
-  return JSON.stringify(Object.fromEntries(finite))
+/** Returns a function that writes rules as Redis keeps them: in JSON, without those that set no limit. */
+export function rulesWriter<Rules extends object>(
+  choose: (rules: Rules) => object,
+): (rules: Rules | undefined) => string {
+  const texts = new WeakMap<Rules, string>()
+  return (rules) => {
+    if (rules === undefined) return ''
+    const known = texts.get(rules)
+    if (known !== undefined) return known
+    const finite = Object.entries(choose(rules)).filter(([, value]) => value !== Number.POSITIVE_INFINITY)
+    const text = JSON.stringify(Object.fromEntries(finite))
+    texts.set(rules, text)
+    return text
+  }
 }

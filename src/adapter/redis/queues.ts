@@ -23,7 +23,7 @@ import { RedisConsumer } from './consumer.ts'
 import { type Argument, numberOf, type Reply, textOf } from './link.ts'
 import { packBody } from './packing.ts'
 import type { RedisParts } from './parts.ts'
-import { type QueueScripts, rulesText } from './queue-calls.ts'
+import { type QueueScripts, queueRulesText } from './queue-calls.ts'
 
 /** How often a sender looks whether a full queue has room. */
 const ROOM_MS: Millis = 100
@@ -104,7 +104,7 @@ export class RedisQueues implements Queues {
     const key = `${this.#parts.names.queue(name)}:meta`
     const reply = await this.#parts.link.command((client) => client.hget(key, 'rules'), signal)
     const before = reply === null ? undefined : JSON.parse(textOf(reply))
-    if (rules !== undefined) warnOfChanges(`queue '${name}'`, before, JSON.parse(rulesText(rules)))
+    if (rules !== undefined) warnOfChanges(`queue '${name}'`, before, JSON.parse(queueRulesText(rules)))
   }
 
   async #list(queue: string, signal: AbortSignal): Promise<void> {

@@ -2,7 +2,6 @@
 
 import { decodeHeaders, encodeHeaders } from '../../base/binary/headers.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
-import type { Feed } from '../../call/feed.ts'
 import type {
   CallOptions,
   NamedTopic,
@@ -20,12 +19,15 @@ import { otherPartitions } from '../../contract/errors.ts'
 import { topicDeleted } from '../shared/errors.ts'
 import { OpenFeeds } from '../shared/feeds.ts'
 import type { StoredText, TextStore } from '../shared/group/record.ts'
-import { type GroupParts, GroupSubscription } from '../shared/group/subscription.ts'
+import { subscribe, type TopicReader } from '../shared/group/subscription.ts'
 import { Wakeup } from '../shared/wakeup.ts'
 import { denialRetry, warnOfChanges } from '../shared/warning.ts'
 import { type Argument, listOf, numberOf, type Reply, textOf } from './link.ts'
 import type { RedisParts } from './parts.ts'
+import { rulesWriter } from './queue-calls.ts'
 import { TOPIC_SCRIPTS } from './topic-script.ts'
+
+const rulesText = rulesWriter((rules: NamedTopic['rules']) => rules)
 
 /** Some records of a partition, and what follows them. */
 interface Page {
@@ -39,8 +41,6 @@ export class RedisTopics implements Topics {
   readonly #parts: RedisParts
   readonly #groups = new OpenFeeds()
   readonly #known = new KnownRules()
-  /** The rules as texts, as Redis keeps them. */
-  readonly #texts = new WeakMap<NamedTopic['rules'], string>()
   /** Counts records without a key, to spread them over the partitions. */
   #records = 0
 
@@ -56,7 +56,7 @@ export class RedisTopics implements Topics {
     const { link, names, batches, receipt } = this.#parts
     const { name, rules } = topic
     const partition = key === '' ? this.#records++ % rules.partitions : partitionOf(key, rules.partitions)
-    const shared = { script: TOPIC_SCRIPTS.publish, key: names.topic(name), first: this.#textOf(rules) }
+    const shared = { script: TOPIC_SCRIPTS.publish, key: names.topic(name), first: rulesText(rules) }
     const given = [partition, key, encodeHeaders(headers), payload]
     if (this.#known.isNew(name, rules)) await link.run(options, (signal) => this.#enter(topic, signal))
     const { reply } = await batches.run({ ...shared, isRepeatable: false }, given, options)
@@ -66,16 +66,17 @@ export class RedisTopics implements Topics {
   }
 
   subscribe(topic: NamedTopic, options: SubscribeOptions): AsyncIterable<RecordBatch> {
-    const { group, from = 'latest', signal } = options
-    const all = Array.from({ length: topic.rules.partitions }, (_, partition) => partition)
-    return {
-      [Symbol.asyncIterator]: () => {
-        if (group !== undefined) return this.#join(topic, group, options)
-        const read = (end: AbortSignal): AsyncGenerator<RecordBatch, void> =>
-          this.#read({ ...options, topic, partitions: all }, () => this.starts(topic, from, end), end)
-        return new EndableIterator(this.#parts.link.calls, signal, read)
-      },
+    const { calls } = this.#parts.link
+    const reader: TopicReader = {
+      topic: topic.name,
+      calls,
+      feeds: this.#groups,
+      storeOf: (group) => this.groupOf(topic.name, group),
+      starts: (from, signal) => this.starts(topic, from, signal),
+      read: (reading, only) =>
+        new EndableIterator(calls, reading.signal, (end) => this.#read(topic, reading, only, end)),
     }
+    return subscribe(reader, options)
   }
 
   /** Finds the offsets of a position, by partition. */
@@ -135,31 +136,20 @@ export class RedisTopics implements Topics {
     return this.#groups.close()
   }
 
-  #join(topic: NamedTopic, group: string, options: SubscribeOptions): Feed<RecordBatch> {
-    const parts: GroupParts = {
-      topic: topic.name,
-      store: this.groupOf(topic.name, group),
-      calls: this.#parts.link.calls,
-      feeds: this.#groups,
-      starts: (signal) => this.starts(topic, options.from ?? 'earliest', signal),
-      read: (partition, { signal }, next) =>
-        this.#read(
-          { ...options, topic, partitions: [partition] },
-          async () => new Map([[partition, Number(next)]]),
-          signal,
-        ),
-    }
-    return new GroupSubscription(parts, group, options).feed
-  }
-
+  /** @param only the partition that a group reads; undefined for all */
   async *#read(
-    reading: Reading,
-    starts: () => Promise<readonly number[] | ReadonlyMap<number, number>>,
+    topic: NamedTopic,
+    reading: SubscribeOptions,
+    only: number | undefined,
     signal: AbortSignal,
   ): AsyncGenerator<RecordBatch, void> {
-    const { topic, partitions, batch } = reading
     const { name } = topic
-    const next = new Map((await starts()).entries())
+    const { from: start = 'latest', batch } = reading
+    const offset = only !== undefined && typeof start === 'object' && 'offsets' in start ? start.offsets.get(only) : 0n
+    const next = new Map(
+      only === undefined ? (await this.starts(topic, start, signal)).entries() : [[only, Number(offset)]],
+    )
+    const partitions = [...next.keys()]
     const denials = denialRetry(`the subscription to '${name}'`)
     const read = async (partition: number): Promise<Page & { readonly partition: number }> => {
       const from = next.get(partition) ?? 0
@@ -198,24 +188,8 @@ export class RedisTopics implements Topics {
     await link.command((client) => client.sadd(names.topics, name), signal)
     const reply = await link.command((client) => client.hget(`${names.topic(name)}:meta`, 'rules'), signal)
     const before = reply === null ? undefined : JSON.parse(textOf(reply))
-    if (before?.partitions === rules.partitions)
-      warnOfChanges(`topic '${name}'`, before, JSON.parse(this.#textOf(rules)))
+    if (before?.partitions === rules.partitions) warnOfChanges(`topic '${name}'`, before, JSON.parse(rulesText(rules)))
   }
-
-  /** Writes rules as JSON, without those that set no limit. */
-  #textOf(rules: NamedTopic['rules']): string {
-    const known = this.#texts.get(rules)
-    if (known !== undefined) return known
-    const limits = Object.entries(rules).filter(([, value]) => value !== Number.POSITIVE_INFINITY)
-    const text = JSON.stringify(Object.fromEntries(limits))
-    this.#texts.set(rules, text)
-    return text
-  }
-}
-
-interface Reading extends Pick<SubscribeOptions, 'batch' | 'onSkipped'> {
-  readonly topic: NamedTopic
-  readonly partitions: readonly number[]
 }
 
 /** @param entry the id of a record in its stream, then names and values of its fields */

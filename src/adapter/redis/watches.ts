@@ -1,10 +1,10 @@
 /** Provides watches of maps in Redis, which keeps the latest changes of each map. */
 
-import { TroupeError } from '../../base/error.ts'
 import { isInRange } from '../../base/key/key-order.ts'
 import { EndableIterator } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
+import { changesCompacted } from '../shared/errors.ts'
 import { Wakeup } from '../shared/wakeup.ts'
 import { denialRetry } from '../shared/warning.ts'
 import { listOf, type Reply, textOf } from './link.ts'
@@ -66,10 +66,7 @@ export class RedisWatches implements Watches {
       signal,
       isRepeatable: true,
     })
-    if (reply === null) {
-      const message = `the changes of '${map}' after revision ${at} are no longer kept: start a new watch, then read the map`
-      throw new TroupeError('COMPACTED', message)
-    }
+    if (reply === null) throw changesCompacted(map, at)
     const [last, entries] = listOf(reply)
     return { last: textOf(last), entries: listOf(entries) }
   }

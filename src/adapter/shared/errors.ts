@@ -14,3 +14,8 @@ export function topicDeleted(topic: string): TroupeError {
 export function leaseEnded(): TroupeError {
   return new TroupeError('FENCED', 'the lease has ended: create a new one with `troupe.lease`')
 }
+
+export function changesCompacted(map: string, revision: bigint | string): TroupeError {
+  const message = `the changes of '${map}' after revision ${revision} are no longer kept: start a new watch, then read the map`
+  return new TroupeError('COMPACTED', message)
+}

@@ -4,11 +4,12 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Feed } from '../../../call/feed.ts'
 import { orAborted } from '../../../call/pause.ts'
-import type { CallOptions, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
+import type { CallOptions, Position, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import type { Calls } from '../calls.ts'
 import type { OpenFeeds } from '../feeds.ts'
 import { REAL_TIME } from '../time.ts'
-import { GroupMember, type GroupOptions } from './member.ts'
+import { GroupMember } from './member.ts'
+import type { TextStore } from './record.ts'
 import type { Start } from './state.ts'
 
 /** How long a subscription that ends tries to tell its group. */
@@ -16,15 +17,15 @@ const LEAVE_MS: Millis = 2000
 const LATE = 'the consumer group did not store the offset within the `timeout` of the call: check the engine'
 
 /** The parts of a driver that a subscription uses. */
-export interface GroupParts extends Pick<GroupOptions, 'topic' | 'store' | 'starts'> {
+export interface TopicReader {
+  readonly topic: string
   readonly calls: Calls
   readonly feeds: OpenFeeds
-  /** Reads one partition until the signal aborts. `options.from` is the position of `next`. */
-  readonly read: (
-    partition: number,
-    options: SubscribeOptions & { readonly signal: AbortSignal },
-    next: Start,
-  ) => AsyncIterator<RecordBatch>
+  readonly storeOf: (group: string) => TextStore
+  /** Finds the positions at which a new group begins, by partition. */
+  readonly starts: (from: Position, signal: AbortSignal) => Promise<readonly Start[]>
+  /** Reads all partitions, or one for a group. Then `options.from` is the group's position, which needs no check. */
+  readonly read: (options: SubscribeOptions, partition?: number) => AsyncIterator<RecordBatch>
 }
 
 /** A batch that waits until the application asks for it. */
@@ -35,27 +36,39 @@ interface Ready {
   readonly taken: () => void
 }
 
-export class GroupSubscription {
+/** Reads a topic: as a member of a group if the options name one, otherwise alone. */
+export function subscribe(parts: TopicReader, options: SubscribeOptions): AsyncIterable<RecordBatch> {
+  const { group } = options
+  return {
+    [Symbol.asyncIterator]: () =>
+      group === undefined ? parts.read(options) : new GroupSubscription(parts, group, options).feed,
+  }
+}
+
+class GroupSubscription {
   readonly feed: Feed<RecordBatch>
-  readonly #parts: GroupParts
+  readonly #parts: TopicReader
   readonly #options: SubscribeOptions
   readonly #member: GroupMember
   readonly #reading = new Map<number, AbortController>()
   #ready: Ready[] = []
 
-  constructor(parts: GroupParts, group: string, options: SubscribeOptions) {
+  constructor(parts: TopicReader, group: string, options: SubscribeOptions) {
     this.#parts = parts
     this.#options = options
+    const store = parts.storeOf(group)
     this.feed = parts.feeds.create(parts.topic, options.signal, {
       begin: () => void this.#member.run().catch((error: unknown) => this.feed.fail(error)),
       take: () => this.#take(),
       end: async () => {
         await this.#member.leave(AbortSignal.timeout(LEAVE_MS)).catch(() => undefined)
-        parts.store.close?.()
+        store.close?.()
       },
     })
     this.#member = new GroupMember({
-      ...parts,
+      topic: parts.topic,
+      store,
+      starts: (signal) => parts.starts(options.from ?? 'earliest', signal),
       group,
       wallTime: () => REAL_TIME.clock.wallTime(),
       keepMs: options.expires,
@@ -83,7 +96,7 @@ export class GroupSubscription {
 
   async #read(partition: number, next: Start, lost: AbortSignal): Promise<void> {
     const from = typeof next === 'number' ? { offsets: new Map([[partition, BigInt(next)]]) } : next
-    const batches = this.#parts.read(partition, { ...this.#options, from, signal: lost }, next)
+    const batches = this.#parts.read({ ...this.#options, from, signal: lost }, partition)
     for await (const batch of { [Symbol.asyncIterator]: () => batches }) {
       if (lost.aborted) return
       await new Promise<void>((taken) => {

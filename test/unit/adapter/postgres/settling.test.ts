@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Statement, Values } from '../../../../src/adapter/postgres/database.ts'
-import type { QueueParts } from '../../../../src/adapter/postgres/queue-parts.ts'
+import type { PostgresParts } from '../../../../src/adapter/postgres/parts.ts'
 import { Settling } from '../../../../src/adapter/postgres/settling.ts'
 import { Calls } from '../../../../src/adapter/shared/calls.ts'
 
@@ -13,7 +13,7 @@ test('if two deliveries of one message are acknowledged at the same time, only t
   const attempt = async (_: Statement, [, , tokens]: Values): Promise<object[]> =>
     (tokens as Buffer).readBigInt64BE(FIRST) === present ? [{ id }] : []
   const parts = { database: { calls: new Calls(), attempt }, notifier: { notify: () => {} }, own: {} }
-  const settling = new Settling(parts as unknown as QueueParts)
+  const settling = new Settling(parts as unknown as PostgresParts)
   const settled = [former, present].map((token) => settling.acknowledge('q', { id, token }, {}))
   const ends = await Promise.allSettled(settled)
   expect(ends).toMatchObject([{ status: 'rejected', reason: { code: 'FENCED' } }, { status: 'fulfilled' }])

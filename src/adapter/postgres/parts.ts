@@ -1,13 +1,15 @@
-/** The parts of the driver that queues use. */
+/** The parts of the driver that its facets share. */
 
+import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { Database } from './database.ts'
 import type { PostgresNotifier } from './notifier.ts'
 import type { OwnTransactions } from './own-transactions.ts'
 import type { DefinedQueues } from './queue-rules.ts'
 
-export interface QueueParts {
+export interface PostgresParts {
   readonly database: Database
   readonly notifier: PostgresNotifier
   readonly defined: DefinedQueues
   readonly own: OwnTransactions
+  readonly starts: WatchStarts
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { WriteOrder } from '../../../../src/adapter/etcd/write-order.ts'
+import { WriteOrder } from '../../../../src/adapter/shared/write-order.ts'
 
 test('if a write that waits for an earlier write is aborted, it ends at once, and later writes still keep their order', async () => {
   const order = new WriteOrder()
