@@ -5,7 +5,6 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import { retry } from '../../call/retry.ts'
-import type { CallOptions } from '../../contract/contract.ts'
 import { Backlog } from '../shared/backlog.ts'
 import { Calls } from '../shared/calls.ts'
 import { outcomeUnknown } from '../shared/errors.ts'
@@ -34,7 +33,9 @@ const UNCLEAR = 'etcd did not answer a write: it may have happened, or may still
 export class EtcdClient {
   readonly #addresses: readonly URL[]
   readonly #login: Login
-  readonly calls: Calls = new Calls()
+  readonly calls: Calls = new Calls(
+    'etcd did not answer within the `timeout` of the call: check etcd, or allow more time',
+  )
   readonly #backlog = new Backlog('etcd')
   /** The position in `#addresses` of the member to which the next connection goes. */
   #next = 0
@@ -45,19 +46,6 @@ export class EtcdClient {
   constructor(addresses: readonly URL[], login: Login) {
     this.#addresses = addresses
     this.#login = login
-  }
-
-  /**
-   * Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes.
-   *
-   * @param late the message of the error when the timeout has passed
-   */
-  run<Result>(
-    options: CallOptions,
-    call: (signal: AbortSignal) => Promise<Result>,
-    late = 'etcd did not answer within the `timeout` of the call: check etcd, or allow more time',
-  ): Promise<Result> {
-    return this.calls.run(options, call, late)
   }
 
   /** Sends a request until a member has answered it. A write is not repeated if it may have taken effect. */
@@ -133,7 +121,7 @@ export class EtcdClient {
       const address = this.#addresses[this.#next++ % this.#addresses.length]
       if (address === undefined) break
       try {
-        return await this.run({ timeout: CONNECT_MS }, (signal) =>
+        return await this.calls.run({ timeout: CONNECT_MS }, (signal) =>
           GrpcConnection.open(address, { ...this.#login.tls }, signal),
         )
       } catch (error) {
@@ -156,7 +144,7 @@ export class EtcdClient {
   async #authenticate(username: string): Promise<string> {
     const { password = '' } = this.#login
     const request = [[1, username] as const, [2, await secretOf(password, this.calls)] as const]
-    const answer = await this.run({}, (signal) => this.send(METHODS.authenticate, request, signal))
+    const answer = await this.calls.run({}, (signal) => this.send(METHODS.authenticate, request, signal))
     return answer.text(2)
   }
 

@@ -90,7 +90,7 @@ export class EtcdLease {
   }
 
   #send(method: typeof METHODS.renewLease | typeof METHODS.revokeLease, options: CallOptions): Promise<Fields> {
-    return this.#client.run(options, (signal) => this.#client.send(method, leaseRequest(this.id), signal))
+    return this.#client.calls.run(options, (signal) => this.#client.send(method, leaseRequest(this.id), signal))
   }
 }
 
@@ -106,12 +106,12 @@ export class EtcdLeases implements Leases {
   }
 
   async lease(options: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
-    const lease = await this.#client.run(options, (signal) => this.grant(options.ttl, 0, signal))
+    const lease = await this.#client.calls.run(options, (signal) => this.grant(options.ttl, 0, signal))
     let isOver = false
     return {
       lost: lease.lost,
       set: (map, key, value, call) =>
-        this.#client.run(call, async (signal) => {
+        this.#client.calls.run(call, async (signal) => {
           lease.lost.throwIfAborted()
           if (isOver) throw leaseEnded()
           await this.#client.send(METHODS.put, putRequest(this.#names.mapFolder(map) + key, value, lease.id), signal)

@@ -72,19 +72,19 @@ export class EtcdLocks implements Locks, Elections {
         }
       }
     }
-    return this.#client.run(options, (signal) => denials.run(() => attempt(signal), signal), late)
+    return this.#client.calls.run(options, (signal) => denials.run(() => attempt(signal), signal), late)
   }
 
   verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {
     const request = rangeRequest(this.#names.lock(name).holder(token), { what: 'keys' })
-    return this.#client.run(
+    return this.#client.calls.run(
       options,
       async (signal) => keysOf(await this.#client.send(METHODS.range, request, signal)).length > 0,
     )
   }
 
   locks(options: CallOptions): Promise<readonly LockStatus[]> {
-    return this.#client.run(options, async (signal) => {
+    return this.#client.calls.run(options, async (signal) => {
       const found = keysOf(await this.#client.send(METHODS.range, rangeRequest(below(this.#names.locks)), signal))
       const byName = new Map<string, StoredKey[]>()
       for (const stored of found) {
@@ -178,7 +178,7 @@ export class EtcdLocks implements Locks, Elections {
     if (!answer.succeeded) return answer
     const release = async ({ to, ...call }: CallOptions & { readonly to?: Uint8Array }): Promise<void> => {
       try {
-        await this.#client.run(call, (end) => this.#release(names, token, to, end))
+        await this.#client.calls.run(call, (end) => this.#release(names, token, to, end))
       } finally {
         void lease.end().catch(() => {})
       }

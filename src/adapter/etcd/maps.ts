@@ -57,7 +57,7 @@ export class EtcdMaps implements Maps {
 
   get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
     const isLocal = options.read === 'local'
-    return this.#client.run(options, async (signal) => {
+    return this.#client.calls.run(options, async (signal) => {
       const request = rangeRequest(this.#names.mapFolder(map) + key, { isLocal })
       const [found] = keysOf(await this.#client.send(isLocal ? METHODS.localRange : METHODS.range, request, signal))
       const receipt = isLocal ? LOCAL : RECEIPT
@@ -99,7 +99,7 @@ export class EtcdMaps implements Maps {
 
   /** Reads keys page by page. If a map does not end within a page, etcd only counts its keys. */
   list(options: CallOptions): Promise<readonly MapSize[]> {
-    return this.#client.run(options, async (signal) => {
+    return this.#client.calls.run(options, async (signal) => {
       const sizes = new Map<string, number>()
       const { from: first, until } = below(this.#names.maps)
       const folderOf = (key: string): string => key.slice(0, key.indexOf('/', first.length) + 1)
@@ -124,7 +124,7 @@ export class EtcdMaps implements Maps {
     options: CallOptions,
     write: (signal: AbortSignal) => Promise<Result>,
   ): Promise<Result> {
-    return this.#client.run(options, (signal) =>
+    return this.#client.calls.run(options, (signal) =>
       this.#order.run(at, signal, async () => {
         const starting = this.#starts.wait(map)
         if (starting !== undefined) await orAborted(starting, signal)

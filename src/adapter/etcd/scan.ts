@@ -42,7 +42,7 @@ async function* forwards(
   let size = FIRST_PAGE
   for (let next = from; Buffer.compare(bytesOfText(next), bytesOfText(until)) < 0; ) {
     const request = rangeRequest({ from: next, until }, { limit: size, isLocal })
-    const page = keysOf(await client.run(options, (signal) => client.send(method, request, signal)))
+    const page = keysOf(await client.calls.run(options, (signal) => client.send(method, request, signal)))
     let bytes = 0
     for (const stored of page) {
       options.signal?.throwIfAborted()
@@ -63,7 +63,7 @@ async function startsOf(client: EtcdClient, { from, until }: Range, options: Cal
   const starts: string[] = [from]
   for (let next = from; ; ) {
     const request = rangeRequest({ from: next, until }, { limit: LARGEST_PAGE, what: 'keys' })
-    const page = keysOf(await client.run(options, (signal) => client.send(METHODS.range, request, signal)))
+    const page = keysOf(await client.calls.run(options, (signal) => client.send(METHODS.range, request, signal)))
     for (let at = SEGMENT; at < page.length; at += SEGMENT) starts.push(page[at]?.key ?? until)
     if (page.length < LARGEST_PAGE) return starts
     next = `${page.at(-1)?.key}\0`

@@ -13,7 +13,7 @@ const LEAST_VERSION = [3, 4] as const
 
 /** Rejects unless a member answers, lets this user read the driver's keys, and has a supported version. */
 export async function checkEtcd(client: EtcdClient, names: EtcdKeys, options: CallOptions): Promise<void> {
-  const version = await client.run({ timeout: CONNECT_MS, ...options }, async (signal) => {
+  const version = await client.calls.run({ timeout: CONNECT_MS, ...options }, async (signal) => {
     await client.send(METHODS.range, rangeRequest(names.maps), signal)
     return (await client.send(METHODS.status, [], signal)).text(2)
   })
@@ -27,7 +27,7 @@ export async function checkEtcd(client: EtcdClient, names: EtcdKeys, options: Ca
 }
 
 export function etcdStatus(client: EtcdClient, options: CallOptions): Promise<ClusterStatus> {
-  return client.run(options, async (signal) => {
+  return client.calls.run(options, async (signal) => {
     const [list, status] = await Promise.all([
       client.send(METHODS.members, [], signal),
       client.send(METHODS.status, [], signal),
@@ -70,5 +70,5 @@ function hostOf(address: string): string {
 
 /** Rejects unless a member with a quorum answers, and lets this user read the driver's keys. */
 export async function pingEtcd(client: EtcdClient, names: EtcdKeys, options: CallOptions): Promise<void> {
-  await client.run(options, (signal) => client.send(METHODS.range, rangeRequest(names.maps), signal))
+  await client.calls.run(options, (signal) => client.send(METHODS.range, rangeRequest(names.maps), signal))
 }

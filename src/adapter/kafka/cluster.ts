@@ -156,18 +156,6 @@ export class KafkaCluster {
     return leader === undefined ? undefined : this.#brokers.get(leader)
   }
 
-  /** Groups items by the leaders of their partitions. The key undefined has those without a known leader. */
-  byLeader<Item>(items: Iterable<Item>, placeOf: (item: Item) => Place): ReadonlyMap<Address | undefined, Item[]> {
-    const groups = new Map<Address | undefined, Item[]>()
-    for (const item of items) {
-      const leader = this.leaderOf(placeOf(item))
-      const led = groups.get(leader)
-      if (led === undefined) groups.set(leader, [item])
-      else led.push(item)
-    }
-    return groups
-  }
-
   /**
    * Asks the leaders of partitions, until each leader has answered for its own partitions. Partitions of unknown topics
    * keep their error.
@@ -185,7 +173,7 @@ export class KafkaCluster {
       if (signal.aborted) throw reasonOf(signal.reason, last)
       const asked = await Promise.all(
         Array.from(
-          this.byLeader(left, (place) => place),
+          byLeader(this, left, (place) => place),
           async ([leader, led]) => {
             if (leader === undefined) return led
             const answered = await this.ask(leader, call(led), signal).catch((error: unknown) => {
@@ -303,4 +291,20 @@ function isPassing(error: unknown): boolean {
 
 function lateFor(what: string): string {
   return `Kafka did not ${what} within the \`timeout\` of the call: check Kafka, or allow more time`
+}
+
+/** Groups items by the leaders of their partitions. The key undefined has those without a known leader. */
+export function byLeader<Item>(
+  cluster: KafkaCluster,
+  items: Iterable<Item>,
+  placeOf: (item: Item) => Place,
+): ReadonlyMap<Address | undefined, Item[]> {
+  const groups = new Map<Address | undefined, Item[]>()
+  for (const item of items) {
+    const leader = cluster.leaderOf(placeOf(item))
+    const led = groups.get(leader)
+    if (led === undefined) groups.set(leader, [item])
+    else led.push(item)
+  }
+  return groups
 }

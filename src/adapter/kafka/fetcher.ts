@@ -4,7 +4,7 @@ import type { Millis } from '../../base/time.ts'
 import type { DenialRetry } from '../../call/denial.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
-import type { KafkaCluster } from './cluster.ts'
+import { byLeader, type KafkaCluster } from './cluster.ts'
 import { isSamePlace, type Place } from './protocol/call.ts'
 import type { Decompressors } from './protocol/compression.ts'
 import type { Address } from './protocol/connection.ts'
@@ -112,19 +112,11 @@ export class Fetcher {
     let bytes = 0
     for (const cursor of this.#cursors) bytes += cursor.bytes
     if (bytes > BUFFER_BYTES) return
-    const byLeader = new Map<Address, Cursor[]>()
-    const lost: Cursor[] = []
-    for (const cursor of this.#cursors) {
-      if (cursor.bytes >= PARTITION_BYTES) continue
-      const leader = this.#cluster.leaderOf(cursor.place)
-      const led = leader === undefined ? lost : byLeader.get(leader)
-      if (led !== undefined) led.push(cursor)
-      else if (leader !== undefined) byLeader.set(leader, [cursor])
+    const hungry = [...this.#cursors].filter((cursor) => cursor.bytes < PARTITION_BYTES)
+    for (const [leader, cursors] of byLeader(this.#cluster, hungry, ({ place }) => place)) {
+      if (leader === undefined) void this.#look(cursors)
+      else if (!this.#busy.has(`${leader.host}:${leader.port}`)) void this.#fetch(leader, cursors)
     }
-    for (const [leader, cursors] of byLeader) {
-      if (!this.#busy.has(`${leader.host}:${leader.port}`)) void this.#fetch(leader, cursors)
-    }
-    if (lost.length > 0) void this.#look(lost)
   }
 
   async #fetch(leader: Address, cursors: readonly Cursor[]): Promise<void> {

@@ -12,7 +12,7 @@ import type {
   TopicAdmin,
 } from '../../contract/contract.ts'
 import { checkUnused, groupInUse, otherPartitions } from '../../contract/errors.ts'
-import type { KafkaCluster } from './cluster.ts'
+import { byLeader, type KafkaCluster } from './cluster.ts'
 import { kafkaGroup, kafkaTopic, ownGroup, ownTopic } from './names.ts'
 import { findPosition, offsetOf } from './position.ts'
 import type { Place } from './protocol/call.ts'
@@ -228,7 +228,7 @@ export class KafkaTopicAdmin implements TopicAdmin {
   }
 
   async #sizes(places: readonly Place[], signal: AbortSignal): Promise<ReadonlyMap<number, number>> {
-    const leaders = this.#cluster.byLeader(places, (place) => place)
+    const leaders = byLeader(this.#cluster, places, (place) => place)
     const sizes = await Promise.all(
       Array.from(leaders, async ([leader, led]) => (leader ? this.#cluster.ask(leader, readSizes(led), signal) : [])),
     )

@@ -8,7 +8,7 @@ import { atDeadline } from '../../call/deadlines.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import type { OpenTopic } from './catalog.ts'
-import type { KafkaCluster } from './cluster.ts'
+import { byLeader, type KafkaCluster } from './cluster.ts'
 import { type Outgoing, PartitionWriter } from './partition-writer.ts'
 import { isSamePlace } from './protocol/call.ts'
 import type { Address } from './protocol/connection.ts'
@@ -132,12 +132,12 @@ export class RecordWriter {
   }
 
   #flush(): void {
-    const byLeader = this.#cluster.byLeader(this.#active, ({ place }) => place)
-    const lost = new Set(byLeader.get(undefined)?.map(({ place }) => place.topic))
+    const leaders = byLeader(this.#cluster, this.#active, ({ place }) => place)
+    const lost = new Set(leaders.get(undefined)?.map(({ place }) => place.topic))
     const producer = this.#producer
     if (lost.size > 0 || producer === undefined) void this.#prepare([...lost])
     if (producer === undefined) return
-    for (const [leader, writers] of byLeader) {
+    for (const [leader, writers] of leaders) {
       if (leader && !this.#busy.has(`${leader.host}:${leader.port}`)) void this.#send(leader, writers, producer)
     }
   }

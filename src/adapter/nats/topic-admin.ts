@@ -10,7 +10,6 @@ import type {
 } from '../../contract/contract.ts'
 import type { TopicRules } from '../../contract/model/rules.ts'
 import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../shared/group/admin.ts'
-import { GroupRecord } from '../shared/group/record.ts'
 import type { GroupState, Start } from '../shared/group/state.ts'
 import { ERRORS } from './api.ts'
 import type { Deadline, NatsClient } from './client.ts'
@@ -127,8 +126,7 @@ export class NatsTopicAdmin implements TopicAdmin {
   }
 
   #group(topic: string, group: string): KnownGroup {
-    const record = new GroupRecord(new GroupStore(this.#streams, topic, group))
-    return { topic, group, record, now: Date.now() }
+    return { topic, group, store: new GroupStore(this.#streams, topic, group), now: Date.now() }
   }
 
   async #groupsOf(topic: string, deadline: Deadline): Promise<readonly GroupState[]> {

@@ -42,7 +42,7 @@ export const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0,
 
 export class Database {
   readonly schema: string
-  readonly calls: Calls = new Calls()
+  readonly calls: Calls = new Calls(LATE)
   readonly values: StoredValues
   readonly #config: ClientConfig
   readonly #connections: number
@@ -56,15 +56,6 @@ export class Database {
     this.#connections = connections
   }
 
-  /** Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes. */
-  call<Result>(
-    options: CallOptions,
-    run: (signal: AbortSignal) => Promise<Result>,
-    late: string = LATE,
-  ): Promise<Result> {
-    return this.calls.run(options, run, late)
-  }
-
   /** Runs a statement, and repeats it as long as it had no effect and may succeed. */
   run<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     return retry(REAL_TIME, RETRY, signal, () => this.attempt<Row>(statement, values, signal))
@@ -72,7 +63,7 @@ export class Database {
 
   /** Like `run`, for a call that consists of one statement. */
   query<Row extends object>(options: CallOptions, statement: Statement, values: Values): Promise<Row[]> {
-    return this.call(options, (signal) => this.run<Row>(statement, values, signal))
+    return this.calls.run(options, (signal) => this.run<Row>(statement, values, signal))
   }
 
   /** Runs a statement once. */

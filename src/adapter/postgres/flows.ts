@@ -71,7 +71,7 @@ export class PostgresFlows implements Flows {
   result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {
     const late = `message ${id} of '${queue}' was not done when the timeout passed: ask for its result again`
     const { database, notifier } = this.#parts
-    return database.call(
+    return database.calls.run(
       options,
       (signal) =>
         notifier.during(topicOf('room', queue), async (wakeup) => {

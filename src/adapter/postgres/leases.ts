@@ -43,7 +43,7 @@ export class PostgresLeases implements Leases {
   }
 
   async lease(options: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
-    const { id, lost } = await this.#database.call(options, (signal) => this.#create(options.ttl, signal))
+    const { id, lost } = await this.#database.calls.run(options, (signal) => this.#create(options.ttl, signal))
     let isOver = false
     return {
       lost,

@@ -51,7 +51,7 @@ export class PostgresLocks implements Locks, Elections {
     const topic = topicOf('lock', name)
     const late = `'${name}' was not free before the timeout passed: try again, or allow more time`
     try {
-      return await this.#database.call(
+      return await this.#database.calls.run(
         options,
         (signal) => this.#notifier.during(topic, (wakeup) => this.#acquire(name, holder, options, { wakeup, signal })),
         late,

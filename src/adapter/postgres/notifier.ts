@@ -143,7 +143,7 @@ export class PostgresNotifier {
     for (const topic of this.#wakeups.keys()) this.#notifyHere(topic)
     for (;;) {
       await pause(REAL_TIME, PING_MS, closing)
-      await this.#database.call({ timeout: PING_MS }, (signal) => orAborted(client.query('SELECT 1'), signal))
+      await this.#database.calls.run({ timeout: PING_MS }, (signal) => orAborted(client.query('SELECT 1'), signal))
     }
   }
 }

@@ -134,14 +134,14 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
     schedules,
     within: (client, call) => own.run(client, call),
     connect: (call: CallOptions) =>
-      database.call({ timeout: CONNECT_MS, ...call }, async (signal) => {
+      database.calls.run({ timeout: CONNECT_MS, ...call }, async (signal) => {
         await checkSettings(database, signal)
         await prepareSchema(database, codec ?? 'troupe', signal)
         if (!isCleaning) void clean(database, notifier, historyMs)
         isCleaning = true
         void schedules.run()
       }),
-    ping: (call) => database.call(call, (signal) => checkWritable(database, signal)),
+    ping: (call) => database.calls.run(call, (signal) => checkWritable(database, signal)),
     async close() {
       await Promise.all([queues.close(), leases.close()])
       await database.close()

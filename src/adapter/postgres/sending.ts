@@ -91,7 +91,7 @@ export class Sending {
 
   #room(queue: string, call: CallOptions): Promise<void> {
     const late = 'the queue stayed full until the timeout, and nothing was sent: try again later, or add workers'
-    return this.#parts.database.call(
+    return this.#parts.database.calls.run(
       call,
       (signal) =>
         this.#parts.notifier.during(topicOf('room', queue), async (wakeup) => {

@@ -6,7 +6,6 @@ import type { Millis } from '../../base/time.ts'
 import type { BatchedCall } from '../../call/batch.ts'
 import { orAborted } from '../../call/pause.ts'
 import { retry } from '../../call/retry.ts'
-import type { CallOptions } from '../../contract/contract.ts'
 import { missingClient } from '../../contract/errors.ts'
 import { Calls } from '../shared/calls.ts'
 import { outcomeUnknown } from '../shared/errors.ts'
@@ -56,17 +55,13 @@ export interface LinkOptions extends RedisLogin {
 
 export class RedisLink {
   readonly #options: LinkOptions
-  readonly calls: Calls = new Calls()
+  readonly calls: Calls = new Calls(LATE)
   #opening: Promise<Client> | undefined
   /** The connection once it is open. */
   #present: Client | undefined
 
   constructor(options: LinkOptions) {
     this.#options = options
-  }
-
-  run<Result>(options: CallOptions, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    return this.calls.run(options, call, LATE)
   }
 
   /**

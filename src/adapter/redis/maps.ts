@@ -31,7 +31,7 @@ export class RedisMaps implements Maps {
 
   async get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
     const values = `${this.#parts.names.map(map)}:values`
-    const { reply } = await this.#parts.link.run(options, (signal) =>
+    const { reply } = await this.#parts.link.calls.run(options, (signal) =>
       this.#parts.link.execute((client) => client.hgetBuffer(values, key), signal, true),
     )
     const isLocal = options.read !== undefined && options.read !== 'linearizable'
@@ -68,7 +68,7 @@ export class RedisMaps implements Maps {
   }
 
   async #read(map: string, given: readonly Argument[], options: CallOptions): Promise<Reply> {
-    const answer = await this.#parts.link.run(options, (signal) =>
+    const answer = await this.#parts.link.calls.run(options, (signal) =>
       this.#parts.link.script(MAP_SCRIPTS.scan, this.#parts.names.map(map), given, { signal, isRepeatable: true }),
     )
     return answer.reply
@@ -84,7 +84,7 @@ export class RedisMaps implements Maps {
     const args = [...given, ifRevision === undefined ? '' : `${ifRevision}`]
     const shared = { script: MAP_SCRIPTS[script], key: this.#parts.names.map(map), isRepeatable: false }
     const starting = this.#parts.starts.wait(map)
-    if (starting !== undefined) await this.#parts.link.run(options, (signal) => orAborted(starting, signal))
+    if (starting !== undefined) await this.#parts.link.calls.run(options, (signal) => orAborted(starting, signal))
     const { reply } = await this.#parts.batches.run(shared, args, options)
     const answer = textOf(reply)
     const revision = BigInt(answer.slice(1))

@@ -33,13 +33,10 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   async queues(options: CallOptions): Promise<readonly NamedQueue[]> {
-    const names = await this.#link.run(options, (signal) =>
-      this.#link.execute((client) => client.smembers(this.#names.queues), signal, true),
-    )
-    return listOf(names.reply)
-      .map(textOf)
-      .sort()
-      .map((name) => ({ name }))
+    const list = (signal: AbortSignal): Promise<Reply> =>
+      this.#link.command((client) => client.smembers(this.#names.queues), signal)
+    const names = listOf(await this.#link.calls.run(options, list)).map(textOf)
+    return names.sort().map((name) => ({ name }))
   }
 
   async stats(queue: string, options: CallOptions): Promise<QueueStats> {
@@ -62,7 +59,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       const sets = [...(what === 'dead' ? [] : ['live']), ...(what === 'waiting' ? [] : ['dead'])]
       let purged = 0
       for (const set of sets) {
@@ -77,7 +74,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   delete(queue: string, options: CallOptions): Promise<number> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       const count = numberOf(await this.#scripts.run('delete', { name: queue }, [], untilEnd(signal)))
       if (count < 0) checkUnused(`queue '${queue}'`, { consumers: -count })
       await this.#link.command((client) => client.srem(this.#names.queues, queue), signal)
@@ -115,7 +112,7 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
   }
 
   redrive(queue: string, filter: RedriveFilter, options: CallOptions): Promise<number> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       const call = untilEnd(signal)
       let count = 0
       if ('ids' in filter) {

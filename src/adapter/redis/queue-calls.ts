@@ -40,7 +40,7 @@ export class QueueScripts {
     options: CallOptions,
   ): Promise<Reply> {
     const args = [queueRulesText(queue.rules), ...given]
-    const executed = await this.#link.run(options, (signal) =>
+    const executed = await this.#link.calls.run(options, (signal) =>
       this.#link.script(QUEUE_SCRIPTS[name], this.#names.queue(queue.name), args, { signal, isRepeatable: true }),
     )
     return executed.reply

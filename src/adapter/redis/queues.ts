@@ -49,7 +49,7 @@ export class RedisQueues implements Queues {
     const reply = isKnown ? await this.#scripts.send(queue, given, options) : []
     if (textOf(reply[0]) !== '' && numberOf(reply[2]) !== 1) return this.#sentOf(reply)
     const left = { ...options, timeout: Math.max(0, end - performance.now()) }
-    return this.#parts.link.run(left, async (signal) => {
+    return this.#parts.link.calls.run(left, async (signal) => {
       if (!isKnown) await this.#learn(queue, signal)
       return this.#sendSlowly(queue, given, reply, signal)
     })

@@ -23,7 +23,7 @@ export class Settings {
    * full.
    */
   async check(options: CallOptions): Promise<void> {
-    await this.#link.run({ timeout: CONNECT_MS, ...options }, async (signal) => {
+    await this.#link.calls.run({ timeout: CONNECT_MS, ...options }, async (signal) => {
       const info = await this.#infoOf(signal)
       const [, version = '', major = LEAST_VERSION] = /redis_version:((\d+)\S*)/.exec(info) ?? []
       if (Number(major) < LEAST_VERSION) {
@@ -40,7 +40,7 @@ export class Settings {
 
   /** Rejects unless Redis answers and accepts writes, and if an operator has allowed it to delete keys meanwhile. */
   async ping(options: CallOptions): Promise<void> {
-    const info = await this.#link.run(options, (signal) => this.#infoOf(signal))
+    const info = await this.#link.calls.run(options, (signal) => this.#infoOf(signal))
     checkPolicy(info)
     if (info.includes('role:slave') && !info.includes('cluster_enabled:1')) {
       throw new TroupeError('UNREACHABLE', 'this Redis is a replica: check that the address leads to the primary')

@@ -12,7 +12,6 @@ import type {
   TopicRules,
 } from '../../contract/contract.ts'
 import { checkNoMembers, deleteGroup, describeGroup, type KnownGroup, resetGroup } from '../shared/group/admin.ts'
-import { GroupRecord } from '../shared/group/record.ts'
 import type { GroupState, Start } from '../shared/group/state.ts'
 import { listOf, numberOf, type RedisLink, textOf } from './link.ts'
 import type { RedisKeys } from './names.ts'
@@ -33,7 +32,7 @@ export class RedisTopicAdmin implements TopicAdmin {
   }
 
   topics(options: CallOptions): Promise<readonly NamedTopic[]> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       const reply = await this.#link.command((client) => client.smembers(this.#names.topics), signal)
       const names = listOf(reply).map(textOf).sort()
       const rulesOf = async (name: string): Promise<readonly NamedTopic[]> => {
@@ -46,33 +45,27 @@ export class RedisTopicAdmin implements TopicAdmin {
   }
 
   partitions({ name, rules }: NamedTopic, options: CallOptions): Promise<readonly PartitionStatus[]> {
-    return this.#link.run(options, (signal) =>
+    return this.#link.calls.run(options, (signal) =>
       Promise.all(
         Array.from({ length: rules.partitions }, async (_, partition) => {
           const reply = listOf(await this.#topics.run('describe', name, [partition, 0], signal))
           const [first = 0, end = 0, records = 0, bytes = 0, newest] = reply.map(numberOf)
-          return {
-            partition,
-            first: BigInt(first),
-            end: BigInt(end),
-            records,
-            bytes,
-            newest: records === 0 ? undefined : newest,
-          }
+          const time = records === 0 ? undefined : newest
+          return { partition, first: BigInt(first), end: BigInt(end), records, bytes, newest: time }
         }),
       ),
     )
   }
 
   read(topic: string, { partition, from, limit }: RecordRange, options: CallOptions): Promise<readonly ReadRecord[]> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       const page = await this.#topics.page(topic, [partition, Number(from), limit], signal)
       return page.records
     })
   }
 
   groups(topic: string, options: CallOptions): Promise<readonly GroupOffsets[]> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       const progressOf = async (partition: number, next: Start) => {
         const reply = listOf(await this.#topics.run('describe', topic, [partition, Number(next)], signal))
         const end = BigInt(numberOf(reply[1]))
@@ -86,17 +79,17 @@ export class RedisTopicAdmin implements TopicAdmin {
   }
 
   reset(topic: NamedTopic, group: string, to: Position, options: CallOptions): Promise<void> {
-    return this.#link.run(options, async (signal) =>
+    return this.#link.calls.run(options, async (signal) =>
       resetGroup(this.#group(topic.name, group), await this.#topics.starts(topic, to, signal), signal),
     )
   }
 
   deleteGroup(topic: string, group: string, options: CallOptions & { readonly force: boolean }): Promise<boolean> {
-    return this.#link.run(options, (signal) => deleteGroup(this.#group(topic, group), options.force, signal))
+    return this.#link.calls.run(options, (signal) => deleteGroup(this.#group(topic, group), options.force, signal))
   }
 
   delete(topic: string, options: CallOptions): Promise<void> {
-    return this.#link.run(options, async (signal) => {
+    return this.#link.calls.run(options, async (signal) => {
       checkNoMembers(topic, await this.#groupsOf(topic, signal), Date.now())
       await this.#topics.run('delete', topic, [], signal)
       await this.#link.command((client) => client.srem(this.#names.topics, topic), signal)
@@ -105,7 +98,7 @@ export class RedisTopicAdmin implements TopicAdmin {
   }
 
   #group(topic: string, group: string): KnownGroup {
-    return { topic, group, record: new GroupRecord(this.#topics.groupOf(topic, group)), now: Date.now() }
+    return { topic, group, store: this.#topics.groupOf(topic, group), now: Date.now() }
   }
 
   async #groupsOf(topic: string, signal: AbortSignal): Promise<readonly GroupState[]> {

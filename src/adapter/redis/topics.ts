@@ -58,7 +58,7 @@ export class RedisTopics implements Topics {
     const partition = key === '' ? this.#records++ % rules.partitions : partitionOf(key, rules.partitions)
     const shared = { script: TOPIC_SCRIPTS.publish, key: names.topic(name), first: rulesText(rules) }
     const given = [partition, key, encodeHeaders(headers), payload]
-    if (this.#known.isNew(name, rules)) await link.run(options, (signal) => this.#enter(topic, signal))
+    if (this.#known.isNew(name, rules)) await link.calls.run(options, (signal) => this.#enter(topic, signal))
     const { reply } = await batches.run({ ...shared, isRepeatable: false }, given, options)
     const [offset, partitions] = listOf(reply).map(numberOf)
     if (partitions !== undefined) throw otherPartitions(name, partitions)
@@ -73,8 +73,10 @@ export class RedisTopics implements Topics {
       feeds: this.#groups,
       storeOf: (group) => this.groupOf(topic.name, group),
       starts: (from, signal) => this.starts(topic, from, signal),
-      read: (reading, only) =>
-        new EndableIterator(calls, reading.signal, (end) => this.#read(topic, reading, only, end)),
+      read: ({ signal, ...reading }, only) => {
+        const read = (end: AbortSignal): AsyncGenerator<RecordBatch, void> => this.#read(topic, reading, only, end)
+        return only === undefined || signal === undefined ? new EndableIterator(calls, signal, read) : read(signal)
+      },
     }
     return subscribe(reader, options)
   }

@@ -21,8 +21,11 @@ export class Calls {
     call.end(isLate ? new TroupeError('TIMEOUT', call.late) : call.signal?.reason),
   )
   readonly #closing = new AbortController()
+  readonly #late: string
 
-  constructor() {
+  /** @param late the message of the error when a timeout has passed, unless the call has its own */
+  constructor(late = 'the engine did not answer within the `timeout` of the call: check it, or allow more time') {
+    this.#late = late
     // Each call that is under way listens to this signal, so Node must not warn of many listeners.
     setMaxListeners(0, this.#closing.signal)
   }
@@ -36,15 +39,11 @@ export class Calls {
     this.#closing.signal.throwIfAborted()
   }
 
-  /**
-   * Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes.
-   *
-   * @param late the message of the error when the timeout has passed
-   */
+  /** Runs a call. Its signal aborts when that of the caller does, when the timeout passes, and when the driver closes. */
   async run<Result>(
     { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions,
     call: (signal: AbortSignal) => Promise<Result>,
-    late: string,
+    late: string = this.#late,
   ): Promise<Result> {
     const end = this.follow(signal)
     const expire = (): void => end.abort(new TroupeError('TIMEOUT', late))

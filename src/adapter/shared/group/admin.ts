@@ -4,7 +4,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { GroupOffsets } from '../../../contract/contract.ts'
 import { checkUnused, groupInUse } from '../../../contract/errors.ts'
-import type { GroupRecord } from './record.ts'
+import { GroupRecord, type TextStore } from './record.ts'
 import { type GroupState, newGroup, ownedBy, type Start } from './state.ts'
 
 /** After how long without a sign of life a member counts as gone. Its clock may differ by some seconds. */
@@ -35,17 +35,17 @@ export async function describeGroup(
 export interface KnownGroup {
   readonly topic: string
   readonly group: string
-  readonly record: GroupRecord
+  readonly store: TextStore
   readonly now: WallMillis
 }
 
 /** Lets a group begin at other positions. Rejects with `CONFLICT` if the group has members. */
 export async function resetGroup(
-  { topic, group, record, now }: KnownGroup,
+  { topic, group, store, now }: KnownGroup,
   starts: readonly Start[],
   signal: AbortSignal,
 ): Promise<void> {
-  await record.change(signal, (state) => {
+  await new GroupRecord(store).change(signal, (state) => {
     if (membersOf(state, now).length > 0) {
       const message = `group '${group}' of topic '${topic}' has members: end their subscriptions before you reset the group`
       throw new TroupeError('CONFLICT', message)
@@ -56,12 +56,12 @@ export async function resetGroup(
 
 /** Deletes a group. Returns false if there was none. */
 export async function deleteGroup(
-  { topic, group, record, now }: KnownGroup,
+  { topic, group, store, now }: KnownGroup,
   force: boolean,
   signal: AbortSignal,
 ): Promise<boolean> {
   let isKnown = false
-  await record.change(signal, (state) => {
+  await new GroupRecord(store).change(signal, (state) => {
     const { length } = membersOf(state, now)
     if (length > 0 && !force) throw groupInUse(topic, group, length)
     isKnown ||= state !== undefined

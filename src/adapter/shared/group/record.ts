@@ -36,11 +36,6 @@ export class GroupRecord {
     this.#store = store
   }
 
-  async read(signal: AbortSignal): Promise<GroupState | undefined> {
-    this.#known = await this.#store.read(signal)
-    return stateOf(this.#known)
-  }
-
   /**
    * Changes the state, through outages and changes by others.
    *

@@ -66,11 +66,11 @@ test('if a consumer group was reset, a member that then commits an older offset 
   await member.commit(0, 5)
   const { signal } = new AbortController()
   const record = new GroupRecord(store)
-  expect((await record.read(signal))?.partitions).toMatchObject([{ next: 5 }])
+  expect((await record.change(signal, (state) => state))?.partitions).toMatchObject([{ next: 5 }])
   // An operator whose clock is far ahead does not see that the group has a member.
-  await resetGroup({ topic: 'orders', group: 'g', record, now: 1e9 }, [2], signal)
+  await resetGroup({ topic: 'orders', group: 'g', store, now: 1e9 }, [2], signal)
   await expect(member.commit(0, 6)).rejects.toMatchObject({ code: 'FENCED' })
-  expect((await record.read(signal))?.partitions).toMatchObject([{ next: 2 }])
+  expect((await record.change(signal, (state) => state))?.partitions).toMatchObject([{ next: 2 }])
   await member.leave(signal)
   await running
 })
