@@ -446,7 +446,7 @@ const isData = (file: string): boolean => /^(log-|snapshot-|image-|cold-|charter
 class PowerCut extends Error {}
 
 /** Waits for one turn of the real event loop, so that every promise that can settle has settled. */
-export class MacrotaskTurn {
+class MacrotaskTurn {
   readonly #channel = new MessageChannel()
   #resolve: () => void = () => {}
 

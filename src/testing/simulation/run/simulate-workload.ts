@@ -297,7 +297,7 @@ const DAMAGES: Readonly<Record<string, (disk: VirtualDisk, name: string) => void
  * Opens copies of a node's disk, each with one damaged file. If a node does not start, its error must be about the
  * disk, and name the damage.
  */
-export async function checkDamage(cluster: SimulatedCluster, node: NodeId): Promise<void> {
+async function checkDamage(cluster: SimulatedCluster, node: NodeId): Promise<void> {
   const { queue } = cluster
   const storage = cluster.storageOf(node)
   const computer = new Computer(queue, `damaged-${node}`)

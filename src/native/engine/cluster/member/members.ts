@@ -321,7 +321,7 @@ interface ActivationPorts {
  *
  * @param without a member that is down, and whose version does not count
  */
-export function activate(ports: ActivationPorts, without: NodeId | undefined): MemberProgress {
+function activate(ports: ActivationPorts, without: NodeId | undefined): MemberProgress {
   if (without !== undefined && ports.isAlive(without))
     throw new TroupeError('CONFLICT', `${without} is up, so its version counts: upgrade it, or stop it`)
   if (ports.groups.raiseLevel(without)) return { isDone: false, replicas: 0 }
@@ -334,7 +334,7 @@ export function activate(ports: ActivationPorts, without: NodeId | undefined): M
  *
  * @param lost a member that never comes back, so that its version does not count
  */
-export function awaitLevel(ports: ActivationPorts, lost: NodeId | undefined): MemberProgress {
+function awaitLevel(ports: ActivationPorts, lost: NodeId | undefined): MemberProgress {
   if (ports.groups.isLevelHeld) {
     const command = lost === undefined ? 'troupe activate' : `troupe activate --without ${lost}`
     throw new TroupeError('UNSUPPORTED', `the new version is not activated yet: run \`${command}\` first`)
@@ -367,7 +367,7 @@ interface Departure {
 }
 
 /** Throws if the cluster would stop or lose data without these nodes. */
-export function checkDeparture(names: readonly string[], { present, copies, fewerCopies, isAlive }: Departure): void {
+function checkDeparture(names: readonly string[], { present, copies, fewerCopies, isAlive }: Departure): void {
   const node = names.join(', ')
   const left = present.filter((other) => !names.includes(other))
   if (left.length === 0) {
@@ -400,7 +400,7 @@ export function checkDeparture(names: readonly string[], { present, copies, fewe
  *
  * @param state the plan as if the node was leaving
  */
-export function checkHeirs(state: ClusterState, name: string): void {
+function checkHeirs(state: ClusterState, name: string): void {
   const node = name as NodeId
   const { groups } = nextShardMap(state) ?? state.shardMap
   const heirs = groups
@@ -426,7 +426,7 @@ interface NodeStates {
  * Returns a shard map in which other nodes should lead; undefined if that is so already. Throws if no node can take
  * over. A node also hands over the groups that it leads in place of a lost node.
  */
-export function withLeaders(
+function withLeaders(
   shardMap: ShardMap,
   change: LeaderChange,
   { isAlive, leaderOf }: NodeStates,

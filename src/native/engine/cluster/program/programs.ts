@@ -274,7 +274,7 @@ export class ProgramRelay {
 }
 
 /** A program that is connected to this node by a stream, and has joined other programs. */
-export class LocalProgram implements Stream {
+class LocalProgram implements Stream {
   /** The number by which the other programs of this node, and other nodes, know the program. */
   readonly number: number
   readonly facts: ProgramFacts
@@ -318,7 +318,7 @@ export class LocalProgram implements Stream {
 const FRAME_BYTES = 1024 * 1024
 
 /** The link to another node, which sends items about programs to that node and knows its programs. */
-export class NodeLink {
+class NodeLink {
   readonly node: NodeId
   /** The other node's programs, by their numbers there. */
   readonly programs: Map<number, RemoteProgram> = new Map()
@@ -360,7 +360,7 @@ export class NodeLink {
 }
 
 /** A program that is connected to another node. */
-export class RemoteProgram {
+class RemoteProgram {
   /** The number by which the programs of this node know this program. */
   readonly number: number
   readonly facts: ProgramFacts

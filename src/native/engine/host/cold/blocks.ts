@@ -46,7 +46,7 @@ export function sizeClassOf(block: BlockId): number {
   return block % CLASSES
 }
 
-export function offsetOf({ block, position }: KeptBlock): number {
+function offsetOf({ block, position }: KeptBlock): number {
   return position * roomOf(sizeClassOf(block))
 }
 

@@ -507,7 +507,7 @@ interface Listing {
 }
 
 /** Answers `[after text, limit u32]` with a page of names. */
-export function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedNames, listing: Listing): boolean {
+function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedNames, listing: Listing): boolean {
   const after = reader.text(KEY_LIMIT_BYTES)
   const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
   if (reader.remaining > 0) return false
@@ -526,13 +526,13 @@ export function answerPage(reader: ByteReader, reply: ByteWriter, names: SortedN
   return true
 }
 
-export function readName(reader: ByteReader): string {
+function readName(reader: ByteReader): string {
   const name = reader.text(KEY_LIMIT_BYTES)
   if (name === '') throw malformed('a topic must have a name')
   return name
 }
 
-export function readPartition(reader: ByteReader): number {
+function readPartition(reader: ByteReader): number {
   const partition = reader.u32()
   if (partition >= PARTITIONS_LIMIT)
     throw malformed(`a partition must be 0 to ${PARTITIONS_LIMIT - 1}, got ${partition}`)
@@ -540,7 +540,7 @@ export function readPartition(reader: ByteReader): number {
 }
 
 /** The readers of each partition. Invariant: only partitions and topics with readers have entries. */
-export class Followers {
+class Followers {
   readonly #byTopic: Map<string, Map<number, Set<TopicFollower>>> = new Map()
   #changed: Set<TopicFollower> = new Set()
 

@@ -3,7 +3,7 @@
  * one frame, and passes received frames to the parts of the node.
  */
 
-import { ByteReader, ByteWriter, malformed } from '../../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'

@@ -102,7 +102,7 @@ export async function replaceDamagedCharter(store: CharterStore, hasOthers: bool
 }
 
 /** Reads a node's charter. If that is missing or was damaged, the node is new, unless its log has a cluster's data. */
-export function readCharter(store: CharterStore, logged: LogDevice['recovered']): Charter {
+function readCharter(store: CharterStore, logged: LogDevice['recovered']): Charter {
   const stored = store.read()
   if (stored !== undefined && !equalBytes(stored, encodeCharter(LOST_CHARTER))) return decodeCharter(stored)
   // A new node already opens its local stores, and notes its random number in the store of registers.

@@ -40,10 +40,10 @@ export interface NodePorts extends TimePorts {
   /** Answers questions about the node and its process. Default: all questions are refused. */
   readonly answer?: AnswerQuestion
   /** Called when the node has stopped, because an invariant is broken or its disk failed: its process must end. */
-  fatal(error: unknown): void
+  readonly fatal: (error: unknown) => void
   /** Measures the work of the leaders on this node. */
   readonly meters?: NodeMeters | undefined
-  observe(event: NodeEvent): void
+  readonly observe: (event: NodeEvent) => void
 }
 
 /** Stores the bytes of the file `charter`. `replace` is atomic. */
