@@ -44,6 +44,8 @@ export class Deadlines<Item extends Expiring> {
   #size = 0
   #timer: Timer | undefined = undefined
   #firesAt: Millis = Number.POSITIVE_INFINITY
+  /** Whether the timer was set under the fake timers of a test. */
+  #wasFaked = false
 
   /**
    * @param expired gets each item whose deadline has passed, earliest first. The item is removed already.
@@ -116,6 +118,8 @@ export class Deadlines<Item extends Expiring> {
   }
 
   #switchTo(timeout: Millis): DeadlineList {
+    // Let `add` set the timer again, because a test may have installed or removed fake timers since.
+    if (this.#wasFaked || this.#ports.scheduler.isFaked === true) this.#firesAt = Number.POSITIVE_INFINITY
     if (this.#latest !== undefined) this.#dropIfSpare(this.#latest)
     this.#latest = this.#lists.get(timeout)
     if (this.#latest !== undefined) return this.#latest
@@ -139,6 +143,7 @@ export class Deadlines<Item extends Expiring> {
     const at = this.#heap.lowest
     this.#timer?.cancel()
     this.#firesAt = at
+    this.#wasFaked = ports.scheduler.isFaked === true
     if (at === Number.POSITIVE_INFINITY) return
     this.#timer = this.#isExact
       ? ports.scheduler.at(at, () => this.#expire(ports.clock.now()))

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { defineMap, defineQueue, memoryDriver, open } from '../../src/index.ts'
+import { defineActor, defineMap, defineQueue, memoryDriver, open } from '../../src/index.ts'
 
 const places = defineMap<string>('places')
 const mails = defineQueue<string>('mails')
@@ -66,3 +66,31 @@ test.each([[['setTimeout', 'clearTimeout', 'Date']], [['setTimeout', 'clearTimeo
     await troupe.close()
   },
 )
+
+const stuck = defineActor('stuck', {
+  state: () => 0,
+  handlers: { answer: () => 1, wait: () => new Promise<void>(() => {}) },
+})
+
+test('a call of an actor times out under fake timers that a test installs after an earlier call', async () => {
+  vi.useRealTimers()
+  await using troupe = await open({ driver: memoryDriver() })
+  const actor = await troupe.spawn(stuck)
+  await actor.call.answer()
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  const failed = vi.fn<(error: unknown) => void>()
+  actor.with({ timeout: 60_000 }).call.wait().catch(failed)
+  await vi.advanceTimersByTimeAsync(65_000)
+  vi.useRealTimers()
+  expect(failed.mock.calls).toMatchObject([[{ code: 'TIMEOUT' }]])
+})
+
+test('a call of an actor times out after a test has removed its fake timers', async () => {
+  vi.useRealTimers()
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  await using troupe = await open({ driver: memoryDriver() })
+  const actor = await troupe.spawn(stuck)
+  await actor.with({ timeout: 50 }).call.answer()
+  vi.useRealTimers()
+  await expect(actor.with({ timeout: 100 }).call.wait()).rejects.toMatchObject({ code: 'TIMEOUT' })
+})
