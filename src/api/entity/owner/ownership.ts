@@ -243,9 +243,9 @@ export class Ownership implements OwnerEvents {
 
   #update(): void {
     if (this.#isEnding || !this.#isBegun) return
-    const [shards, { id }] = [this.#shards, this.#network]
-    this.#plan = planOf(shards.keys.length, [id, ...this.#others.keys()], this.#near)
-    for (const shard of shards.keys.keys()) {
+    const { keys } = this.#shards
+    this.#plan = planOf(keys.length, [this.#network.id, ...this.#others.keys()], this.#near)
+    for (const shard of keys.keys()) {
       const wait = this.#waits.get(shard)
       if (this.#isCandidate(shard)) {
         if (wait === undefined) void this.#own(shard)
@@ -320,9 +320,10 @@ export class Ownership implements OwnerEvents {
   }
 
   async #acquire(shard: number, signal: AbortSignal): Promise<Hold> {
-    const [definition, parts] = [this.#definition, this.#parts]
-    const placement = definition.map.slice(definition.map.indexOf('@') + 1)
-    const lock = `entity/${definition.name}@${placement}#${this.#shards.keys[shard]}`
+    const parts = this.#parts
+    const { name, map } = this.#definition
+    const placement = map.slice(map.indexOf('@') + 1)
+    const lock = `entity/${name}@${placement}#${this.#shards.keys[shard]}`
     const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(this.#network.id) }
     for (;;) {
       signal.throwIfAborted()
