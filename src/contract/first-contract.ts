@@ -10,17 +10,20 @@ const METHODS = ['connect', 'outcome', 'ping', 'status', 'measures', 'settled', 
 /** Marks a converted driver whose errors name the members of the first contract. */
 const IS_FIRST = Symbol('first contract')
 
-/** Returns a driver with facets. A driver that has only facets stays the same object. */
+/**
+ * Returns a driver with facets. A driver that has only facets stays the same object. The members are getters, because a
+ * driver may set its own in `connect`.
+ */
 export function facetDriver(given: Driver | FacetDriver): FacetDriver {
   const members: Partial<Record<FacetName | keyof Driver, unknown>> = given
   if (Object.values(MEMBERS).every((member) => members[member] === undefined)) return given as FacetDriver
-  const entries = [
-    [IS_FIRST, given.keyValue !== undefined],
-    ...PROPERTIES.map((name) => [name, given[name]]),
-    ...METHODS.map((name) => [name, given[name] && ((...args: []) => (given[name] as () => unknown)(...args))]),
-    ...FACET_NAMES.map((facet) => [facet, members[facet] ?? members[memberOf(facet)]]),
-  ]
-  return Object.fromEntries(entries.filter(([, value]) => value !== undefined))
+  const converted = { [IS_FIRST]: given.keyValue !== undefined }
+  const forward = (name: string, get: () => unknown): unknown =>
+    Object.defineProperty(converted, name, { get, enumerable: true })
+  for (const name of PROPERTIES) forward(name, () => given[name])
+  for (const name of METHODS) forward(name, () => given[name]?.bind(given))
+  for (const facet of FACET_NAMES) forward(facet, () => members[facet] ?? members[memberOf(facet)])
+  return converted as object as FacetDriver
 }
 
 /** Returns the member that the author of a driver must add to give it this facet. */

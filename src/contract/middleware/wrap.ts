@@ -41,9 +41,17 @@ export function wrapDriver(
   return wrapped
 }
 
-/** Returns the method that a facet has now. */
-export function methodOf({ method }: Operation, facet: Facet): Method {
-  return required(facet[method], 'the method of an operation').bind(facet)
+/**
+ * Returns a function that calls the facet's method. Counted operations are frequent, so their methods are bound once.
+ * Below the other wrappers, `measuredDriver` calls them by name.
+ */
+export function methodOf(operation: Operation, facet: Facet): Method {
+  if (!isCounted(operation)) return (...args) => invoke(operation, facet, args)
+  return required(facet[operation.method], 'the method of an operation').bind(facet)
+}
+
+export function isCounted({ label, isUncounted }: Operation): boolean {
+  return label !== undefined && !isUncounted
 }
 
 /** Calls a method by its name, so that a test can replace the methods of a driver that is in use. */
@@ -101,7 +109,8 @@ export function withEffects(
     const original = delivery.commit?.bind(delivery)
     if (original === undefined) return delivery
     const commit: Delivery['commit'] = async (effects, options) => original(change(effects), options)
-    return Object.assign(delivery, { commit })
+    // An assignment would fail if `commit` is a getter.
+    return Object.defineProperty(delivery, 'commit', { value: commit, writable: true })
   }
   return mapStream(() => deliveries, changing)
 }

@@ -1,4 +1,4 @@
-/** A consumer of the memory driver, and its deliveries: messages that it holds until they are settled or their leases end. */
+/** A consumer of the memory driver, and its deliveries: the messages that it holds under a lease. */
 
 import type { TroupeError } from '../../base/error.ts'
 import type { Millis, Timer, WallMillis } from '../../base/time.ts'

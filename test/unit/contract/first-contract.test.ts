@@ -1,6 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { defineMap } from '../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../src/api/message/queue.ts'
+import { required } from '../../../src/base/assert.ts'
+import type { Driver, Feature } from '../../../src/contract/contract.ts'
 import { facetDriver } from '../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../src/platform/memory.ts'
 import { open } from '../../../src/platform/open.ts'
@@ -30,6 +32,36 @@ test('a spy on a driver that is in use sees the later calls, with the arguments 
   await troupe.close()
   expect(get.mock.calls).toEqual([['users', 'bob', {}]])
   expect(close).toHaveBeenCalledOnce()
+})
+
+test.each([{}, { namespace: 'shop' }])(
+  'with %j, a spy also sees the later calls that have no metric',
+  async (options) => {
+    const driver = memoryDriver()
+    await using troupe = await open({ driver, ...options })
+    const queue = troupe.queue(defineQueue<number>('jobs'))
+    const call = (): Promise<unknown> =>
+      Promise.all([queue.stats(), queue.sendFlow(1, (children) => children.send(defineQueue<number>('parts'), 2))])
+    await call()
+    const facet = required(driver.queue, 'the queues of the memory driver')
+    const [stats, sendFlow] = [vi.spyOn(facet, 'stats'), vi.spyOn(facet, 'sendFlow')]
+    await call()
+    expect(stats).toHaveBeenCalledOnce()
+    expect(sendFlow).toHaveBeenCalledOnce()
+  },
+)
+
+test('Troupe uses the members that a driver of the first contract sets while it connects', async () => {
+  const { keyValue } = memoryDriver()
+  const driver: Driver = {
+    ...memoryDriver(),
+    connect: async () => void Object.assign(driver, { keyValue, lacks: ['queues.delay'] satisfies Feature[] }),
+  }
+  await using troupe = await open({ driver })
+  await troupe.map(users).set('ann', 'Ann')
+  expect(await keyValue.list?.({})).toEqual([{ name: 'users', keys: 1 }])
+  const delayed = troupe.queue(defineQueue<number>('jobs')).send(1, { delay: 1000 })
+  await expect(delayed).rejects.toMatchObject({ code: 'UNSUPPORTED' })
 })
 
 test('a driver of the first contract that is named for several kinds of data is closed once', async () => {

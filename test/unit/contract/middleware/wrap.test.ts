@@ -1,8 +1,8 @@
-import { expect, test } from 'vitest'
-import type { FacetName } from '../../../../src/contract/contract.ts'
+import { expect, test, vi } from 'vitest'
+import type { Delivery, Effect, FacetName } from '../../../../src/contract/contract.ts'
 import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../../src/contract/middleware/complete.ts'
-import { methodOf, wrapDriver } from '../../../../src/contract/middleware/wrap.ts'
+import { methodOf, withEffects, wrapDriver } from '../../../../src/contract/middleware/wrap.ts'
 import { operationsOf } from '../../../../src/contract/operations.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 
@@ -32,4 +32,18 @@ test('a wrapper around a driver refuses calls that the driver lacks, even if it 
   const wrapped = wrapDriver(driver, () => true, methodOf)
   expect(wrapped.maps).toBeDefined()
   expect(() => wrapped.queues).toThrow('does not support queues')
+})
+
+test('two wrappers can change the effects of a delivery whose `commit` is a getter', async () => {
+  const commit = vi.fn(async (_effects: readonly Effect[]) => {})
+  async function* deliveries(): AsyncGenerator<Delivery> {
+    yield Object.create(Object.defineProperty({}, 'commit', { get: () => commit }))
+  }
+  const deleting = (key: string) => (effects: readonly Effect[]) => [
+    ...effects,
+    { type: 'delete', map: 'users', key } as const,
+  ]
+  for await (const delivery of withEffects(withEffects(deliveries(), deleting('inner')), deleting('outer')))
+    await delivery.commit?.([], {})
+  expect(commit.mock.calls).toMatchObject([[[{ key: 'outer' }, { key: 'inner' }], {}]])
 })
