@@ -9,7 +9,7 @@ import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { OutgoingFlow, OutgoingMessage, QueuedMessage, Sent } from '../contract.ts'
 import type { Arguments, Operation } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
-import { labelsOf, type Method, methodOf, observed, subjectOf, wrapDriver } from './wrap.ts'
+import { labelOf, type Method, methodOf, observed, splitLabel, subjectOf, wrapDriver } from './wrap.ts'
 
 /** An argument that carries a trace to its handlers. */
 interface Carrier<Value> {
@@ -65,12 +65,11 @@ export function traceNotable(tracer: Tracer, call: NotableCall): void {
 
 /** Most calls have no span. The returned method only forwards their arguments, for which V8 allocates nothing. */
 function traced(operation: Operation, call: Method, tracer: Tracer): Method {
-  const labels = labelsOf(operation)
   const optionsAt = operation.args.indexOf('options')
   const carrierAt = operation.args.findIndex((role) => role in CARRIERS)
   const carrier: Carrier<unknown> | undefined = CARRIERS[operation.args[carrierAt] ?? 'plain']
   const begin = (args: readonly unknown[], scope: TraceScope | undefined): Span =>
-    tracer.begin(startOf(labels(args), subjectOf(args), carrier?.begun?.(args)), scope)
+    tracer.begin(startOf(splitLabel(labelOf(operation, args)), subjectOf(args), carrier?.begun?.(args)), scope)
   const follow = (span: Span, args: unknown[]): Promise<unknown> => {
     args[optionsAt] = { ...(args[optionsAt] as object), trace: span }
     return observed(operation, args, (given) => span.follow(call(...given) as Promise<unknown>, carrier?.ended))

@@ -4,7 +4,7 @@ import { required } from '../../base/assert.ts'
 import { mapStream } from '../../call/map-stream.ts'
 import type { Measured } from '../../telemetry/metric/call-meters.ts'
 import type { Delivery, Effect } from '../contract.ts'
-import { type Arguments, FACET_NAMES, type Operation, operationsOf } from '../operations.ts'
+import { type Arguments, FACET_NAMES, type Label, type Operation, operationsOf } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
 
 /** A method of any facet. Its row in the table of operations tells the types. */
@@ -65,19 +65,14 @@ export function failWith({ isSync }: Operation, error: unknown): Promise<never> 
   return Promise.reject(error)
 }
 
-/** Returns a function that finds the labels of a call. Equal labels are one object, because the meters compare them so. */
-export function labelsOf({ label }: Operation): (args: readonly unknown[]) => Measured {
-  const known = new Map<string | undefined, Measured>()
-  return (args) => {
-    const text = typeof label === 'function' ? label(...args) : label
-    let labels = known.get(text)
-    if (labels === undefined) {
-      const [kind, operation] = String(text).split('.') as [Measured['kind'], string]
-      labels = { kind, operation }
-      known.set(text, labels)
-    }
-    return labels
-  }
+/** Returns the label of a call to an operation that has one. */
+export function labelOf({ label }: Operation, args: readonly unknown[]): Label {
+  return typeof label === 'function' ? label(...args) : required(label, 'the label of an operation')
+}
+
+export function splitLabel(label: Label): Measured {
+  const [kind, operation] = label.split('.') as [Measured['kind'], string]
+  return { kind, operation }
 }
 
 /** Returns the name of the map, queue, topic or lock that a labelled call concerns. */
@@ -109,8 +104,12 @@ export function withEffects(
     const original = delivery.commit?.bind(delivery)
     if (original === undefined) return delivery
     const commit: Delivery['commit'] = async (effects, options) => original(change(effects), options)
-    // An assignment would fail if `commit` is a getter.
-    return Object.defineProperty(delivery, 'commit', { value: commit, writable: true })
+    try {
+      return Object.assign(delivery, { commit })
+    } catch {
+      // A getter can only be replaced by a definition, which takes five times as long.
+      return Object.defineProperty(delivery, 'commit', { value: commit, writable: true })
+    }
   }
   return mapStream(() => deliveries, changing)
 }
