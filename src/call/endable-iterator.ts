@@ -58,5 +58,7 @@ export class EndableIterator<Item> implements AsyncIterator<Item, undefined> {
     this.#isDone = true
     this.#end?.abort(undefined)
     this.#end?.release()
+    // A generator that rests at a `yield` runs its `finally` only now. The reader need not wait for that clean-up.
+    this.#items?.return().catch(() => {})
   }
 }
