@@ -9,7 +9,7 @@ import { type Batch, Batcher } from '../../call/batch.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { Backlog } from '../shared/backlog.ts'
 import { BACKGROUND_TIME } from '../shared/time.ts'
-import { type Argument, type Executed, LATE, listOf, type RedisLink, unclear } from './link.ts'
+import { type Argument, type Client, type Executed, LATE, listOf, type RedisLink, sendScript, unclear } from './link.ts'
 import { packCalls } from './packing.ts'
 import type { Script } from './script.ts'
 
@@ -72,10 +72,15 @@ export class RedisBatches {
 }
 
 async function send(link: RedisLink, batch: Batch<ScriptCall, Executed>): Promise<void> {
-  const carried = batch.openCalls()
+  let carried = batch.openCalls()
   const { script, key, first, isRepeatable } = required(carried[0], 'a call of a batch').item.shared
-  const given = [...(first === undefined ? [] : [first]), packCalls(carried.map(({ item }) => item.given))]
-  const { reply, isUnclear } = await link.script(script, key, given, { signal: batch.abandoned, isRepeatable, carried })
+  const attempt = (client: Client): Promise<unknown> => {
+    // Leave out the calls that have given up meanwhile: their callers believe that they had no effect.
+    carried = batch.openCalls()
+    const packed = packCalls(carried.map(({ item }) => item.given))
+    return sendScript(client, script, key, first === undefined ? [packed] : [first, packed])
+  }
+  const { reply, isUnclear } = await link.execute(attempt, batch.abandoned, isRepeatable, carried)
   const replies = listOf(reply)
   for (const [at, call] of carried.entries()) call.resolve({ reply: replies[at] ?? null, isUnclear })
 }

@@ -112,20 +112,12 @@ export class RedisLink {
 
   /** Runs a script in Redis on the keys of one name. */
   script(
-    { sha, text }: Script,
+    script: Script,
     key: string,
     given: readonly Argument[],
-    options: { readonly signal: AbortSignal; readonly isRepeatable: boolean; readonly carried?: Carried },
+    { signal, isRepeatable }: { readonly signal: AbortSignal; readonly isRepeatable: boolean },
   ): Promise<Executed> {
-    const args = given.map((each) =>
-      each instanceof Uint8Array ? Buffer.from(each.buffer, each.byteOffset, each.length) : each,
-    )
-    const send = (client: Client): Promise<unknown> =>
-      client.callBuffer('evalsha', sha, 1, key, ...args).catch((error: unknown) => {
-        if (!String(error).includes('NOSCRIPT')) throw error
-        return client.callBuffer('eval', text, 1, key, ...args)
-      })
-    return this.execute(send, options.signal, options.isRepeatable, options.carried)
+    return this.execute((client) => sendScript(client, script, key, given), signal, isRepeatable)
   }
 
   /** Returns the present connection, or opens a new one. */
@@ -220,6 +212,22 @@ export class RedisLink {
     )
     client.disconnect()
   }
+}
+
+/** Sends a script once: by its name, and with its text if Redis does not know the name. */
+export function sendScript(
+  client: Client,
+  { sha, text }: Script,
+  key: string,
+  given: readonly Argument[],
+): Promise<unknown> {
+  const args = given.map((each) =>
+    each instanceof Uint8Array ? Buffer.from(each.buffer, each.byteOffset, each.length) : each,
+  )
+  return client.callBuffer('evalsha', sha, 1, key, ...args).catch((error: unknown) => {
+    if (!String(error).includes('NOSCRIPT')) throw error
+    return client.callBuffer('eval', text, 1, key, ...args)
+  })
 }
 
 export function unclear(cause: unknown): TroupeError {
