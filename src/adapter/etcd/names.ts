@@ -6,7 +6,7 @@ export class EtcdKeys {
   readonly #prefix: string
 
   /**
-   * EtcdKeys the keys of a driver.
+   * Names the keys of a driver.
    *
    * @param prefix the beginning of all keys of the driver, which ends with `/`
    */

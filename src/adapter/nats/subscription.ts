@@ -41,7 +41,7 @@ export interface SubscriptionOptions extends SubscribeOptions {
   readonly feeds: OpenFeeds
 }
 
-/** The position from which reading goes on: a position of the stream, or a time. */
+/** The start of a reading: a position in the stream, or a time. */
 type Start = Pick<ConsumerConfig, 'deliver_policy' | 'opt_start_seq' | 'opt_start_time'>
 
 export class NatsSubscription {

@@ -1,4 +1,4 @@
-/** RedisBatches the errors of Redis and of its client into those of the driver contract. */
+/** Turns the errors of Redis and of its client into those of the driver contract. */
 
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 
