@@ -1,5 +1,6 @@
 /** Opens topics of Kafka: creates those that are missing, and checks those that exist. */
 
+import { performance } from 'node:perf_hooks'
 import type { Millis } from '../../base/time.ts'
 import { Once } from '../../call/once.ts'
 import { orAborted, pauseUnlessAborted } from '../../call/pause.ts'

@@ -2,6 +2,7 @@
  * Sends requests to the brokers of a Kafka cluster: finds the right broker, and repeats requests that do no harm when executed twice.
  */
 
+import { performance } from 'node:perf_hooks'
 import { Backoff } from '../../base/backoff.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { TroupeError } from '../../base/error.ts'

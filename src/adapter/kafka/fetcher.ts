@@ -1,5 +1,6 @@
 /** Reads partitions ahead of the application: each leader gets a request that waits for new records. */
 
+import { performance } from 'node:perf_hooks'
 import type { Millis } from '../../base/time.ts'
 import type { DenialRetry } from '../../call/denial.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'

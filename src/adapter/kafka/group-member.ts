@@ -3,6 +3,7 @@
  * partitions.
  */
 
+import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'

@@ -3,6 +3,7 @@
  * the calls.
  */
 
+import { performance } from 'node:perf_hooks'
 import { invalidArgument } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Timer } from '../../base/time.ts'

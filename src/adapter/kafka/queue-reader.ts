@@ -1,5 +1,6 @@
 /** Reads a queue as a member of its consumer group, and stores which messages are done. */
 
+import { performance } from 'node:perf_hooks'
 import { setImmediate as turn } from 'node:timers/promises'
 import { TurnoverSet } from '../../base/collection/turnover.ts'
 import { TroupeError } from '../../base/error.ts'

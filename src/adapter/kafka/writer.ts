@@ -1,5 +1,6 @@
 /** Sends records to the leaders of their partitions: many records in one request, and each again until it is stored. */
 
+import { performance } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers'
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'

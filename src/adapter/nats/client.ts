@@ -1,6 +1,7 @@
 /** Keeps a connection to NATS, and sends the requests of the driver over it. */
 
 import { randomBytes } from 'node:crypto'
+import { performance } from 'node:perf_hooks'
 import type { Msg, MsgHdrs, ServerInfo } from '@nats-io/transport-node'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'

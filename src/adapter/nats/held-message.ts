@@ -1,5 +1,6 @@
 /** Reads and settles the messages that NATS has given to a worker. */
 
+import { performance } from 'node:perf_hooks'
 import type { Msg } from '@nats-io/transport-node'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
@@ -36,7 +37,6 @@ export interface Origin {
   readonly pending: number
 }
 
-/** The parts of the driver that all messages share. */
 export interface NatsMessage extends HeldMessage {
   readonly target: QueueStream
   /** The message as it has come from the server, and its position in the stream. */

@@ -3,6 +3,7 @@
  * stream that can delay messages cannot have `discard: new`.
  */
 
+import { performance } from 'node:perf_hooks'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'

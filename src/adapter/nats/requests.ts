@@ -2,6 +2,7 @@
  * Sends the requests for messages of one consumer in NATS, over one connection. The server answers them in their order.
  */
 
+import { performance } from 'node:perf_hooks'
 import type { Msg, Subscription } from '@nats-io/transport-node'
 import type { Millis } from '../../base/time.ts'
 import { atDeadline } from '../../call/deadlines.ts'

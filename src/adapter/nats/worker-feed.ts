@@ -1,5 +1,6 @@
 /** Fetches messages of a queue for one consumer of the application, through outages and lost consumers. */
 
+import { performance } from 'node:perf_hooks'
 import type { Msg } from '@nats-io/transport-node'
 import { Backoff, type Pauses } from '../../base/backoff.ts'
 import { isTroupeError } from '../../base/error.ts'
@@ -52,7 +53,7 @@ export async function fetchMessages(worker: Worker): Promise<void> {
   }
 }
 
-/** PullRequests messages until a request is lost. Returns whether any has ended well. */
+/** Requests messages until a request is lost. Returns whether any has ended well. */
 async function follow({ feed, draining, take }: Worker, link: NatsLink, target: QueueStream): Promise<boolean> {
   const waitMs = graceOf(target.rules)
   const taking: Promise<void>[] = []

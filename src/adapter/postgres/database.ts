@@ -1,5 +1,6 @@
 /** Sends statements to PostgreSQL over a pool of connections. */
 
+import { performance } from 'node:perf_hooks'
 import type { Client, ClientConfig, Pool, PoolClient } from 'pg'
 import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'

@@ -1,5 +1,6 @@
 /** Reads a stream from a position on, also through outages of RabbitMQ. */
 
+import { performance } from 'node:perf_hooks'
 import type { AsyncMessage, Channel } from 'rabbitmq-client'
 import { Backoff } from '../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'

@@ -1,5 +1,6 @@
 /** Publishes messages over a channel, and waits until RabbitMQ has confirmed each of them. */
 
+import { performance } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers'
 import type { Channel, Envelope } from 'rabbitmq-client'
 import { Backoff, type Pauses } from '../../base/backoff.ts'

@@ -1,5 +1,6 @@
 /** Sends messages to queues or partitions of RabbitMQ, and creates those that are missing. */
 
+import { performance } from 'node:perf_hooks'
 import type { Channel } from 'rabbitmq-client'
 import { isTroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'

@@ -1,6 +1,7 @@
 /** Provides the facet of queues in Redis. */
 
 import { createHash } from 'node:crypto'
+import { performance } from 'node:perf_hooks'
 import { encodeHeaders } from '../../base/binary/headers.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { TroupeError } from '../../base/error.ts'

@@ -1,5 +1,6 @@
 /** Sends requests to SQS. After a temporary failure it repeats requests that do no harm when executed twice. */
 
+import { performance } from 'node:perf_hooks'
 import type { SQS } from '@aws-sdk/client-sqs'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'

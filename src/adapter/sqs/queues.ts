@@ -1,5 +1,6 @@
 /** Provides the facet of queues in SQS. */
 
+import { performance } from 'node:perf_hooks'
 import type { SendMessageBatchResultEntry } from '@aws-sdk/client-sqs'
 import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'

@@ -1,6 +1,7 @@
 /** A connection to a broker. The broker answers the requests of a connection one after the other. */
 
 import { connect, type Socket } from 'node:net'
+import { performance } from 'node:perf_hooks'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { TroupeError } from '../../../base/error.ts'
