@@ -135,9 +135,9 @@ export class Copies {
       this.#delete(backup)
       return DONE
     }
-    const hasStoodStill = backup === this.#present && this.#ports.isPaused() && this.#copies.has(backup)
+    const hasStayedPaused = backup === this.#present && this.#ports.isPaused() && this.#copies.has(backup)
     if (backup === this.#present) this.#ports.release()
-    return hasStoodStill ? DONE : GONE
+    return hasStayedPaused ? DONE : GONE
   }
 
   #read(backup: number, part: number): Uint8Array {

@@ -63,7 +63,7 @@ export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
     durability: settings.durability,
     level: groups.level,
     collectsSpans,
-    identity: identity,
+    identity,
     ranges: shards.map(rangeOwner),
     spares: spares.map(rangeOwner),
   })
