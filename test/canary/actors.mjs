@@ -18,19 +18,18 @@ export const ACTORS = [
     options: ['--workload', 'actor'],
   },
   {
-    name: 'let calls of actors time out before their replies are read',
-    file: 'api/actor/process/call.js',
-    find: 'this.#timer = atDeadline(this.#deadlines, at, (readAt) => this.#expire(readAt));',
-    replace:
-      'this.#timer = ((fire) => this.#deadlines.scheduler.at(at, () => fire(this.#deadlines.clock.now())))( (readAt) => this.#expire(readAt));',
+    name: 'let calls time out before their replies are read',
+    file: 'call/deadlines.js',
+    find: 'atDeadline(ports, at, (readAt) => this.#expire(readAt))',
+    replace: 'ports.scheduler.at(at, () => this.#expire(ports.clock.now()))',
     seeds: 40,
     options: ['--workload', 'actor'],
   },
   {
     name: 'keep any number of replies of actors for a blocked program',
-    file: 'api/actor/remote/calls.js',
-    find: '!this.#wire.hasRoomFor(content)',
-    replace: 'false',
+    file: 'api/actor/remote/wire.js',
+    find: 'if (!this.hasRoomFor(content)) throw fullError(this.#program);',
+    replace: '',
     seeds: 40,
     options: ['--workload', 'actor'],
   },
@@ -101,7 +100,7 @@ export const ACTORS = [
   },
   {
     name: 'drop a program from its peers while its event loop is blocked',
-    file: 'native/engine/cluster/program/local-program.js',
+    file: 'native/engine/cluster/program/programs.js',
     find: 'vouch() { this.silentChecks = 0; } tell(item) {',
     replace: 'vouch() { } tell(item) {',
     seeds: 100,
@@ -126,9 +125,8 @@ export const ACTORS = [
   {
     name: 'give a shard only to a program that has all old handlers',
     file: 'api/entity/owner/ownership.js',
-    find: 'return [...this.#rivals.values()].filter(isFit).map(({ id }) => id);',
-    replace:
-      'return [...this.#rivals.values()].filter((rival) => isFit(rival) && this.#hasAllHandlers(rival)).map(({ id }) => id);',
+    find: '[...this.#others].filter(([, offer]) => isFit(offer))',
+    replace: '[...this.#others].filter(([, offer]) => isFit(offer) && this.#hasAllHandlers(offer))',
     seeds: 40,
     options: ['--workload', 'deploy'],
   },

@@ -192,7 +192,7 @@ export const CONSENSUS = [
   {
     name: 'agree to the nodes that were met, whatever the others have agreed to',
     file: 'native/engine/cluster/node/join/founding.js',
-    find: 'if (this.#isOpen && lists.length > 0)',
+    find: 'if (this.isOpen && lists.length > 0)',
     replace: 'if (false)',
     seeds: 150,
     options: ['--workload', 'founding'],

@@ -77,7 +77,7 @@ export const MAPS = [
   },
   {
     name: 'list no registers at a node that has not heard of the acceptors',
-    file: 'native/engine/cluster/paxos/register-lists.js',
+    file: 'native/engine/cluster/paxos/registers.js',
     find: 'this.#ports.unusedAt() >= since',
     replace: 'true',
     seeds: 8,
@@ -86,7 +86,7 @@ export const MAPS = [
   {
     name: 'let a new node answer before it has the eventually consistent maps',
     file: 'native/engine/cluster/node/store/leaderless.js',
-    find: 'else if (this.#eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING);',
+    find: 'else if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING);',
     replace: 'else if (false) source.reply(request.id, REPLY.refused, LACKING);',
     seeds: 8,
     options: ['--workload', 'maps', '--nodes', '3', '--faults', 'replacement', '--seconds', '20'],

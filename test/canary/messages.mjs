@@ -11,7 +11,7 @@ export const MESSAGES = [
   },
   {
     name: 'acknowledge only the first message of a bundle',
-    file: 'native/engine/machine/queue/bundle.js',
+    file: 'native/engine/machine/queue/execute.js',
     find: 'if (slot !== -1) state.finish(slot, time);',
     replace: 'if (id === ids[0]) state.finish(slot, time);',
     seeds: 10,
@@ -163,7 +163,7 @@ export const MESSAGES = [
   },
   {
     name: 'send a snapshot without the pieces behind it',
-    file: 'native/engine/cluster/snapshot/pieces.js',
+    file: 'native/engine/cluster/snapshot/exchange.js',
     find: 'header: snapshot.header, bytes: snapshot.bytes + length, content, read(offset, wanted) {',
     replace: 'header: snapshot.header, bytes: snapshot.bytes, content, read(offset, wanted) {',
     seeds: 200,

@@ -84,7 +84,7 @@ export const STORAGE = [
   },
   {
     name: 'repeat the revisions of register writes that a recovery has lost',
-    file: 'native/engine/cluster/paxos/kept-registers.js',
+    file: 'native/engine/cluster/paxos/registers.js',
     find: 'registers.promise(key, { round, proposer: 0 });',
     replace: '',
     seeds: 30,
