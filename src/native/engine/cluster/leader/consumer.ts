@@ -1,8 +1,8 @@
 /** A stream of deliveries from a queue of this shard to one consumer, with its unsettled messages. */
 
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
-import type { Deadline } from '../../../../base/collection/deadline-queue.ts'
 import type { Millis } from '../../../../base/time.ts'
+import type { DeadlineList, Expiring } from '../../../../call/deadlines.ts'
 import type { ConsumerStatus } from '../../../../contract/model/status.ts'
 import {
   type ConsumeRequest,
@@ -22,7 +22,7 @@ const EVENT_BYTES = 64 * 1024
 const CREDIT_LIMIT = 65_535
 
 /** The lease of a delivery. It is a class for the reason that `youngCopy` gives. */
-export class Lease {
+export class Lease implements Expiring {
   readonly token: number
   /** The consumer of the message. It is replaced when the same client returns over another connection. */
   consumer: Consumer
@@ -34,8 +34,11 @@ export class Lease {
   readonly bytes: number
   readonly since: Millis
   until: Millis
+  deadline: Millis = 0
   /** Undefined while a command that ends the lease is under way. */
-  deadline: Deadline<Lease> | undefined
+  deadlineList: DeadlineList | undefined
+  earlier: Expiring | undefined
+  later: Expiring | undefined
   settlement: Settlement<Lease> | undefined
   /** Whether the message was removed, moved or replaced since, so that another consumer may hold it. */
   isRevoked = false

@@ -350,7 +350,6 @@ export class Deliveries {
     if (consumer === undefined && rotation.wantsMore && view.isReady(rotation.queue, now)) rotation.wait()
     for (const consumer of rotation.consumers) consumer.flush()
     rotation.opening.set(rotation.wantsMore ? view.nextAt(rotation.queue, now) : Number.POSITIVE_INFINITY)
-    this.#leases.arm()
   }
 
   /** Whether an earlier leader may have delivered a message of this queue. */

@@ -1,8 +1,8 @@
 /** The leases of a shard's deliveries, by token and by deadline. */
 
-import { DeadlineQueue } from '../../../../base/collection/deadline-queue.ts'
 import { TurnoverMap } from '../../../../base/collection/turnover.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import { Deadlines } from '../../../../call/deadlines.ts'
 import type { Claim } from '../../../format/wire/delivery.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { HeldMessage } from '../../machine/table/leader-view.ts'
@@ -20,21 +20,18 @@ const LAST_COUNT = TERM - 1
 /** Invariant: a lease is among the deadlines unless a settlement of it is under way. */
 export class DeliveryLeases {
   readonly #ports: DeliveryLeasePorts
-  readonly #expired: (lease: Lease) => void
   /** Leases that this leader has given, by the count in their tokens, oldest first. */
   readonly #given = new TurnoverMap<number, Lease>()
   /** Leases of earlier leaders that consumers have claimed, by their tokens. */
   readonly #claimed = new Map<number, Lease>()
-  readonly #deadlines = new DeadlineQueue<Lease>()
+  readonly #deadlines: Deadlines<Lease>
   #count = 0
   #countTerm = 0
-  #timer: Timer | undefined
-  #firesAt: Millis = Number.POSITIVE_INFINITY
 
   /** @param expired handles a lease that has run out */
   constructor(ports: DeliveryLeasePorts, expired: (lease: Lease) => void) {
     this.#ports = ports
-    this.#expired = expired
+    this.#deadlines = new Deadlines(ports, expired, { isExact: true })
   }
 
   get size(): number {
@@ -71,47 +68,34 @@ export class DeliveryLeases {
     lease.begunAt = now - begunMs
     this.#claimed.set(token, lease)
     consumer.take(lease)
-    this.arm()
   }
 
   setDeadline(lease: Lease, deadline: Millis): void {
-    this.#deadlines.remove(lease.deadline)
-    lease.deadline = this.#deadlines.add(lease, deadline)
-    this.arm()
+    const now = this.#ports.clock.now()
+    this.#deadlines.add(lease, Math.max(0, deadline - now), now)
   }
 
   /** Leaves the end of a lease to a settlement. The lease has no deadline from now on. */
   settle(lease: Lease, settlement: Settlement<Lease>): void {
     lease.settlement = settlement
-    this.#clearDeadline(lease)
+    this.#deadlines.remove(lease)
   }
 
   remove(lease: Lease): void {
     if (this.#claimed.size === 0 || !this.#claimed.delete(lease.token)) this.#given.delete(countOf(lease.token))
-    this.#clearDeadline(lease)
+    this.#deadlines.remove(lease)
   }
 
   clear(): void {
-    for (const lease of this.all()) this.#clearDeadline(lease)
+    for (const lease of this.all()) this.#deadlines.remove(lease)
     this.#given.clear()
     this.#claimed.clear()
-    this.#timer?.cancel()
-    this.#timer = undefined
-    this.#firesAt = Number.POSITIVE_INFINITY
-  }
-
-  /** Sets the timer for the next deadline. Call this after leases were given. */
-  arm(): void {
-    const at = this.#deadlines.earliest
-    if (at >= this.#firesAt) return
-    this.#timer?.cancel()
-    this.#firesAt = at
-    this.#timer = this.#ports.scheduler.at(at, () => this.#expire())
+    this.#deadlines.stop()
   }
 
   #add(token: number, consumer: Consumer, message: HeldMessage, since: Millis): Lease {
     const lease = new Lease(token, consumer, message, since)
-    lease.deadline = this.#deadlines.add(lease, lease.until)
+    this.#deadlines.add(lease, message.leaseMs, since)
     return lease
   }
 
@@ -123,22 +107,6 @@ export class DeliveryLeases {
     }
     this.#count = countAfter(this.#count, this.#given)
     return term * TERM + this.#count
-  }
-
-  #clearDeadline(lease: Lease): void {
-    this.#deadlines.remove(lease.deadline)
-    lease.deadline = undefined
-  }
-
-  #expire(): void {
-    const now = this.#ports.clock.now()
-    this.#timer = undefined
-    this.#firesAt = Number.POSITIVE_INFINITY
-    for (let lease = this.#deadlines.takeDue(now); lease !== undefined; lease = this.#deadlines.takeDue(now)) {
-      lease.deadline = undefined
-      this.#expired(lease)
-    }
-    this.arm()
   }
 }
 
