@@ -10,11 +10,12 @@ export default {
       entry: [
         'src/*.ts!',
         'src/{platform,tool}/*-thread.ts!',
+        'src/tool/cli/main.ts!',
         'test/**/*.test.ts',
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',
         'scripts/*.mjs',
-        'scripts/{examples/run,picture/*,test/reporter}.mjs',
+        'scripts/{examples/run,lint/*,picture/*,test/reporter}.mjs',
         'console/{main.tsx,vite.config.ts}',
       ],
       project: [

@@ -200,6 +200,6 @@ export function timeLeft(deadline: Millis, now: Millis): Millis {
 }
 
 /** How much longer to wait for replies when the timer of a deadline runs only `now`. */
-export function graceAfter(deadline: Millis, now: Millis): Millis {
+function graceAfter(deadline: Millis, now: Millis): Millis {
   return Math.min(Math.max(0, now - deadline), LONGEST_GRACE_MS)
 }

@@ -73,7 +73,6 @@ export interface DeprecatedCalls {
 
 /** Lets a program call `troupe.actors` and `troupe.schedules` themselves. */
 export interface DeprecatedList<Item> {
-  readonly name: string
   /** @deprecated Use `troupe.actors.list` or `troupe.schedules.list`. */
   (options?: CallOptions): Promise<readonly Item[]>
 }

@@ -50,7 +50,7 @@ export function trackProcesses(): ProcessContext {
 }
 
 /** Runs work whose promises belong to no actor. `forgotten` gets their unhandled rejections. */
-export function guarded<Result>(work: () => Result, forgotten: Forgotten | undefined): Result {
+function guarded<Result>(work: () => Result, forgotten: Forgotten | undefined): Result {
   const { current } = trackProcesses()
   const outer = guard
   CONTEXT.current = undefined
