@@ -1,3 +1,5 @@
+/** The guarantees of topics: records, consumer groups, and their deletion. */
+
 import type { RecordBatch } from '../../contract/contract.ts'
 import { type Case, casesOf, check, checkEqual, checkRejects, limitOf, named, relaxed } from './case.ts'
 import { GROUP_DELETES, TOPIC_DELETES } from './delete-case.ts'

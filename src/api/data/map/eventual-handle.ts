@@ -1,3 +1,5 @@
+/** Implements the handles of eventually consistent maps, one for each way to merge values. */
+
 import { badArgument, checkFunction, checkIntegerOrInfinity } from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { timeOfStamp } from '../../../base/causality/hybrid-clock.ts'

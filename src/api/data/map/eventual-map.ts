@@ -1,3 +1,5 @@
+/** Declares the definitions and the handles of eventually consistent maps. */
+
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, Receipt } from '../../../contract/contract.ts'
 import type { Crdt } from '../crdt/crdt.ts'

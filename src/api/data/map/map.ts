@@ -1,3 +1,5 @@
+/** Defines maps of every kind, and declares the handle of the strongly consistent ones. */
+
 import { badArgument, checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import {
   DIRECTORY_PLACEMENT,

@@ -1,3 +1,5 @@
+/** Declares the handle of a map whose keys are Paxos registers. */
+
 import type { CallOptions, Revision, Written } from '../../../contract/contract.ts'
 import type { MapEntry, Versioned } from './map.ts'
 import type { ReceiptOption, WithReceipt } from './map-options.ts'

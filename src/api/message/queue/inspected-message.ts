@@ -1,3 +1,5 @@
+/** Shows a stored message to people and tools, without delivering it. */
+
 import type { WallMillis } from '../../../base/time.ts'
 import type { DeathReason, MessageHolder, MessageState } from '../../../contract/contract.ts'
 import type { FailureRecord } from '../failure-record.ts'

@@ -1,3 +1,5 @@
+/** Declares the handle of a queue, with the options and results of its calls. */
+
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, QueueStats, Sent } from '../../../contract/contract.ts'
 import type { FlowChildren, FlowOptions } from '../flow.ts'

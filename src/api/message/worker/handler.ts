@@ -1,3 +1,5 @@
+/** Declares the handlers of messages, and the context that they get. */
+
 import type { Millis } from '../../../base/time.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import type { FailureRecord } from '../failure-record.ts'

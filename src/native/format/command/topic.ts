@@ -79,7 +79,7 @@ export const GROUP_MAP = '~group'
 export const TOPIC_MAP = '~topic'
 
 /**
- * What `groupDelete` does if the group has members: it refuses, ends their subscriptions by a state without partitions,
+ * If the group has members, `groupDelete` refuses, ends their subscriptions by a state without partitions,
  * or lets them join a new group, as the deletion of the topic does.
  */
 export const MEMBERS = { keep: 0, end: 1, renew: 2 } as const

@@ -1,3 +1,5 @@
+/** Describes which rights a token of the HTTP API gives on which data. */
+
 import { badArgument, defined } from '../../../base/argument.ts'
 
 /** The rights that a token can have. `'admin'` includes the others. */

@@ -91,7 +91,7 @@ export class TestCluster {
   readonly nodes: ClusterNode[] = []
   readonly computers: Computer[] = []
   readonly failures: unknown[] = []
-  /** What the nodes have reported, the oldest event first. */
+  /** The events that the nodes have reported, the oldest first. */
   readonly events: NodeEvent[] = []
   readonly #places = new Map<CompleteDriver, Place>()
   /** Commits of all nodes' logs. On a disk, each is one write and one sync. */
