@@ -88,6 +88,29 @@ test('a node whose disk another program keeps full restarts again and again, and
   expect(await scene.count(others)).toBe(12)
 })
 
+test('a node refuses writes as soon as they draw on its reserve, and so keeps the room to delete a Paxos map', async () => {
+  const { scene, troupe } = await begin({ nodes: 1 })
+  const paxos = troupe.map(defineMap<string>('paxos', { consensus: 'paxos' }))
+  const keys: string[] = []
+  const add = async (): Promise<string> => {
+    const key = `${keys.length}`
+    keys.push(key)
+    return outcomeOf(scene, paxos.set(key, VALUE))
+  }
+  while (keys.length < 20) expect(await add()).toBe('done')
+  // Fill the disk between two of the measurements that the node makes each second.
+  await scene.pass(3500)
+  scene.cluster.storageOf(scene.leader).crowd()
+  let outcome = 'done'
+  while (outcome === 'done') outcome = await add()
+  expect(outcome).toBe('OVERLOADED')
+  await scene.pass(3000)
+  // After a restart, each deletion begins with a promise, which writes the register's value to the log again.
+  await scene.restart(scene.leader, 10)
+  await scene.pass(3000)
+  expect(await outcomeOf(scene, Promise.all(keys.map((key) => paxos.delete(key))))).toBe('done')
+})
+
 test('a follower without room for the writes that it has missed gets a snapshot after their deletion', async () => {
   const { scene, troupe } = await begin()
   const [follower = scene.leader] = scene.followers

@@ -54,6 +54,8 @@ export class DiskBudget {
   #allowance = Number.POSITIVE_INFINITY
   /** The same for the bytes in the log, which also come from other nodes. */
   #measuredUntil = Number.POSITIVE_INFINITY
+  /** The size of the reserve at the last measurement. A write that meets a full disk shortens it. */
+  #reserveBytes = 0
   #peak = { bytes: 0, at: 0 }
 
   constructor(context: NodeContext, parts: DiskParts) {
@@ -108,7 +110,9 @@ export class DiskBudget {
 
   /** Call this in each turn of the event loop in which the log may have grown. */
   glance(): void {
-    if (this.#own !== undefined && this.#own.log.loggedBytes > this.#measuredUntil) this.#measureEarly()
+    if (this.#own === undefined) return
+    const { log, reserve } = this.#own
+    if (log.loggedBytes > this.#measuredUntil || reserve.bytes < this.#reserveBytes) this.#measureEarly()
   }
 
   /** Adapts the reserve, and frees the space of deleted data. Call this about once a second. */
@@ -166,6 +170,7 @@ export class DiskBudget {
     this.#roomBytes = room - reserve.lastBytes
     this.#allowance = Math.max(spareBytes / COST_OF_BYTE, reserve.baseBytes / 32)
     this.#measuredUntil = log.loggedBytes + this.#allowance
+    this.#reserveBytes = reserve.bytes
     reserve.leave(spareBytes)
     this.#judge(spareBytes - (this.#context.isDiskFull ? HYSTERESIS * reserve.baseBytes : 0), log.isBlocked)
     meters?.diskMeasured(Math.max(0, spareBytes), this.#context.isDiskFull)
