@@ -47,6 +47,11 @@ test('messages that become due together come in the order of their sending with 
   expect(describeResult(found)).toBe('no difference')
 })
 
+test('a race between a worker and the duplicate of its message is no difference between the drivers', async () => {
+  const found = await compare({ seed: 524, calls: [3169948339, 2634792685, 2273365668] })
+  expect(describeResult(found)).toBe('no difference')
+})
+
 test('messages of a key keep their order when a process uses two definitions of the queue', async () => {
   const scene = await Scene.begin({ nodes: 1 })
   const { troupe } = scene.application()

@@ -15,7 +15,7 @@ import { MACHINE_LIMITS } from '../../../native/engine/machine/table/limits.ts'
 import { memoryDriver } from '../../memory/memory.ts'
 import { describeFailure } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
-import { Actor, Consumers, Habits, Memories } from '../workload/mixed/actor.ts'
+import { Actor, type ActorParts, Consumers, Habits, Memories } from '../workload/mixed/actor.ts'
 import { KindCalls } from '../workload/mixed/kind-calls.ts'
 import { fieldsOf, show } from '../workload/mixed/show.ts'
 import { EVERYTHING } from '../workload/mixed/things.ts'
@@ -50,6 +50,11 @@ interface Timing {
    * connected again.
    */
   readonly crashMs: Millis
+  /**
+   * The pause after each message of a burst of duplicates. Without it, a quick handler races with the duplicate of its
+   * message, and either may win.
+   */
+  readonly burstPauseMs: Millis
 }
 
 const CALLS_IN_SLOT = 4
@@ -62,9 +67,9 @@ const FIRST_MS: Millis = 10_500
  * with each of these timings.
  */
 const TIMINGS: readonly Timing[] = [
-  { slotMs: 10_000, callEveryMs: 750, crashMs: 6740 },
-  { slotMs: 10_000, callEveryMs: 250, crashMs: 5740 },
-  { slotMs: 20_000, callEveryMs: 750, crashMs: 6240 },
+  { slotMs: 10_000, callEveryMs: 750, crashMs: 6740, burstPauseMs: 0 },
+  { slotMs: 10_000, callEveryMs: 250, crashMs: 5740, burstPauseMs: 0 },
+  { slotMs: 20_000, callEveryMs: 750, crashMs: 6240, burstPauseMs: 20 },
 ]
 /** The share of slots (groups of calls) with a crash. */
 const CRASHES = 0.15
@@ -126,8 +131,9 @@ async function run(
     (ports) => memoryDriver({ shards: 1 }, { ...ports, planCron }),
     (ports) => cluster.connect(ports.clock, cluster.nodes, SIZES),
   ]
-  const memory = new Side(cluster, 'memory', drivers[0], consumers[0])
-  const engine = new Side(cluster, 'engine', drivers[1], consumers[1])
+  const { burstPauseMs } = timing
+  const memory = new Side(cluster, 'memory', drivers[0], { consumers: consumers[0], burstPauseMs })
+  const engine = new Side(cluster, 'engine', drivers[1], { consumers: consumers[1], burstPauseMs })
   const lines: string[] = []
   const news = new News()
   let made = 0
@@ -302,7 +308,12 @@ class Side {
   #news: string[] = []
   #made = 0
 
-  constructor({ queue, scenario: { seed } }: SimulatedCluster, name: string, driverOf: DriverOf, consumers: Consumers) {
+  constructor(
+    { queue, scenario: { seed } }: SimulatedCluster,
+    name: string,
+    driverOf: DriverOf,
+    given: Pick<ActorParts, 'consumers' | 'burstPauseMs'>,
+  ) {
     const computer = new Computer(queue, name)
     computer.hasPromises = true
     this.#computer = computer
@@ -312,7 +323,7 @@ class Side {
     const parts = {
       troupe,
       memories: new Memories(),
-      consumers,
+      ...given,
       habits: new Habits(seed),
       now: () => computer.now(),
       sleep: (duration: Millis) => new Promise<void>((done) => void computer.at(computer.now() + duration, done)),

@@ -71,6 +71,8 @@ export interface ActorParts {
   readonly habits: Habits
   readonly now: () => Millis
   readonly sleep: (duration: Millis) => Promise<void>
+  /** The pause after each message of a burst of duplicates. Default: none. */
+  readonly burstPauseMs?: Millis
   /** Aborts when background work, such as a watch, must end. */
   readonly ending: AbortSignal
   /** Without a value, records the text of the latest call. With a value, records an event of background work. */
@@ -108,6 +110,10 @@ export class Actor {
 
   get consumers(): Consumers {
     return this.#parts.consumers
+  }
+
+  get burstPauseMs(): Millis {
+    return this.#parts.burstPauseMs ?? 0
   }
 
   get sleep(): ActorParts['sleep'] {

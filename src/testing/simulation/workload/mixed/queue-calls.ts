@@ -189,6 +189,7 @@ async function sendBurst(actor: Actor, queue: TroupeQueue<unknown>): Promise<Sen
     // Remove the marks, because an error of this call says nothing about the earlier ones.
     actor.marks.length = 0
     all.push(await actor.call(queue, 'send', contentOf(actor), options))
+    if (actor.burstPauseMs > 0) await actor.sleep(actor.burstPauseMs)
   }
   return all
 }
