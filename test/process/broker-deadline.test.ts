@@ -38,7 +38,6 @@ test('the lease of a message ends before input is read, which may deliver the me
   const { port1, port2 } = new MessageChannel()
   await setImmediate()
   const first = await new Promise((resolve) => {
-    const dueAt = performance.now() + 1
     const message = { id: '1', key: '', payload: new Uint8Array(0), headers: {}, attempt: 1, sentAt: 1, leaseMs: 1 }
     const settler = { supports: [], settle: async () => {}, expired: () => resolve('end') }
     const consumer = new Consumers().consume('q', { consumer: 'c', credit: 1 }, async (feed) => {
@@ -47,6 +46,8 @@ test('the lease of a message ends before input is read, which may deliver the me
     void consumer[Symbol.asyncIterator]().next()
     port1.once('message', resolve)
     port2.postMessage('input')
+    // The lease has begun by now, however long the lines above have taken.
+    const dueAt = performance.now() + 1
     while (performance.now() < dueAt + 5);
   })
   port1.close()

@@ -4,7 +4,7 @@
 
 import { Session } from 'node:inspector/promises'
 
-const OWN_CODE = /\/(?:src|dist)\/(?:cluster|data|driver\/native|host|machine|message|protocol|sharding|wire)\//
+const OWN_CODE = /\/(?:src|dist)\/(?:api\/(?:data|message)|call|native(?!\/engine\/records|\/format\/command))\//
 
 export class WorkCounter {
   readonly #session = new Session()

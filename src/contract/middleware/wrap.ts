@@ -31,14 +31,18 @@ export function wrapDriver(
       const present = operations.filter(({ method }) => typeof facet[method] === 'function')
       return Object.fromEntries(present.map((each) => [each.method, (selects(each) ? replace : methodOf)(each, facet)]))
     }
-    let made: Facet | undefined
-    const get = (): Facet => {
-      made ??= wrap(driver[name] as object as Facet)
-      return made
-    }
-    Object.defineProperty(wrapped, name, { get })
+    Object.defineProperty(wrapped, name, { get: lazy(() => wrap(driver[name] as object as Facet)) })
   }
   return wrapped
+}
+
+/** Makes a facet at its first use. Do not inline this into a loop: webpack's minifier then drops the assignment. */
+function lazy(make: () => Facet): () => Facet {
+  let made: Facet | undefined
+  return () => {
+    made ??= make()
+    return made
+  }
 }
 
 /**

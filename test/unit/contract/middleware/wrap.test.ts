@@ -35,7 +35,7 @@ test('a wrapper around a driver refuses calls that the driver lacks, even if it 
 })
 
 test('two wrappers can change the effects of a delivery whose `commit` is a getter', async () => {
-  const commit = vi.fn(async (_effects: readonly Effect[]) => {})
+  const commit = vi.fn<(effects: readonly Effect[]) => Promise<void>>(async () => {})
   async function* deliveries(): AsyncGenerator<Delivery> {
     yield Object.create(Object.defineProperty({}, 'commit', { get: () => commit }))
   }
