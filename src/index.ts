@@ -85,8 +85,11 @@ export type {
   MapConflict,
   MergeFunction,
 } from './api/data/map/eventual-map.ts'
+export type { Lifetime } from './api/data/map/expiry.ts'
 export type {
   GetOptions,
+  IncrementOptions,
+  ManyWriteOptions,
   MapChange,
   MapDefinition,
   MapEntry,
@@ -97,7 +100,9 @@ export type {
   PaxosMapDefinition,
   PaxosMapOptions,
   PaxosSchemaOptions,
+  RememberOptions,
   SelfFitting,
+  SwapOptions,
   TroupeMap,
   UpdateOptions,
   Versioned,
@@ -105,6 +110,7 @@ export type {
 export { defineMap } from './api/data/map/map.ts'
 export type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './api/data/map/map-options.ts'
 export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './api/data/map/paxos-map.ts'
+export type { RateLimiter, RateLimitOptions, TakeOptions } from './api/data/rate-limit.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './api/data/schema.ts'
 export type { EntityCollection, EntityIdsOptions, InspectedEntity } from './api/entity/definition/collection.ts'
 export { defineEntity, type EntityOptions } from './api/entity/definition/define.ts'
@@ -223,6 +229,7 @@ export type {
   EventualItem,
   EventualKind,
   EventualStep,
+  ExpiryOptions,
   FacetName,
   Feature,
   Fence,
@@ -230,6 +237,7 @@ export type {
   GroupStatus,
   IfDead,
   KeyRange,
+  MapLimit,
   MapSize,
   MemberStatus,
   MessageHolder,
@@ -257,6 +265,7 @@ export type {
   SkippedRecords,
   Stamp,
   TopicRules,
+  Verdict,
   WriteOptions,
   Written,
 } from './contract/contract.ts'

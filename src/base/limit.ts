@@ -24,5 +24,11 @@ export const VALUE_LIMIT_DEPTH = 128
 export const MEMBERS_LIMIT = 64
 /** The most reads and changes of a transaction together. */
 export const TRANSACTION_LIMIT = 1023
+/** The longest time to live of a key: ten years. A larger number is usually a point in time. */
+export const TTL_LIMIT_MS = 315_576_000_000
+/** The most keys of `getMany`, `setMany` and `deleteMany`. */
+export const MANY_KEYS_LIMIT = 10_000
+/** The most bytes of the values of `setMany` together. */
+export const MANY_LIMIT_BYTES: number = 32 * 1024 * 1024
 /** The most arrays and objects in the body of an HTTP request. Parsing needs about 100 bytes of memory for each. */
 export const BODY_PARTS_LIMIT = 500_000

@@ -1,9 +1,11 @@
 /** The driver contract: what the API of Troupe requires of an engine, in one small facet for each kind of use. */
 
 export type { SpanKind, SpanRecord, StageTimes, TraceContext, TracedCall } from '../telemetry/span.ts'
+export type * from './facet/atomics.ts'
 export type * from './facet/call.ts'
 export type * from './facet/driver.ts'
 export type * from './facet/eventual.ts'
+export type * from './facet/expiry.ts'
 export type * from './facet/first.ts'
 export type * from './facet/flow.ts'
 export type * from './facet/lock.ts'

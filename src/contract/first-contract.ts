@@ -5,6 +5,8 @@ import { FACET_NAMES, FACETS } from './operations.ts'
 
 /** The member of the first contract that has all facets of a kind of data. */
 const MEMBERS = { maps: 'keyValue', queues: 'queue', topics: 'topic', locks: 'lease' } as const
+/** The facets that came after the first contract, so that its members do not have them. */
+const LATER: ReadonlySet<FacetName> = new Set(['expiry', 'atomics'])
 const PROPERTIES = ['name', 'lacks', 'emulates', 'borrowsValues', 'spans'] as const
 const METHODS = ['connect', 'outcome', 'ping', 'status', 'measures', 'settled', 'close'] as const
 /** Marks a converted driver whose errors name the members of the first contract. */
@@ -33,5 +35,5 @@ export function memberFor(driver: FacetDriver, facet: FacetName): string {
 
 function memberOf(facet: FacetName): FacetName | keyof Driver {
   const { data } = FACETS[facet]
-  return data === undefined ? facet : MEMBERS[data]
+  return data === undefined || LATER.has(facet) ? facet : MEMBERS[data]
 }

@@ -114,6 +114,23 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     data: 'maps',
     methods: { watch: { args: ['name', 'plain', 'plain'], isSync: true } },
   },
+  expiry: {
+    use: 'keys that expire',
+    data: 'maps',
+    methods: {
+      touch: { args: ['name', 'plain', 'plain', 'options'], label: 'map.touch', needs: ['maps.fence'] },
+      trim: { args: ['name', 'plain', 'options'], isOptional: true },
+    },
+  },
+  atomics: {
+    use: 'counters, swaps and rate limits',
+    data: 'maps',
+    methods: {
+      increment: { args: ['name', 'plain', 'plain', 'options'], label: 'map.increment', needs: ['maps.fence'] },
+      swap: { args: ['name', 'plain', 'plain', 'options'], label: 'map.swap', needs: ['maps.fence'] },
+      throttle: { args: ['name', 'plain', 'plain', 'options'], label: 'map.throttle' },
+    },
+  },
   eventualMaps: {
     use: 'eventually consistent maps',
     methods: {

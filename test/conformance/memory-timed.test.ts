@@ -6,6 +6,7 @@ import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../src/contract/middleware/namespaced.ts'
 import type { Case } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
+import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
 import {
   leaseConformance,
   queueConformance,
@@ -35,6 +36,8 @@ function whole(cases: readonly Case[], namespace?: string): readonly TimedConfor
 }
 
 const suites = {
+  'expiry facet': whole(EXPIRY_CASES),
+  'atomics facet': whole(ATOMIC_CASES),
   'peers facet': whole(PEER_CASES),
   'transactions facet': whole(TRANSACTION_CASES),
   'facet of eventually consistent maps': whole(EVENTUAL_CASES),
@@ -43,7 +46,16 @@ const suites = {
   'lease facet': leaseConformance,
   namespaces: whole(NAMESPACE_CASES),
   'facets in a namespace': whole(
-    [...MAP_CASES, ...QUEUE_CASES, ...TOPIC_CASES, ...LOCK_CASES, ...PEER_CASES, ...TRANSACTION_CASES],
+    [
+      ...MAP_CASES,
+      ...EXPIRY_CASES,
+      ...ATOMIC_CASES,
+      ...QUEUE_CASES,
+      ...TOPIC_CASES,
+      ...LOCK_CASES,
+      ...PEER_CASES,
+      ...TRANSACTION_CASES,
+    ],
     'shop',
   ),
 }

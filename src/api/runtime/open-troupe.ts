@@ -41,9 +41,12 @@ import {
 } from '../data/lock/lock.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
+import { Computations } from '../data/map/remember.ts'
+import { Trimmer } from '../data/map/trimmer.ts'
 import { UpdateQueues } from '../data/map/update-queue.ts'
 import { WriteQueues } from '../data/map/write-queue.ts'
 import { checkDefinition } from '../data/name.ts'
+import { type RateLimiter, type RateLimitOptions, rateLimit } from '../data/rate-limit.ts'
 import { endingQuietly } from '../data/stream.ts'
 import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
@@ -105,19 +108,19 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       actors: this.#actors,
       programs: this.#programs,
     }))
+    const { clock, scheduler, random } = parts
+    const ports = { clock, scheduler, random, driver, closed: this.#ending.closed }
     this.#parts = {
       handlers: counting && new HandlerMeters(counting.meters),
       tracer,
-      driver,
-      scheduler: parts.scheduler,
-      random: parts.random,
+      ...ports,
       codec: new ValueCodec(),
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
-      clock: parts.clock,
+      trimmer: new Trimmer({ ...ports, driver: untraced }),
+      computations: new Computations(ports),
       updates: new UpdateQueues(),
       writes: new WriteQueues(),
       ending: this.signal,
-      closed: this.#ending.closed,
       workers: this.#ending.workers,
       mismatches: new Map(),
       problems: new WorkerProblems(parts.clock),
@@ -161,6 +164,10 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     checkDefinition('definition', definition, 'map')
     // The declaration of `Troupe` says which handle belongs to which definition.
     return openMap(definition, this.#parts) as never
+  }
+
+  rateLimit(name: string, options: RateLimitOptions): RateLimiter {
+    return rateLimit(this.#parts.driver, name, options)
   }
 
   queue<Value, Input>(definition: QueueDefinition<Value, Input>): TroupeQueue<Value, Input> {

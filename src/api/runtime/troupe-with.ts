@@ -1,6 +1,6 @@
 /** Derives from the type of a driver which calls of `Troupe` it supports. */
 
-import type { FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
+import type { ExpiryOptions, FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
 import type { ProgramActors } from '../actor/inspect/census.ts'
 import type { MapDefinition, TroupeMap } from '../data/map/map.ts'
 import type { ReceivedMessage, ReceiveOptions, TroupeQueue } from '../message/queue/troupe-queue.ts'
@@ -30,6 +30,7 @@ export interface FacetNeeds {
     readonly latch: 'maps' | 'watches'
     readonly barrier: 'maps' | 'watches'
     readonly once: 'maps' | 'locks'
+    readonly rateLimit: 'maps' | 'atomics'
     readonly queue: 'queues'
     readonly schedule: 'schedules'
     readonly topic: 'topics'
@@ -83,6 +84,11 @@ export interface FacetNeeds {
   }
   readonly map: {
     readonly watch: 'watches'
+    readonly touch: 'expiry'
+    readonly remember: 'expiry'
+    readonly increment: 'atomics'
+    readonly getAndSet: 'atomics'
+    readonly getAndDelete: 'atomics'
   }
   readonly queue: {
     readonly sendFlow: 'flows'
@@ -176,7 +182,7 @@ export type TroupeWith<
     [Name in FacetName]: Name extends keyof Given ? ([Given[Name]] extends [undefined] ? never : Name) : never
   }[FacetName],
   Lacks = Given extends { readonly lacks: readonly (infer Name)[] } ? (Feature extends Name ? never : Name) : never,
-> = [Exclude<FacetName, 'eventualMaps' | 'registers'>, Lacks] extends [Has, never]
+> = [Exclude<FacetName, 'eventualMaps' | 'registers' | 'expiry' | 'atomics'>, Lacks] extends [Has, never]
   ? Troupe
   : Carried<
       Omit<Troupe, 'map' | 'queue' | 'topic' | 'cluster' | 'actors'> & {
@@ -185,7 +191,11 @@ export type TroupeWith<
         map<Value, Input>(
           definition: MapDefinition<Value, Input>,
         ): Carried<
-          WithoutOptions<TroupeMap<Value, Input>, 'set' | 'delete', LackedOptions<'maps', Lacks>>,
+          WithoutOptions<
+            TroupeMap<Value, Input>,
+            'set' | 'delete',
+            LackedOptions<'maps', Lacks> | ('expiry' extends Has ? never : keyof ExpiryOptions)
+          >,
           FacetNeeds['map'],
           Has
         >

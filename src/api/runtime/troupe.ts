@@ -17,6 +17,7 @@ import type {
 } from '../data/map/eventual-map.ts'
 import type { MapDefinition, PaxosMapDefinition, TroupeMap } from '../data/map/map.ts'
 import type { PaxosMap } from '../data/map/paxos-map.ts'
+import type { RateLimiter, RateLimitOptions } from '../data/rate-limit.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers } from '../entity/definition/entity.ts'
 import type { TroupeQueue } from '../message/queue/troupe-queue.ts'
@@ -79,6 +80,16 @@ export interface Troupe extends DeprecatedCalls {
   map<Value, Input>(definition: KeepBothMapDefinition<Value, Input>): KeepBothMap<Value, Input>
   /** Returns a handle on an eventually consistent map whose values are merged. See {@link CrdtMap}. */
   map<Value, Draft>(definition: CrdtMapDefinition<Value, Draft>): CrdtMap<Value, Draft>
+
+  /**
+   * Returns a rate limit that holds for all programs together, with a separate count for each key. The programs that
+   * share a name must give it the same rule.
+   *
+   * @example
+   * const logins = troupe.rateLimit('logins', { limit: 5, per: 60_000 })
+   * const { allowed, retryAfter } = await logins.take(address)
+   */
+  rateLimit(name: string, options: RateLimitOptions): RateLimiter
 
   /** Returns a handle on a queue. See {@link TroupeQueue}. */
   queue<Value, Input>(definition: QueueDefinition<Value, Input>): TroupeQueue<Value, Input>

@@ -1,8 +1,10 @@
 /** A driver: what every driver has, the facets of which it may have any, and the features that it may lack. */
 
 import type { ClusterStatus } from '../model/status.ts'
+import type { Atomics } from './atomics.ts'
 import type { CallOptions, OperationOutcome } from './call.ts'
 import type { EventualMaps } from './eventual.ts'
+import type { Expiry } from './expiry.ts'
 import type { Flows } from './flow.ts'
 import type { Elections, Leases, Locks } from './lock.ts'
 import type { Maps, Watches } from './map.ts'
@@ -19,6 +21,8 @@ import type { Transactions } from './transaction.ts'
 export interface Facets {
   readonly maps: Maps
   readonly watches: Watches
+  readonly expiry: Expiry
+  readonly atomics: Atomics
   readonly eventualMaps: EventualMaps
   readonly registers: Registers
   readonly queues: Queues

@@ -4,9 +4,11 @@
  */
 
 import type { ClusterStatus } from '../model/status.ts'
+import type { Atomics } from './atomics.ts'
 import type { CallOptions, OperationOutcome } from './call.ts'
 import type { Connection } from './driver.ts'
 import type { EventualMaps } from './eventual.ts'
+import type { Expiry } from './expiry.ts'
 import type { Flows } from './flow.ts'
 import type { Elections, Leases, Locks } from './lock.ts'
 import type { Maps, Watches } from './map.ts'
@@ -36,6 +38,8 @@ export interface LeaseFacet extends Locks, Elections, Leases {}
 /** A driver with maps, and with any of queues, topics and leases. For a new driver, {@link FacetDriver} is simpler. */
 export interface Driver extends Connection {
   readonly keyValue: KeyValueFacet
+  readonly expiry?: Expiry
+  readonly atomics?: Atomics
   readonly eventualMaps?: EventualMaps
   readonly registers?: Registers
   readonly queue?: QueueFacet

@@ -10,6 +10,8 @@ export interface StoredValue {
   readonly value: Uint8Array
   readonly revision: Revision
   readonly receipt: Receipt
+  /** The remaining time of the key in whole milliseconds, rounded up, if it expires. */
+  readonly ttl?: Millis
 }
 
 /** The result of a read that found no value. */
@@ -54,8 +56,16 @@ export interface KeyReadOptions extends ReadOptions {
   readonly onPartition?: OnPartition
 }
 
+/** When a written key expires. Without these options it never does. */
+export interface ExpiryOptions {
+  /** The time to live: the key expires this many milliseconds after the write. */
+  readonly ttl?: Millis
+  /** Whether a present key keeps its own end, or its lack of one. `ttl` then counts only for a new key. */
+  readonly keepTtl?: boolean
+}
+
 /** Options of every write of a map. */
-export interface WriteOptions extends CallOptions {
+export interface WriteOptions extends CallOptions, ExpiryOptions {
   /**
    * The write happens only if the key still has this revision, or for `0n` only if the key is absent. Otherwise the
    * call rejects with `CONFLICT`.
@@ -109,6 +119,8 @@ export interface ScannedEntry {
   readonly key: string
   readonly value: Uint8Array
   readonly revision: Revision
+  /** See {@link StoredValue.ttl}. */
+  readonly ttl?: Millis
 }
 
 /**
@@ -175,6 +187,15 @@ export type Change =
       readonly revision: Revision
       readonly cursor: string
       /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
+    }
+  | {
+      /** The key's time has ended, or its map is a cache and has dropped it. */
+      readonly type: 'expired'
+      readonly key: string
+      readonly revision: Revision
+      readonly cursor: string
+      /** No call has caused this change, so it has no trace. */
       readonly headers?: Readonly<Record<string, string>>
     }
 

@@ -3,6 +3,7 @@
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { QueueRules } from '../model/rules.ts'
 import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
+import type { ExpiryOptions } from './map.ts'
 import type { NamedTopic } from './topic.ts'
 
 /**
@@ -159,13 +160,13 @@ export interface Delivered extends Delivery {
  * queue, and use the message's key.
  */
 export type Effect =
-  | {
+  | (ExpiryOptions & {
       readonly type: 'set'
       readonly map: string
       readonly key: string
       readonly value: Uint8Array
       readonly ifRevision?: Revision
-    }
+    })
   | { readonly type: 'delete'; readonly map: string; readonly key: string; readonly ifRevision?: Revision }
   | { readonly type: 'send'; readonly queue: NamedQueue; readonly message: OutgoingMessage }
   | {

@@ -19,7 +19,7 @@ import { withEffects } from './wrap.ts'
 
 /** The facets of each kind of data that can have an engine of its own. */
 export interface FacetsOfData {
-  readonly maps: 'maps' | 'watches'
+  readonly maps: 'maps' | 'watches' | 'expiry' | 'atomics'
   readonly queues: 'queues' | 'queueAdmin' | 'messages' | 'flows' | 'schedules'
   readonly topics: 'topics' | 'topicAdmin'
   readonly locks: 'locks' | 'elections' | 'leases'
@@ -53,7 +53,7 @@ export type CombinedDriver<Given extends Drivers> = Omit<Connection, 'lacks'> &
     Facets,
     {
       [Name in keyof Given & keyof FacetsOfData]: Given[Name] extends Driver
-        ? FacetsOfData[Name]
+        ? Exclude<FacetsOfData[Name], Exclude<'expiry' | 'atomics', keyof Given[Name]>>
         : Extract<FacetsOfData[Name], keyof Given[Name]>
     }[keyof Given & keyof FacetsOfData]
   > & {

@@ -69,6 +69,8 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     borrowsValues: true,
     maps,
     watches: maps,
+    expiry: maps,
+    atomics: maps,
     ...leaderless,
     queues,
     queueAdmin: queues,

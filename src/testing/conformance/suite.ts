@@ -9,6 +9,7 @@ import { lackingDriver } from '../../contract/middleware/lacking.ts'
 import { type Case, ConformanceError } from './case.ts'
 import { MAP_DELETES, QUEUE_DELETES } from './delete-case.ts'
 import { EVENTUAL_CASES } from './eventual-case.ts'
+import { ATOMIC_CASES, EXPIRY_CASES } from './expiry-case.ts'
 import { LOCK_CASES } from './lease-case.ts'
 import { CALL_CASES, CONDITION_CASES, RECORD_CASES, REGISTER_CASES, SCAN_CASES } from './map-case.ts'
 import { NAMESPACE_CASES } from './namespace-case.ts'
@@ -88,6 +89,8 @@ export const QUEUE_CASES: readonly Case[] = [
  */
 export const conformance: readonly FacetCase[] = [
   ...MAP_CASES,
+  ...EXPIRY_CASES,
+  ...ATOMIC_CASES,
   ...REGISTER_CASES,
   ...EVENTUAL_CASES,
   ...QUEUE_CASES,

@@ -1,7 +1,9 @@
 /** The maps of the memory driver: sorted tables, and the newest changes for watches. */
 
+import { Heap, type HeapEntry } from '../../base/collection/heap.ts'
 import { TroupeError } from '../../base/error.ts'
 import { isInRange, positionOf } from '../../base/key/key-order.ts'
+import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { Feed, type FeedSource } from '../../call/feed.ts'
 import type {
   Absent,
@@ -9,9 +11,12 @@ import type {
   AckOptions,
   CallOptions,
   Change,
+  Expiry,
+  ExpiryOptions,
   Fence,
   KeyRange,
   KeyValueFacet,
+  MapLimit,
   MapSize,
   ReadOptions,
   Receipt,
@@ -32,30 +37,53 @@ import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 interface Stored {
   readonly value: Uint8Array
   readonly revision: Revision
+  /** The key's place among those that expire. Its priority is the time of the key's end. */
+  readonly end: HeapEntry<Place> | undefined
 }
 
-/** A map as a sorted table. Invariant: `keys` has the keys of `records` in order. */
+interface Place {
+  readonly map: string
+  readonly key: string
+}
+
+/** A map as a sorted table. Invariant: `keys` has the keys of `records` in order, and `records` the last used key last. */
 interface Table {
   readonly keys: string[]
   readonly records: Map<string, Stored>
 }
 
+const ENCODER = new TextEncoder()
 const WRITTEN: Receipt = MEMORY_RECEIPT
 const LOCAL: Receipt = { ...WRITTEN, guarantee: 'local' }
 
-export class MemoryKeyValue implements KeyValueFacet {
+export class MemoryKeyValue implements KeyValueFacet, Expiry {
   readonly #tables = new Map<string, Table>()
   readonly #history: History
   readonly #calls: MemoryCalls
   readonly #checkFence: (fence: Fence, map: string, key: string) => void
+  readonly #ports: TimePorts | undefined
+  readonly #ends = new Heap<Place>()
+  #timer: Timer | undefined
   #revision: Revision = 0n
 
-  /** @param checkFence throws `FENCED` for an outdated token */
-  constructor(historyLimit: number, calls: MemoryCalls, checkFence: (fence: Fence, map: string, key: string) => void) {
+  /**
+   * @param checkFence throws `FENCED` for an outdated token
+   * @param ports without them, no key expires
+   */
+  constructor(
+    historyLimit: number,
+    calls: MemoryCalls,
+    checkFence: (fence: Fence, map: string, key: string) => void,
+    ports?: TimePorts,
+  ) {
+    this.#ports = ports
     this.#history = new History(historyLimit)
     this.#calls = calls
     this.#checkFence = checkFence
-    calls.onClose(() => this.#history.close())
+    calls.onClose(() => {
+      this.#timer?.cancel()
+      this.#history.close()
+    })
   }
 
   /** The revision of the newest change. */
@@ -66,17 +94,14 @@ export class MemoryKeyValue implements KeyValueFacet {
   get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
     return this.#calls.answer(options, () => {
       const receipt = options.read === undefined || options.read === 'linearizable' ? WRITTEN : LOCAL
-      const stored = this.#table(map).records.get(key)
-      if (stored === undefined) return { value: undefined, receipt }
-      return { value: stored.value.slice(), revision: stored.revision, receipt }
+      return { ...(this.find(map, key) ?? { value: undefined }), receipt }
     })
   }
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions & TracedOptions): Promise<Written> {
     return this.#calls.answer(options, () => {
-      if (options.fence !== undefined) this.#checkFence(options.fence, map, key)
-      this.checkRevision(map, key, options.ifRevision)
-      return { revision: this.put(map, key, value, options.trace), receipt: WRITTEN }
+      this.checkWrite(map, key, options)
+      return { revision: this.put(map, key, value, options), receipt: WRITTEN }
     })
   }
 
@@ -86,10 +111,37 @@ export class MemoryKeyValue implements KeyValueFacet {
     options: WriteOptions & TracedOptions,
   ): Promise<Written & { readonly existed: boolean }> {
     return this.#calls.answer(options, () => {
-      if (options.fence !== undefined) this.#checkFence(options.fence, map, key)
-      this.checkRevision(map, key, options.ifRevision)
+      this.checkWrite(map, key, options)
       const revision = this.remove(map, key, options.trace)
       return { existed: revision !== undefined, revision: revision ?? this.#revision, receipt: WRITTEN }
+    })
+  }
+
+  touch(
+    map: string,
+    key: string,
+    ttl: Millis,
+    options: WriteOptions,
+  ): Promise<Written & { readonly existed: boolean }> {
+    return this.#calls.answer(options, () => {
+      this.checkWrite(map, key, options)
+      const found = this.find(map, key)
+      if (found !== undefined) this.put(map, key, found.value, Number.isFinite(ttl) ? { ttl } : {})
+      return { existed: found !== undefined, revision: this.#revision, receipt: WRITTEN }
+    })
+  }
+
+  trim(map: string, limit: MapLimit, options: CallOptions): Promise<number> {
+    return this.#calls.answer(options, () => {
+      const { keys = Number.POSITIVE_INFINITY, bytes = Number.POSITIVE_INFINITY } = limit
+      const newestFirst = [...this.#table(map).records].reverse()
+      let total = 0
+      const excess = newestFirst.filter(([key, { value }], at) => {
+        total += ENCODER.encode(key).length + value.length
+        return at >= keys || total > bytes
+      })
+      for (const [key] of excess.reverse()) this.#drop(map, key, 'expired')
+      return excess.length
     })
   }
 
@@ -108,6 +160,7 @@ export class MemoryKeyValue implements KeyValueFacet {
 
   list(options: CallOptions): Promise<readonly MapSize[]> {
     return this.#calls.answer(options, () => {
+      this.#expire()
       const sizes = Array.from(this.#tables, ([name, { keys }]) => ({ name, keys: keys.length }))
       return sizes.filter(({ keys }) => keys > 0).sort((a, b) => (a.name < b.name ? -1 : 1))
     })
@@ -119,23 +172,39 @@ export class MemoryKeyValue implements KeyValueFacet {
     if (ifRevision !== undefined && ifRevision !== revision) throw wrongRevision(ifRevision, revision)
   }
 
-  put(map: string, key: string, value: Uint8Array, trace?: TracedCall): Revision {
-    const { keys, records } = this.#table(map)
-    if (!records.has(key)) keys.splice(positionOf(keys, key), 0, key)
-    const stored = { value: value.slice(), revision: this.#nextRevision() }
+  /** Throws unless the fence and the condition of a write hold. */
+  checkWrite(map: string, key: string, { fence, ifRevision }: WriteOptions): void {
+    if (fence !== undefined) this.#checkFence(fence, map, key)
+    this.checkRevision(map, key, ifRevision)
+  }
+
+  /** Returns a copy of a key's entry, and counts the key as used. */
+  find(map: string, key: string): Omit<StoredValue, 'receipt'> | undefined {
+    const { records } = this.#table(map)
+    const stored = records.get(key)
+    if (stored === undefined) return undefined
+    records.delete(key)
     records.set(key, stored)
-    this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}`, ...headersOf(trace) })
+    return this.#entryOf(stored)
+  }
+
+  put(map: string, key: string, value: Uint8Array, options: ExpiryOptions & TracedOptions = {}): Revision {
+    const { keys, records } = this.#table(map)
+    const former = records.get(key)
+    if (former === undefined) keys.splice(positionOf(keys, key), 0, key)
+    const end = options.keepTtl === true && former !== undefined ? former.end : this.#newEnd({ map, key }, options.ttl)
+    if (former?.end !== undefined && former.end !== end) this.#ends.remove(former.end)
+    const stored = { value: value.slice(), revision: this.#nextRevision() }
+    records.delete(key)
+    records.set(key, { ...stored, end })
+    this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}`, ...headersOf(options.trace) })
     return stored.revision
   }
 
   /** Removes a key. Undefined if the key was absent. */
   remove(map: string, key: string, trace?: TracedCall): Revision | undefined {
-    const { keys, records } = this.#table(map)
-    if (!records.delete(key)) return undefined
-    keys.splice(positionOf(keys, key), 1)
-    const revision = this.#nextRevision()
-    this.#history.add(map, { type: 'delete', key, revision, cursor: `${revision}`, ...headersOf(trace) })
-    return revision
+    this.#expire()
+    return this.#drop(map, key, 'delete', trace)
   }
 
   /** Removes a key, unless it was written since this revision. */
@@ -152,12 +221,13 @@ export class MemoryKeyValue implements KeyValueFacet {
     let { from, until } = range
     for (let left = options.limit; left > 0; left--) {
       this.#calls.check(options)
+      this.#expire()
       const end = until === '' ? keys.length : positionOf(keys, until)
       const at = options.reverse ? end - 1 : positionOf(keys, from)
       const key = keys[at]
       const stored = key === undefined ? undefined : records.get(key)
       if (key === undefined || stored === undefined || !isInRange(key, from, until)) return
-      yield { key, value: stored.value.slice(), revision: stored.revision }
+      yield { key, ...this.#entryOf(stored) }
       if (options.reverse && key === '') return
       if (options.reverse) until = key
       else from = `${key}\0`
@@ -169,7 +239,50 @@ export class MemoryKeyValue implements KeyValueFacet {
     return { [Symbol.asyncIterator]: () => watchOf(this.#history, { map, ...range }, from, options) }
   }
 
+  #entryOf({ value, revision, end }: Stored): Omit<StoredValue, 'receipt'> {
+    const entry = { value: value.slice(), revision }
+    return end === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(end.priority - this.#now)) }
+  }
+
+  #drop(map: string, key: string, type: 'delete' | 'expired', trace?: TracedCall): Revision | undefined {
+    const table = this.#tables.get(map)
+    const stored = table?.records.get(key)
+    if (table === undefined || stored === undefined) return undefined
+    table.records.delete(key)
+    table.keys.splice(positionOf(table.keys, key), 1)
+    if (stored.end !== undefined) this.#ends.remove(stored.end)
+    const revision = this.#nextRevision()
+    this.#history.add(map, { type, key, revision, cursor: `${revision}`, ...headersOf(trace) })
+    return revision
+  }
+
+  get #now(): Millis {
+    return this.#ports?.clock.now() ?? 0
+  }
+
+  #newEnd(place: Place, ttl: Millis | undefined): HeapEntry<Place> | undefined {
+    const end = ttl === undefined ? undefined : this.#ends.add(place, this.#now + ttl)
+    if (end?.position === 0) this.#wakeAtNextEnd()
+    return end
+  }
+
+  /** Removes the expired keys. Each call does so first, and a timer does so for the watches. */
+  #expire(): void {
+    for (let due = this.#ends.peek(); due !== undefined && this.#ends.lowest <= this.#now; due = this.#ends.peek())
+      this.#drop(due.map, due.key, 'expired')
+  }
+
+  #wakeAtNextEnd(): void {
+    this.#timer?.cancel()
+    if (this.#ends.size === 0) return
+    this.#timer = this.#ports?.scheduler.at(this.#ends.lowest, () => {
+      this.#expire()
+      this.#wakeAtNextEnd()
+    })
+  }
+
   #table(map: string): Table {
+    this.#expire()
     const known = this.#tables.get(map)
     if (known !== undefined) return known
     const table: Table = { keys: [], records: new Map() }
@@ -259,7 +372,7 @@ function watchOf(
 }
 
 function copyOf(change: Change): Change {
-  return change.type === 'delete' ? change : { ...change, value: change.value.slice() }
+  return change.type === 'set' ? { ...change, value: change.value.slice() } : change
 }
 
 function headersOf(trace: TracedCall | undefined): Pick<Change, 'headers'> {

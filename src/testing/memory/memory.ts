@@ -13,6 +13,7 @@ import type {
 } from '../../contract/contract.ts'
 import type { PlanCron } from '../../contract/convention/schedule.ts'
 import type { FacetsOfData } from '../../contract/middleware/combined.ts'
+import { MemoryAtomics } from './atomics.ts'
 import { MemoryCalls } from './calls.ts'
 import { MemoryEventualMaps } from './eventual.ts'
 import { MemoryKeyValue } from './key-value.ts'
@@ -47,16 +48,16 @@ export interface MemoryPorts extends TimePorts {
 type TimedFacets = Record<FacetsOfData['queues'], QueueFacet> &
   Record<FacetsOfData['topics'], TopicFacet> &
   Record<FacetsOfData['locks'], LeaseFacet> &
-  Pick<Facets, 'peers' | 'transactions'>
+  Pick<Facets, 'expiry' | 'atomics' | 'peers' | 'transactions'>
 
 type UntimedDriver = Pick<Driver, keyof Connection> &
-  Record<FacetsOfData['maps'], KeyValueFacet> &
+  Record<'maps' | 'watches', KeyValueFacet> &
   Pick<Facets, 'eventualMaps' | 'registers'>
 
 export type MemoryDriver = UntimedDriver & TimedFacets
 
 /**
- * Creates the memory driver. Without ports it has only maps, because queues, topics and leases need a clock and timers.
+ * Creates the memory driver. Without ports it has only maps, because expiry, queues, topics and leases need a clock and timers.
  */
 export function memoryDriver(options: MemoryDriverOptions, ports: MemoryPorts): MemoryDriver
 export function memoryDriver(options?: MemoryDriverOptions): UntimedDriver
@@ -64,9 +65,8 @@ export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPo
   const calls = new MemoryCalls()
   const places = new MemoryPlaces(options.shards ?? 16)
   const locks = ports && new MemoryLeases(ports, calls, places)
-  const maps = new MemoryKeyValue(options.history ?? 65_536, calls, (fence, map, key) =>
-    locks?.checkFence(fence, places.ofKey(map, key)),
-  )
+  const checkFence = (fence: Fence, map: string, key: string): void => locks?.checkFence(fence, places.ofKey(map, key))
+  const maps = new MemoryKeyValue(options.history ?? 65_536, calls, checkFence, ports)
   locks?.keepKeysIn(maps)
   return {
     name: 'memory',
@@ -91,8 +91,23 @@ export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPo
  */
 export function asFirstContract(driver: MemoryDriver): Driver {
   const { maps: keyValue, queues: queue, topics: topic, locks: lease, peers, transactions } = driver
-  const { name, eventualMaps, registers, outcome, status, close } = driver
-  return { name, keyValue, eventualMaps, registers, queue, topic, lease, peers, transactions, outcome, status, close }
+  const { name, expiry, atomics, eventualMaps, registers, outcome, status, close } = driver
+  return {
+    name,
+    keyValue,
+    expiry,
+    atomics,
+    eventualMaps,
+    registers,
+    queue,
+    topic,
+    lease,
+    peers,
+    transactions,
+    outcome,
+    status,
+    close,
+  }
 }
 
 interface Stores {
@@ -114,6 +129,8 @@ function timedFacets(ports: MemoryPorts, calls: MemoryCalls, { locks, keyValue, 
     schedules: (scheduled) => new MemorySchedules(ports, calls, scheduled),
   })
   return {
+    expiry: keyValue,
+    atomics: new MemoryAtomics(keyValue, calls, ports.clock),
     queues,
     queueAdmin: queues,
     messages: queues,

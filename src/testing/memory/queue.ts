@@ -357,7 +357,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
   apply(effects: readonly Effect[], { shard, number }: Pick<MemoryMessage, 'shard' | 'number'>): void {
     const { keyValue, topic } = this.#services
     for (const effect of effects) {
-      if (effect.type === 'set') keyValue.put(effect.map, effect.key, effect.value)
+      if (effect.type === 'set') keyValue.put(effect.map, effect.key, effect.value, effect)
       else if (effect.type === 'delete') keyValue.remove(effect.map, effect.key)
       else if (effect.type === 'publish') topic.append(effect.topic, effect, number)
     }

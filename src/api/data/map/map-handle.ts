@@ -4,7 +4,9 @@ import {
   badArgument,
   checkFlag,
   checkFunction,
+  checkInteger,
   checkIntegerOrInfinity,
+  checkIterable,
   invalidArgument,
   refuseUnknownOptions,
   shown,
@@ -12,34 +14,42 @@ import {
 import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
+import { MANY_KEYS_LIMIT, MANY_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
+import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
   Absent,
   Accepted,
   CallOptions,
   Change,
   Maps,
-  OnPartition,
+  ReadOptions,
   ScannedEntry,
   ScanOptions,
   StoredValue,
+  WriteOptions,
   Written,
 } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, NO_OPTIONS, plainFence } from '../call.ts'
+import { CALL_OPTIONS, checkCall, NO_OPTIONS, plainFence } from '../call.ts'
 import { checkKeyOf, checkValue, rangeOf } from '../key.ts'
 import { type StandardSchema, unreadable, validate, whenValid } from '../schema.ts'
 import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
+import { checkTtl, expiryOf } from './expiry.ts'
 import type {
   GetOptions,
+  IncrementOptions,
+  ManyWriteOptions,
   MapChange,
   MapDefinition,
   MapEntry,
   MapScanOptions,
   MapWatchOptions,
+  RememberOptions,
+  SwapOptions,
   TroupeMap,
   UpdateOptions,
   Versioned,
@@ -56,6 +66,8 @@ import {
   type WithReceipt,
   writeWithAck,
 } from './map-options.ts'
+import type { Computations } from './remember.ts'
+import type { Trimmer } from './trimmer.ts'
 import type { UpdateQueues, UpdateSlot } from './update-queue.ts'
 import { ALL_KEYS, type WriteQueues } from './write-queue.ts'
 
@@ -74,6 +86,8 @@ const RANGE_BOUNDS: ReadonlySet<string> = new Set(['from', 'until'])
 const NEVER: CallEnd = Object.freeze({})
 /** How long an update waits for an earlier update of the same key whose `change` is asynchronous. */
 const SLOT_MS: Millis = 1000
+const MOST = Number.MAX_SAFE_INTEGER
+const UNBOUNDED = { min: -MOST, max: MOST } as const
 
 /** The parts that all handles of one Troupe share. */
 export interface HandleParts extends TimePorts {
@@ -90,6 +104,8 @@ export interface HandleParts extends TimePorts {
   readonly closed: AbortSignal
   readonly updates: Pick<UpdateQueues, 'enter' | 'guesses'>
   readonly writes: WriteQueues
+  readonly trimmer: Trimmer
+  readonly computations: Computations
   /** Whether an update begins with the value that this program wrote last, instead of reading the key. */
   readonly isGuessing?: boolean
 }
@@ -97,7 +113,7 @@ export interface HandleParts extends TimePorts {
 export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   readonly name: string
   readonly #schema: StandardSchema<Input, Value> | undefined
-  readonly #onPartition: OnPartition
+  readonly #definition: MapDefinition<Value, Input>
   readonly #maps: Maps
   readonly #codec: ValueCodec
   readonly #parts: HandleParts
@@ -105,15 +121,13 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 
   /** Decodes a value of a map without a schema. */
   readonly #decoded = (found: StoredValue | Absent): Versioned<Value> | undefined =>
-    found.value === undefined
-      ? undefined
-      : { value: this.#codec.decode(found.value) as Value, revision: found.revision, receipt: found.receipt }
+    found.value === undefined ? undefined : versioned(this.#codec.decode(found.value) as Value, found)
 
   constructor(definition: MapDefinition<Value, Input>, parts: HandleParts) {
     const { driver, codec, ending } = parts
     this.name = definition.name
     this.#schema = definition.schema
-    this.#onPartition = definition.onPartition
+    this.#definition = definition
     this.#maps = driver.maps
     this.#codec = codec
     this.#parts = parts
@@ -131,8 +145,8 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       checkRead('map.get', options, GET_OPTIONS)
       checkReceipt(options)
       const end = this.#endOfReading(options)
-      const isPlain = this.#onPartition === 'refuse' || options.read !== undefined
-      const read = isPlain ? options : { ...options, onPartition: this.#onPartition }
+      const { onPartition } = this.#definition
+      const read = onPartition === 'refuse' || options.read !== undefined ? options : { ...options, onPartition }
       if (this.#maps.getAs !== undefined && this.#schema === undefined && options.receipt !== true)
         return this.#maps.getAs(this.name, key, read, this.#decoded)
       return this.#maps
@@ -153,9 +167,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.set', options)
-      if (this.#schema === undefined) return this.#inTurn(key, this.#encode(key, value), options)
-      const bytes = this.#checked(key, value, (valid) => this.#encode(key, valid))
-      return this.#inTurn(key, bytes, options)
+      return this.#trimming(this.#inTurn(key, this.#bytesOf(key, value), this.#timed(options)))
     } catch (error) {
       return Promise.reject(error)
     }
@@ -171,6 +183,101 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  async touch(
+    key: string,
+    given?: Millis,
+    options: SwapOptions = NO_OPTIONS,
+  ): Promise<Written & { readonly existed: boolean }> {
+    checkKeyOf(this.name, key)
+    checkWrite('map.touch', options)
+    const ttl = given ?? this.#definition.ttl
+    if (ttl === undefined)
+      throw invalidArgument(`map.touch needs a \`ttl\`, because the map '${this.name}' defines none`)
+    checkTtl(ttl)
+    const { expiry } = this.#parts.driver
+    return this.#afterEarlier(key, undefined, options, (_, left) => expiry.touch(this.name, key, ttl, left))
+  }
+
+  increment(key: string, by = 1, options: IncrementOptions = NO_OPTIONS): Promise<Versioned<number>> {
+    try {
+      checkKeyOf(this.name, key)
+      checkInteger('by', by, -MOST)
+      checkWrite('map.increment', options)
+      const { min = -MOST, max = MOST } = options
+      checkInteger('min', min, -MOST)
+      checkInteger('max', max, min)
+      const { atomics } = this.#parts.driver
+      const add = (_: undefined, left: WriteOptions): Promise<Versioned<number>> =>
+        atomics.increment(this.name, key, by, left === NO_OPTIONS ? UNBOUNDED : { ...left, min, max })
+      return this.#trimming(this.#afterEarlier(key, undefined, this.#timed(options), add))
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async getAndSet(
+    key: string,
+    value: Input,
+    options: WriteOptions = NO_OPTIONS,
+  ): Promise<Versioned<Value> | undefined> {
+    checkKeyOf(this.name, key)
+    checkWrite('map.getAndSet', options)
+    return this.#trimming(this.#swap(key, this.#bytesOf(key, value), this.#timed(options)))
+  }
+
+  async getAndDelete(key: string, options: SwapOptions = NO_OPTIONS): Promise<Versioned<Value> | undefined> {
+    checkKeyOf(this.name, key)
+    checkWrite('map.getAndDelete', options)
+    return this.#swap(key, undefined, options)
+  }
+
+  // Drivers send the calls of one turn together, so the three calls for many keys need no operations of their own.
+
+  async getMany(keys: Iterable<string>, options: ReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
+    checkRead('map.getMany', options)
+    return Promise.all(this.#keysOf(keys).map((key) => this.get(key, options)))
+  }
+
+  async setMany(entries: Iterable<readonly [string, Input]>, given: ManyWriteOptions = NO_OPTIONS): Promise<Written[]> {
+    checkWrite('map.setMany', given)
+    const options = this.#timed(given)
+    const pairs = listOf('entries', entries)
+    const keys = this.#keysOf(pairs.map((pair) => pairOf(pair)[0]))
+    const values = pairs.map(([key, value]) => this.#bytesOf(key, value))
+    // With an asynchronous schema, each key takes its place in line now, and waits until all values have passed.
+    const isLate = values.some((value) => value instanceof Promise)
+    const checked = isLate ? Promise.all(values).then(checkTotal) : checkTotal(values as Uint8Array[])
+    const write = (key: string, at: number): Promise<Accepted> =>
+      this.#inTurn(key, checked instanceof Promise ? checked.then((all) => all[at]) : checked[at], options)
+    return this.#trimming(inSteps((step) => allEnded(keys.map((key, at) => step(write(key, at) as Promise<Written>)))))
+  }
+
+  async deleteMany(keys: Iterable<string>, options: SwapOptions = NO_OPTIONS): Promise<number> {
+    checkWrite('map.deleteMany', options)
+    const all = this.#keysOf(keys)
+    const deleted = await inSteps((step) => allEnded(all.map((key) => step(this.delete(key, options)))))
+    return deleted.filter(({ existed }) => existed).length
+  }
+
+  async remember(
+    key: string,
+    compute: () => Input | PromiseLike<Input>,
+    options: RememberOptions = NO_OPTIONS,
+  ): Promise<Value> {
+    checkKeyOf(this.name, key)
+    checkFunction('compute', compute)
+    checkWrite('map.remember', options)
+    const expiry = expiryOf(this.#definition, options, this.#parts.driver)
+    const end = endOfCall(this.#parts, options)
+    const create = async (made: Input, left: CallOptions): Promise<{ readonly value: Value }> => {
+      const bytes = await this.#patiently(this.#bytesOf(key, made), end)
+      await this.#trimming(this.#inTurn(key, bytes, { ...left, ...expiry, ifRevision: 0n }))
+      return { value: this.#codec.decode(bytes) as Value }
+    }
+    const read = (left: CallOptions): Promise<Versioned<Value> | undefined> => this.get(key, left)
+    return this.#parts.computations.remember({ map: this.name, key, end, read, compute, create })
   }
 
   async clear(options: CallOptions = NO_OPTIONS): Promise<number> {
@@ -189,10 +296,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   ): Promise<Versioned<Value>> {
     checkKeyOf(this.name, key)
     checkFunction('change', change)
-    checkCall('map.update', given, FENCED_OPTIONS)
-    checkFence(given.fence)
+    checkWrite('map.update', given)
     if (given.fence !== undefined) refuseFence(this.name)
-    const { fence, ...options } = given
+    const { fence, ttl, ...options } = given
+    const fresh = expiryOf(this.#definition, given, this.#parts.driver)
     const end = endOfCall(this.#parts, options)
     const guesses = this.#parts.isGuessing === true ? this.#parts.updates.guesses : undefined
     const line = `${this.name}\0${key}`
@@ -206,20 +313,25 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
         const [handed, guess] = [slot.take(), guesses?.take(line)]
         const found = handed ?? guess
         const left = this.#remaining(options, end, conflict)
-        const attempt = async (): Promise<Changed<Value> & { readonly ifRevision: bigint }> => {
+        const attempt = async (): Promise<Changed<Value> & { readonly current: Versioned<Value> | undefined }> => {
           const current = await (found === undefined ? this.get(key, left) : this.#versioned(key, found, end))
           const changed = await this.#changedValue(key, change(current?.value), { ...end, slot })
-          return { ...changed, ifRevision: current?.revision ?? 0n }
+          return { ...changed, current }
         }
         // An error that comes from a guess does not count, because the key may have another value.
         const next = await (found === handed ? attempt() : attempt().catch(() => undefined))
         if (next === undefined) continue
-        const { value, bytes, ifRevision } = next
-        const condition = { ...plainFence(fence), ifRevision }
+        const { value, bytes, current } = next
+        const kept = ttl === undefined ? current : undefined
+        const expiry = kept === undefined ? fresh : { ...(kept.ttl !== undefined && { keepTtl: true }) }
+        const condition = { ...plainFence(fence), ...expiry, ifRevision: current?.revision ?? 0n }
         const begun = slot.begin()
         try {
           const call = { ...this.#remaining(options, end, conflict), ...condition }
-          const written = await this.#maps.set(this.name, key, bytes, call)
+          const written = {
+            ...ttlOf(kept ?? fresh),
+            ...(await this.#trimming(this.#maps.set(this.name, key, bytes, call))),
+          }
           const stored = { value: bytes, ...written }
           if (conflict === undefined) guesses?.remember(line, stored)
           slot.leave({ stored, begun })
@@ -270,13 +382,70 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   /** Writes a key once its value is checked, and after the earlier writes of the key. */
   #inTurn(
     key: string,
-    value: Uint8Array | Promise<Uint8Array> | undefined,
+    value: Uint8Array | Promise<Uint8Array | undefined> | undefined,
     options: AnyWriteOptions,
   ): Promise<Accepted> {
+    if (!(value instanceof Promise) && this.#parts.writes.isFree(this.name, key))
+      return this.#write(key, value, options)
+    return this.#afterEarlier(key, value, options, (bytes, left) => this.#write(key, bytes, left))
+  }
+
+  /** Calls `send` once the value is checked, and after the earlier writes of the key. */
+  #afterEarlier<Bytes, Result>(
+    key: string,
+    value: Bytes | Promise<Bytes>,
+    given: AnyWriteOptions,
+    send: (value: Bytes, options: AnyWriteOptions) => Promise<Result>,
+  ): Promise<Result> {
     const { writes } = this.#parts
-    if (!(value instanceof Promise) && writes.isFree(this.name, key)) return this.#write(key, value, options)
-    const write = { map: this.name, key, value, options }
-    return writes.enter(write, this.#parts, (bytes, left) => this.#write(key, bytes, left))
+    const options = plainWrite(this.name, given)
+    if (!(value instanceof Promise) && writes.isFree(this.name, key)) return send(value, options)
+    return writes.enter({ map: this.name, key, value, options }, this.#parts, send)
+  }
+
+  async #swap(
+    key: string,
+    value: Uint8Array | Promise<Uint8Array> | undefined,
+    options: WriteOptions,
+  ): Promise<Versioned<Value> | undefined> {
+    const { atomics } = this.#parts.driver
+    const end = { ...this.#endOfReading(options), outcome: 'unknown' } as const
+    const former = await this.#afterEarlier(key, value, options, (bytes, left) =>
+      atomics.swap(this.name, key, bytes, left),
+    )
+    if (former.value === undefined) return undefined
+    try {
+      return versioned(await this.#read(key, former.value, end), former)
+    } catch (error) {
+      // The key has changed, so the call must succeed. As in a scan, reading the `value` throws.
+      const { value: _, ...rest } = former
+      return unreadable(rest, error)
+    }
+  }
+
+  /** Returns the options of a write with the time to live that the driver must give the key. */
+  #timed(options: AnyWriteOptions): AnyWriteOptions {
+    const expiry = expiryOf(this.#definition, options, this.#parts.driver)
+    if (expiry === NO_OPTIONS && options.ttl === undefined) return options
+    const { ttl: _ttl, keepTtl: _keepTtl, ...rest } = options
+    return Object.assign(rest, expiry)
+  }
+
+  /** Lets a map that is a cache drop keys after this write. */
+  #trimming<Result>(write: Promise<Result>): Promise<Result> {
+    if (this.#definition.limit === undefined) return write
+    return write.finally(() => this.#parts.trimmer.written(this.#definition))
+  }
+
+  #keysOf(keys: Iterable<string>): readonly string[] {
+    const all = listOf('keys', keys)
+    for (const key of all) checkKeyOf(this.name, key)
+    return all
+  }
+
+  #bytesOf(key: string, value: unknown): Uint8Array | Promise<Uint8Array> {
+    if (this.#schema === undefined) return this.#encode(key, value)
+    return this.#checked(key, value, (valid) => this.#encode(key, valid))
   }
 
   /** Writes a key, or deletes it if `value` is undefined. */
@@ -329,24 +498,24 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     end: CallEnd,
   ): Versioned<Value> | undefined | Promise<Versioned<Value>> {
     if (found.value === undefined) return undefined
-    const { revision, receipt } = found
     const value = this.#read(key, found.value, end)
-    return value instanceof Promise
-      ? value.then((late) => ({ value: late, revision, receipt }))
-      : { value, revision, receipt }
+    return value instanceof Promise ? value.then((late) => versioned(late, found)) : versioned(value, found)
   }
 
-  #entry({ key, value, revision }: ScannedEntry, options: CallOptions): MapEntry<Value> | Promise<MapEntry<Value>> {
-    if (this.#schema !== undefined) return this.#item({ key, value, revision }, value, endOfCall(this.#parts, options))
+  #entry(entry: ScannedEntry, options: CallOptions): MapEntry<Value> | Promise<MapEntry<Value>> {
+    const { key, value: bytes, revision, ttl } = entry
+    if (this.#schema !== undefined)
+      return this.#item({ key, value: bytes, revision, ...ttlOf(entry) }, bytes, endOfCall(this.#parts, options))
     try {
-      return { key, value: this.#codec.decode(value) as Value, revision }
+      const value = this.#codec.decode(bytes) as Value
+      return ttl === undefined ? { key, value, revision } : { key, value, revision, ttl }
     } catch (error) {
-      return unreadable({ key, revision }, error)
+      return unreadable({ key, revision, ...ttlOf(entry) }, error)
     }
   }
 
   #changed(change: Change, end: CallEnd): MapChange<Value> | Promise<MapChange<Value>> {
-    return change.type === 'delete' ? change : this.#item(change, change.value, end)
+    return change.type === 'set' ? this.#item(change, change.value, end) : change
   }
 
   async #item<Item extends { readonly key: string }>(
@@ -403,6 +572,40 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
 interface Changed<Value> {
   readonly value: Value
   readonly bytes: Uint8Array
+}
+
+function versioned<Value>(value: Value, { revision, receipt, ttl }: StoredValue): Versioned<Value> {
+  return ttl === undefined ? { value, revision, receipt } : { value, revision, receipt, ttl }
+}
+
+function ttlOf({ ttl }: { readonly ttl?: Millis }): { readonly ttl?: Millis } {
+  return ttl === undefined ? {} : { ttl }
+}
+
+/** Copies the items of a call for many keys. Stops at the limit, because an iterable may have no end. */
+function listOf<Item>(name: string, items: Iterable<Item>): readonly Item[] {
+  checkIterable(name, items)
+  const list: Item[] = []
+  for (const item of items) {
+    if (list.push(item) > MANY_KEYS_LIMIT)
+      throw new TroupeError(
+        'TOO_LARGE',
+        `\`${name}\` may have at most ${MANY_KEYS_LIMIT} items, got more: make several calls`,
+      )
+  }
+  return list
+}
+
+function pairOf<Pair>(pair: Pair): Pair {
+  if (Array.isArray(pair) && pair.length === 2) return pair
+  throw badArgument('each of the entries', 'a pair of key and value', pair, { remedy: 'see `Object.entries`' })
+}
+
+function checkTotal(values: readonly Uint8Array[]): readonly Uint8Array[] {
+  const total = values.reduce((sum, { length }) => sum + length, 0)
+  if (total <= MANY_LIMIT_BYTES) return values
+  const message = `the values of map.setMany may have at most ${MANY_LIMIT_BYTES} bytes together, got ${total}: make several calls`
+  throw new TroupeError('TOO_LARGE', message)
 }
 
 /** Replaces a lock that was passed as the option `fence` by its name and token. Copies the options only then. */

@@ -6,12 +6,14 @@ import type {
   Accepted,
   AckOptions,
   CallOptions,
+  ExpiryOptions,
   ReadLevel,
   ReadOptions,
   WriteOptions,
 } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, checkFence } from '../call.ts'
+import { checkExpiry, EXPIRY_OPTIONS } from './expiry.ts'
 
 /** Options of a write of a map that is committed before the call resolves. */
 export interface MapWriteOptions extends WriteOptions {
@@ -24,7 +26,7 @@ export interface MapWriteOptions extends WriteOptions {
 }
 
 /** Options of a write of a map that waits for the leader only. */
-export interface LeaderWriteOptions extends CallOptions {
+export interface LeaderWriteOptions extends CallOptions, ExpiryOptions {
   /**
    * The call resolves once the leader has stored the write, before it is executed. The write is lost if the leader fails
    * or is cut off before a majority has it, and the next read need not see it.
@@ -39,7 +41,6 @@ export interface LeaderWriteOptions extends CallOptions {
 export type AnyWriteOptions = WriteOptions & { readonly ack?: 'leader' | 'quorum' | 'all' }
 
 export const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'read'])
-const WRITE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ifRevision', 'fence', 'ack'])
 
 export function checkRead(call: string, options: ReadOptions, known: ReadonlySet<string> = READ_OPTIONS): void {
   checkCall(call, options, known)
@@ -48,8 +49,28 @@ export function checkRead(call: string, options: ReadOptions, known: ReadonlySet
   }
 }
 
-export function checkWrite(call: string, options: AnyWriteOptions): void {
-  checkCall(call, options, WRITE_OPTIONS)
+type WriteCall =
+  `map.${'set' | 'delete' | 'update' | 'touch' | 'increment' | 'getAndSet' | 'getAndDelete' | 'setMany' | 'deleteMany' | 'remember'}`
+
+const known = (...names: string[]): ReadonlySet<string> => new Set([...CALL_OPTIONS, ...names])
+
+/** The options of each call that writes. */
+const WRITE_OPTIONS: Readonly<Record<WriteCall, ReadonlySet<string>>> = {
+  'map.set': known('ifRevision', 'fence', 'ack', ...EXPIRY_OPTIONS),
+  'map.delete': known('ifRevision', 'fence', 'ack'),
+  'map.update': known('fence', 'ttl'),
+  'map.touch': known('ifRevision', 'fence'),
+  'map.increment': known('min', 'max', 'fence', 'ttl'),
+  'map.getAndSet': known('ifRevision', 'fence', ...EXPIRY_OPTIONS),
+  'map.getAndDelete': known('ifRevision', 'fence'),
+  'map.setMany': known('fence', ...EXPIRY_OPTIONS),
+  'map.deleteMany': known('fence'),
+  'map.remember': known('ttl'),
+}
+
+export function checkWrite(call: WriteCall, options: AnyWriteOptions): void {
+  checkCall(call, options, WRITE_OPTIONS[call])
+  checkExpiry(options)
   checkAck(options)
   checkFence(options.fence)
   const { ifRevision } = options

@@ -9,15 +9,19 @@ import {
   RANGE_PLACEMENT,
   rangedName,
 } from '../../../base/key/ranged-name.ts'
+import type { Millis } from '../../../base/time.ts'
 import type {
   Accepted,
   CallOptions,
+  ExpiryOptions,
   Fence,
   KeyRange,
+  MapLimit,
   OnPartition,
   ReadOptions,
   Receipt,
   Revision,
+  WriteOptions,
   Written,
 } from '../../../contract/contract.ts'
 import type { MissingShard } from '../../../contract/facet/map.ts'
@@ -32,12 +36,13 @@ import type {
   KeepBothMapDefinition,
   MergeFunction,
 } from './eventual-map.ts'
+import { type Lifetime, lifetimeOf } from './expiry.ts'
 import type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './map-options.ts'
 
 /**
  * The name and the schema of a map. Made by {@link defineMap}; share one definition among all modules that use the map.
  */
-export interface MapDefinition<Value, Input = Value> {
+export interface MapDefinition<Value, Input = Value> extends Lifetime {
   /** Tells the definition of a map from that of a queue or topic. */
   readonly kind: 'map'
   /** The name with its placement, if it has one: `name@placement`. */
@@ -74,10 +79,16 @@ export interface MapOptions {
    * in the same shard, and a scan asks only the shards that have keys of its range. `'directory'` keeps the keys of each
    * tenant in one shard, for which `troupe.cluster.placeTenant` chooses the node: each key begins with its tenant and a slash,
    * such as `acme/cart-1`. `'hash-range'` spreads keys like `'hash'`, over shards whose number changes with the load, or
-   * by `troupe.cluster.resize`. The same name with another `sharding` is another map. Only a map with `'hash'` can take part
-   * in `troupe.transaction`, leases and fences.
+   * by `troupe.cluster.resize`. The same name with another `sharding` is another map.
    */
   readonly sharding?: 'hash' | 'hash-range' | 'range' | 'directory'
+  /** The time to live in milliseconds of each key whose write names no `ttl`. Default: keys do not expire. */
+  readonly ttl?: Millis
+  /**
+   * Makes the map a cache: above this size, it drops the keys that were read or written longest ago. A program that has
+   * written to the map does so a moment later, so the map can exceed its limit briefly. Watches get `'expired'`.
+   */
+  readonly limit?: MapLimit
 }
 
 /** Options of a map whose values have a schema. */
@@ -101,6 +112,8 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'merge',
   'consensus',
   'sharding',
+  'ttl',
+  'limit',
 ])
 
 /**
@@ -169,6 +182,8 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
       )
     if (options.sharding !== undefined)
       throw invalidArgument("`sharding` needs `consistency: 'strong'`: leave it out, because every node has the map")
+    if (options.ttl !== undefined || options.limit !== undefined)
+      throw invalidArgument("`ttl` and `limit` need `consistency: 'strong'`: leave them out")
     checkMerge(merge, schema)
     return { kind: 'map', name, consistency, schema, merge }
   }
@@ -181,6 +196,7 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
     consistency,
     onPartition: onPartition ?? 'refuse',
     schema,
+    ...lifetimeOf(options),
   }
 }
 
@@ -199,7 +215,7 @@ function fullName(name: string, sharding: Sharding, placement: string | undefine
 
 type Sharding = Required<MapOptions>['sharding']
 
-interface AnyOptions {
+interface AnyOptions extends Lifetime {
   readonly consistency?: 'strong' | 'eventual'
   readonly onPartition?: OnPartition
   readonly placement?: string
@@ -234,6 +250,8 @@ export interface Versioned<Value> {
   readonly value: Value
   readonly revision: Revision
   readonly receipt: Receipt
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: Millis
 }
 
 /** Options of `map.get`. */
@@ -244,6 +262,8 @@ export interface MapEntry<Value> {
   readonly key: string
   readonly value: Value
   readonly revision: Revision
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: Millis
 }
 
 /** A change of a key. A later watch can resume right after it with `from: cursor`, also in another process. */
@@ -263,6 +283,15 @@ export type MapChange<Value> =
       readonly revision: Revision
       readonly cursor: string
       /** The trace of the write, for `troupe.trace`. Only a change of a recorded trace may have it. */
+      readonly headers?: Readonly<Record<string, string>>
+    }
+  | {
+      /** The key's `ttl` has ended, or the map has dropped it to keep its `limit`. */
+      readonly type: 'expired'
+      readonly key: string
+      readonly revision: Revision
+      readonly cursor: string
+      /** No call has caused this change, so it has no trace. */
       readonly headers?: Readonly<Record<string, string>>
     }
 
@@ -292,6 +321,32 @@ export interface UpdateOptions extends CallOptions {
    * with `FENCED` if the key's shard has seen a newer token.
    */
   readonly fence?: Fence
+  /** The new time to live of the key. Default: a present key keeps its own, and a new key gets that of the map. */
+  readonly ttl?: Millis
+}
+
+/** Options of `map.increment`. */
+export interface IncrementOptions extends CallOptions {
+  /** The lowest result. Default: the lowest safe integer. */
+  readonly min?: number
+  /** The highest result. Default: the highest safe integer. */
+  readonly max?: number
+  /** The time to live of a key that the call creates. A present key keeps its own. Default: that of the map. */
+  readonly ttl?: Millis
+  /** See {@link UpdateOptions}. */
+  readonly fence?: Fence
+}
+
+/** Options of `map.getAndDelete` and `map.touch`. */
+export type SwapOptions = Omit<WriteOptions, keyof ExpiryOptions>
+
+/** Options of `map.setMany`, which count for each of its keys. */
+export type ManyWriteOptions = Omit<WriteOptions, 'ifRevision'>
+
+/** Options of `map.remember`. */
+export interface RememberOptions extends CallOptions {
+  /** The time to live of the computed value. Default: that of the map. */
+  readonly ttl?: Millis
 }
 
 /** Options of `map.watch`: which changes it yields, and where it begins. */
@@ -353,8 +408,12 @@ export interface TroupeMap<Value, Input = Value> {
    * the key is absent. Otherwise it fails with `CONFLICT`. `ack` says which replicas must have the write; with
    * `ack: 'leader'` the write can be lost, and the result has no revision.
    *
+   * The key expires after `ttl`, by default that of the map; Infinity means never. From then on it is absent for every
+   * read, scan and condition. Each write sets this time anew, unless it has `keepTtl`.
+   *
    * @example
    * await map.set('ann', { name: 'Ann' }, { ifRevision: 0n })
+   * await map.set(token, session, { ttl: 3_600_000 })
    */
   set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
   set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
@@ -366,6 +425,68 @@ export interface TroupeMap<Value, Input = Value> {
    */
   delete(key: string, options: LeaderWriteOptions): Promise<Accepted>
   delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
+
+  /**
+   * Gives a key a new time to live, by default that of the map. With Infinity the key no longer expires. The result's
+   * `existed` is false if the key was absent. Like every write, this gives the key a new revision, and watches see it.
+   *
+   * @example
+   * await map.touch(token, 3_600_000)
+   */
+  touch(key: string, ttl?: Millis, options?: SwapOptions): Promise<Written & { readonly existed: boolean }>
+
+  /**
+   * Adds an integer to the value of a key, in the shard and in one round trip. An absent key counts as 0. The call fails
+   * with `CONFLICT` if the sum would be out of bounds; `details.value` is then the present count. It fails with
+   * `VALIDATION` if the key has another value than a safe integer. The schema does not check the sum.
+   *
+   * @param by default 1; may be negative
+   * @example
+   * const { value: left } = await stock.increment('sku-1', -2, { min: 0 })
+   */
+  increment(
+    this: number extends Value ? unknown : 'only a map of numbers has `increment`',
+    key: string,
+    by?: number,
+    options?: IncrementOptions,
+  ): Promise<Versioned<number>>
+
+  /** Writes a value like `set`, and resolves with the entry that it has replaced; with undefined for a new key. */
+  getAndSet(key: string, value: Input, options?: WriteOptions): Promise<Versioned<Value> | undefined>
+
+  /** Deletes a key, and resolves with its entry; with undefined if it was absent. Only one caller gets each entry. */
+  getAndDelete(key: string, options?: SwapOptions): Promise<Versioned<Value> | undefined>
+
+  /**
+   * Reads up to 10,000 keys in one round trip, and resolves with their entries in the same order. Each key is a read of
+   * its own. Use `troupe.transaction` to see several keys as they were at one moment.
+   */
+  getMany(keys: Iterable<string>, options?: ReadOptions): Promise<(Versioned<Value> | undefined)[]>
+
+  /**
+   * Writes up to 10,000 keys, with 32 MiB together, in one round trip. All values are checked first. Each key is a write
+   * of its own: if only some succeed, the `outcome` of the error is `'unknown'`. Use `troupe.transaction` to write all or
+   * none.
+   *
+   * @example
+   * await map.setMany(Object.entries({ ann: 1, bob: 2 }), { ttl: 60_000 })
+   */
+  setMany(entries: Iterable<readonly [key: string, value: Input]>, options?: ManyWriteOptions): Promise<Written[]>
+
+  /** Deletes up to 10,000 keys as `setMany` writes them. Resolves with the number of those that were present. */
+  deleteMany(keys: Iterable<string>, options?: Omit<SwapOptions, 'ifRevision'>): Promise<number>
+
+  /**
+   * Resolves with the value of a key. If the key is absent, one caller in the cluster runs `compute` and stores the
+   * result, while the others wait for it. The `timeout` covers the wait and the computation.
+   *
+   * If `compute` throws, nothing is stored: the callers in its program get the error, and another program tries next.
+   * That happens also if the computing program dies or stalls for 5 s. The first stored value counts for all.
+   *
+   * @example
+   * const page = await pages.remember(url, () => render(url), { ttl: 60_000 })
+   */
+  remember(key: string, compute: () => Input | PromiseLike<Input>, options?: RememberOptions): Promise<Value>
 
   /**
    * Deletes the map with all its keys, and resolves with the number of deleted keys. The next write creates the map

@@ -1,0 +1,73 @@
+/** Rate limits that hold for all programs of a cluster together. */
+
+import { badArgument, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
+import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../base/limit.ts'
+import type { Millis } from '../../base/time.ts'
+import type { CallOptions, Verdict } from '../../contract/contract.ts'
+import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
+import { checkBound } from './key.ts'
+import { checkName } from './name.ts'
+
+/** The map with the state of all rate limits. A key expires when it has all its units again. */
+const RATES = 'troupe/rate'
+const RULE_OPTIONS: ReadonlySet<string> = new Set(['limit', 'per', 'burst'])
+const TAKE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'cost'])
+
+/** The rule of a rate limit. Each key gets `limit` units back in each period, one by one. */
+export interface RateLimitOptions {
+  /** How many units a key gets in each period. At most a million a second. */
+  readonly limit: number
+  /** The length of a period in milliseconds. */
+  readonly per: Millis
+  /** The most units that a key can save, and then take at once. Default: `limit`. */
+  readonly burst?: number
+}
+
+/** Options of `limiter.take`. */
+export interface TakeOptions extends CallOptions {
+  /** How many units the request takes, at most `burst`. Default 1. */
+  readonly cost?: number
+}
+
+/** A handle on a rate limit. It keeps no state. */
+export interface RateLimiter {
+  /**
+   * Takes a unit of this key, such as the id of a user, if the key has one left. The call does not wait for a unit.
+   *
+   * @example
+   * const { allowed, retryAfter } = await logins.take(address)
+   * if (!allowed) response.writeHead(429, { 'retry-after': Math.ceil(retryAfter / 1000) }).end()
+   */
+  take(key: string, options?: TakeOptions): Promise<Verdict>
+  /** Gives a key all its units back. */
+  reset(key: string, options?: CallOptions): Promise<void>
+}
+
+export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule: RateLimitOptions): RateLimiter {
+  checkName('the name of a rate limit', name)
+  refuseUnknownOptions('troupe.rateLimit', rule, RULE_OPTIONS)
+  const { limit, per, burst = limit } = rule
+  checkDuration('per', per, 1)
+  checkInteger('limit', limit, 1, Math.floor(per * 1000))
+  checkInteger('burst', burst, 1)
+  const intervalMicros = Math.ceil((per * 1000) / limit)
+  if ((burst * intervalMicros) / 1000 > TTL_LIMIT_MS)
+    throw badArgument('per', 'so short that all units come back within ten years', per)
+  const keyOf = (key: string): string => {
+    checkBound('key', key, KEY_LIMIT_BYTES - name.length - 1)
+    return `${name} ${key}`
+  }
+  return {
+    take: async (key, options = NO_OPTIONS) => {
+      checkCall('limiter.take', options, TAKE_OPTIONS)
+      const { cost = 1 } = options
+      checkInteger('cost', cost, 1, burst)
+      return atomics.throttle(RATES, keyOf(key), { intervalMicros, burst, cost }, callOf(options))
+    },
+    reset: async (key, options = NO_OPTIONS) => {
+      checkCall('limiter.reset', options, CALL_OPTIONS)
+      await maps.delete(RATES, keyOf(key), options)
+    },
+  }
+}

@@ -1,0 +1,95 @@
+/** The values that engines understand: counters, and the state of rate limits. */
+
+import { shown } from '../../base/argument.ts'
+import { TroupeError } from '../../base/error.ts'
+import type { CountOptions, Demand, Verdict } from '../facet/atomics.ts'
+
+/** The first byte of a value in MessagePack: see `ValueCodec`. */
+const MESSAGE_PACK = 1
+const FLOAT64 = 0xcb
+/** msgpackr takes single bytes from this one on for the ids of records. */
+const FIRST_RECORD = 0x40
+/** The numbers of MessagePack by their first byte: how many bytes follow, and their meaning. */
+const NUMBERS: Readonly<Record<number, readonly [number, (view: DataView) => number]>> = {
+  202: [4, (view) => view.getFloat32(0)],
+  203: [8, (view) => view.getFloat64(0)],
+  204: [1, (view) => view.getUint8(0)],
+  205: [2, (view) => view.getUint16(0)],
+  206: [4, (view) => view.getUint32(0)],
+  208: [1, (view) => view.getInt8(0)],
+  209: [2, (view) => view.getInt16(0)],
+  210: [4, (view) => view.getInt32(0)],
+}
+// Both functions use this memory only while they run.
+const NUMBER = new Uint8Array(8)
+const VIEW = new DataView(NUMBER.buffer)
+
+/** Decodes a stored value. Returns undefined unless it is a safe integer. */
+export function readCounter(value: Uint8Array): number | undefined {
+  const first = value[1]
+  if (value[0] !== MESSAGE_PACK || first === undefined) return undefined
+  if (value.length === 2) return first < FIRST_RECORD ? first : first >= 0xe0 ? first - 256 : undefined
+  const form = NUMBERS[first]
+  if (form?.[0] !== value.length - 2) return undefined
+  for (let at = 2; at < value.length; at++) NUMBER[at - 2] = value[at] ?? 0
+  const number = form[1](VIEW)
+  return Number.isSafeInteger(number) ? number : undefined
+}
+
+/** Encodes a safe integer as a value that applications can read. */
+export function counterBytes(count: number): Uint8Array {
+  const value = new Uint8Array(2 + NUMBER.length)
+  value[0] = MESSAGE_PACK
+  value[1] = FLOAT64
+  // Adding 0 turns -0 into 0.
+  VIEW.setFloat64(0, count + 0)
+  value.set(NUMBER, 2)
+  return value
+}
+
+/** The error of an increment whose key has another value than a safe integer. */
+export function notCounter(map: string, key: string): TroupeError {
+  return new TroupeError(
+    'VALIDATION',
+    `\`increment\` needs a safe integer, but key ${shown(key)} of '${map}' has another value: use another key, or \`update\``,
+  )
+}
+
+/** The error of an increment whose result would be out of bounds. */
+export function outOfBounds(value: number, by: number, { min, max }: Pick<CountOptions, 'min' | 'max'>): TroupeError {
+  const isLow = value + by < min
+  const bound = isLow ? min : max
+  const name = Math.abs(bound) === Number.MAX_SAFE_INTEGER ? 'the safe integers' : isLow ? '`min`' : '`max`'
+  return new TroupeError(
+    'CONFLICT',
+    `adding ${by} to ${value} would go beyond ${name} (${bound}), so the counter stays as it is: add another number, or try again later`,
+    { details: { value } },
+  )
+}
+
+/**
+ * Returns the *debt* that a key has after a request: the time in microseconds until it has all its units again. The
+ * request is allowed if that is at most {@link mostDebt}.
+ *
+ * @param fullAt the stored time at which the key has all units again; 0 for an absent key
+ */
+export function debtAfter(fullAt: number, now: number, { intervalMicros, cost }: Demand): number {
+  return Math.max(0, fullAt - now) + cost * intervalMicros
+}
+
+export function mostDebt({ intervalMicros, burst }: Demand): number {
+  return burst * intervalMicros
+}
+
+/** Turns the result of {@link debtAfter} into the answer for the caller. */
+export function verdictOf(debt: number, demand: Demand): Verdict {
+  const most = mostDebt(demand)
+  const allowed = debt <= most
+  const kept = allowed ? debt : debt - demand.cost * demand.intervalMicros
+  return {
+    allowed,
+    remaining: Math.max(0, Math.floor((most - kept) / demand.intervalMicros)),
+    retryAfter: allowed ? 0 : Math.ceil((debt - most) / 1000),
+    resetAfter: Math.ceil(kept / 1000),
+  }
+}
