@@ -136,6 +136,8 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     methods: {
       read: { args: ['name', 'plain', 'options'] },
       write: { args: ['name', 'plain', 'plain', 'options'] },
+      writeTimed: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
+      watch: { args: ['name', 'plain', 'plain'], isOptional: true, isSync: true },
       scan: { args: ['name', 'plain', 'options'], isSync: true },
       list: LIST,
     },

@@ -1,11 +1,12 @@
 /** The facet of eventually consistent maps, which every node can read and write without the others. */
 
 import type { Dot } from '../../base/causality/dot.ts'
+import type { Millis } from '../../base/time.ts'
 import type { EventualItem } from '../model/eventual/item.ts'
 import type { EventualStep } from '../model/eventual/step.ts'
 import type { MapSize } from '../model/status.ts'
 import type { CallOptions, Receipt } from './call.ts'
-import type { KeyRange } from './map.ts'
+import type { KeyRange, WatchOptions } from './map.ts'
 
 export type { Dot } from '../../base/causality/dot.ts'
 export type { Stamp } from '../../base/causality/hybrid-clock.ts'
@@ -36,6 +37,19 @@ export interface EventualScanOptions extends EventualReadOptions {
 export interface EventualEntry {
   readonly key: string
   readonly items: readonly EventualItem[]
+  /** The remaining time of the key, if it expires. */
+  readonly ttl?: Millis
+}
+
+/** A change of a key: its whole new value, or the way in which it has ended. */
+export type EventualKeyChange =
+  | ({ readonly type: 'set' } & EventualEntry)
+  | { readonly type: 'delete' | 'expired'; readonly key: string }
+
+/** Options of a watch. */
+export interface EventualWatchOptions extends Omit<WatchOptions, 'from'> {
+  /** Whether only the newest value counts, so that a value which has lost against it is no change. */
+  readonly isNewest: boolean
 }
 
 /** The steps of a write, which take effect together, and the items that the write replaces. */
@@ -46,12 +60,22 @@ export interface EventualWrite {
   readonly context: readonly Dot[]
 }
 
+/** A write that says when its key expires. Without steps, it changes only the time of a present key. */
+export interface EventualTimedWrite extends EventualWrite {
+  /** The key's new time to live; Infinity for none. */
+  readonly ttl: Millis
+  /** Whether a present key keeps its time, so that `ttl` counts only for a new one. */
+  readonly keepTtl: boolean
+}
+
 /** The result of a read. */
 export interface EventualFound {
   /** The parts of the key's value; empty if it has none. */
   readonly items: readonly EventualItem[]
   /** The node had these changes and all earlier ones of the same nodes. Unlike `items`, they include removals. */
   readonly seen: readonly Dot[]
+  /** The remaining time of the key, if it expires. */
+  readonly ttl?: Millis
   readonly receipt: Receipt
 }
 
@@ -73,8 +97,18 @@ export interface EventualWritten {
 export interface EventualMaps {
   /** Reads a key. */
   read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound>
-  /** Changes a key. */
+  /** Changes a key. A write that adds something ends the key's time to live. */
   write(map: string, key: string, write: EventualWrite, options: EventualOptions): Promise<EventualWritten>
+  /**
+   * Changes a key, and sets the time at which it expires. Without steps, `hasFound` says whether the key was present.
+   * Omit this method if keys cannot expire: Troupe then refuses each `ttl` with `UNSUPPORTED`.
+   */
+  writeTimed?(map: string, key: string, write: EventualTimedWrite, options: EventualOptions): Promise<EventualWritten>
+  /**
+   * Yields each change of a key's value or time at one node, whichever node has made it. The watch starts when `next` is
+   * first called. It ends with `COMPACTED` instead of missing a change. Omit this method if the engine has no watches.
+   */
+  watch?(map: string, range: KeyRange, options: EventualWatchOptions): AsyncIterable<EventualKeyChange>
   /** Yields keys with a value in key order, page by page. */
   scan(map: string, range: KeyRange, options: EventualScanOptions): AsyncIterable<EventualEntry>
   /** Lists the maps that have keys, in the order of their names. In large maps, keys that were just deleted count, too. */

@@ -6,7 +6,6 @@ import {
   checkFunction,
   checkInteger,
   checkIntegerOrInfinity,
-  checkIterable,
   invalidArgument,
   refuseUnknownOptions,
   shown,
@@ -14,11 +13,9 @@ import {
 import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
-import { MANY_KEYS_LIMIT, MANY_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
-import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
   Absent,
   Accepted,
@@ -39,6 +36,7 @@ import { type StandardSchema, unreadable, validate, whenValid } from '../schema.
 import { orderlyEnd } from '../stream.ts'
 import { type CallEnd, endOfCall, isPromise, within } from '../waiting.ts'
 import { checkTtl, expiryOf } from './expiry.ts'
+import { deleteMany, type Encoded, getMany, setMany } from './many.ts'
 import type {
   GetOptions,
   IncrementOptions,
@@ -233,32 +231,22 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     return this.#swap(key, undefined, options)
   }
 
-  // Drivers send the calls of one turn together, so the three calls for many keys need no operations of their own.
-
   async getMany(keys: Iterable<string>, options: ReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
     checkRead('map.getMany', options)
-    return Promise.all(this.#keysOf(keys).map((key) => this.get(key, options)))
+    return getMany(this.name, keys, (key) => this.get(key, options))
   }
 
   async setMany(entries: Iterable<readonly [string, Input]>, given: ManyWriteOptions = NO_OPTIONS): Promise<Written[]> {
     checkWrite('map.setMany', given)
     const options = this.#timed(given)
-    const pairs = listOf('entries', entries)
-    const keys = this.#keysOf(pairs.map((pair) => pairOf(pair)[0]))
-    const values = pairs.map(([key, value]) => this.#bytesOf(key, value))
-    // With an asynchronous schema, each key takes its place in line now, and waits until all values have passed.
-    const isLate = values.some((value) => value instanceof Promise)
-    const checked = isLate ? Promise.all(values).then(checkTotal) : checkTotal(values as Uint8Array[])
-    const write = (key: string, at: number): Promise<Accepted> =>
-      this.#inTurn(key, checked instanceof Promise ? checked.then((all) => all[at]) : checked[at], options)
-    return this.#trimming(inSteps((step) => allEnded(keys.map((key, at) => step(write(key, at) as Promise<Written>)))))
+    const write = (key: string, value: Encoded): Promise<Written> =>
+      this.#inTurn(key, value, options) as Promise<Written>
+    return this.#trimming(setMany(this.name, entries, (key, value) => this.#bytesOf(key, value), write))
   }
 
   async deleteMany(keys: Iterable<string>, options: SwapOptions = NO_OPTIONS): Promise<number> {
     checkWrite('map.deleteMany', options)
-    const all = this.#keysOf(keys)
-    const deleted = await inSteps((step) => allEnded(all.map((key) => step(this.delete(key, options)))))
-    return deleted.filter(({ existed }) => existed).length
+    return deleteMany(this.name, keys, (key) => this.delete(key, options))
   }
 
   async remember(
@@ -437,12 +425,6 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     return write.finally(() => this.#parts.trimmer.written(this.#definition))
   }
 
-  #keysOf(keys: Iterable<string>): readonly string[] {
-    const all = listOf('keys', keys)
-    for (const key of all) checkKeyOf(this.name, key)
-    return all
-  }
-
   #bytesOf(key: string, value: unknown): Uint8Array | Promise<Uint8Array> {
     if (this.#schema === undefined) return this.#encode(key, value)
     return this.#checked(key, value, (valid) => this.#encode(key, valid))
@@ -580,32 +562,6 @@ function versioned<Value>(value: Value, { revision, receipt, ttl }: StoredValue)
 
 function ttlOf({ ttl }: { readonly ttl?: Millis }): { readonly ttl?: Millis } {
   return ttl === undefined ? {} : { ttl }
-}
-
-/** Copies the items of a call for many keys. Stops at the limit, because an iterable may have no end. */
-function listOf<Item>(name: string, items: Iterable<Item>): readonly Item[] {
-  checkIterable(name, items)
-  const list: Item[] = []
-  for (const item of items) {
-    if (list.push(item) > MANY_KEYS_LIMIT)
-      throw new TroupeError(
-        'TOO_LARGE',
-        `\`${name}\` may have at most ${MANY_KEYS_LIMIT} items, got more: make several calls`,
-      )
-  }
-  return list
-}
-
-function pairOf<Pair>(pair: Pair): Pair {
-  if (Array.isArray(pair) && pair.length === 2) return pair
-  throw badArgument('each of the entries', 'a pair of key and value', pair, { remedy: 'see `Object.entries`' })
-}
-
-function checkTotal(values: readonly Uint8Array[]): readonly Uint8Array[] {
-  const total = values.reduce((sum, { length }) => sum + length, 0)
-  if (total <= MANY_LIMIT_BYTES) return values
-  const message = `the values of map.setMany may have at most ${MANY_LIMIT_BYTES} bytes together, got ${total}: make several calls`
-  throw new TroupeError('TOO_LARGE', message)
 }
 
 /** Replaces a lock that was passed as the option `fence` by its name and token. Copies the options only then. */

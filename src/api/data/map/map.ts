@@ -182,10 +182,10 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
       )
     if (options.sharding !== undefined)
       throw invalidArgument("`sharding` needs `consistency: 'strong'`: leave it out, because every node has the map")
-    if (options.ttl !== undefined || options.limit !== undefined)
-      throw invalidArgument("`ttl` and `limit` need `consistency: 'strong'`: leave them out")
+    if (options.limit !== undefined)
+      throw invalidArgument("`limit` needs `consistency: 'strong'`: leave it out, or let the keys expire with `ttl`")
     checkMerge(merge, schema)
-    return { kind: 'map', name, consistency, schema, merge }
+    return { kind: 'map', name, consistency, schema, merge, ...lifetimeOf(options) }
   }
   if (merge !== undefined)
     throw invalidArgument("`merge` needs `consistency: 'eventual'`: add it, or leave out `merge`")

@@ -146,6 +146,10 @@ export const OPERATION = {
   commandOnAll: 28,
   /** Shows that a joined program is alive, although it sends nothing: its id (text). Any node answers, with no bytes. */
   vouch: 29,
+  /** Like `eventual`, for a request that lets a key expire. Version 0.2.0 refuses it, and so cannot ignore the time. */
+  eventualTimed: 30,
+  /** Begins a stream of the changes of an eventually consistent map; see `native/format/wire/eventual.ts`. */
+  eventualWatch: 31,
 } as const
 
 /** The statuses of replies, each with the bytes that follow it. */

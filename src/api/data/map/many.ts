@@ -1,0 +1,83 @@
+/**
+ * Implements `getMany`, `setMany` and `deleteMany` for maps of every kind. Drivers send the calls of one turn together,
+ * so these three need no operations of their own.
+ */
+
+import { badArgument, checkIterable } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { MANY_KEYS_LIMIT, MANY_LIMIT_BYTES } from '../../../base/limit.ts'
+import { allEnded, inSteps } from '../../../call/steps.ts'
+import { checkKeyOf } from '../key.ts'
+
+/** An encoded value; a promise while an asynchronous schema checks it. */
+export type Encoded = Uint8Array | Promise<Uint8Array>
+
+export function getMany<Found>(
+  map: string,
+  keys: Iterable<string>,
+  get: (key: string) => Promise<Found>,
+): Promise<Found[]> {
+  return Promise.all(keysOf(map, keys).map((key) => get(key)))
+}
+
+/** Checks and encodes all values before it writes the first. */
+export function setMany<Input, Result>(
+  map: string,
+  entries: Iterable<readonly [string, Input]>,
+  encode: (key: string, value: Input) => Encoded,
+  write: (key: string, value: Encoded) => Promise<Result>,
+): Promise<Result[]> {
+  const pairs = listOf('entries', entries).map(pairOf)
+  for (const [key] of pairs) checkKeyOf(map, key)
+  const encoded = pairs.map(([key, value]) => ({ key, value: encode(key, value) }))
+  const values = encoded.map(({ value }) => value)
+  // With an asynchronous schema, each key takes its place in line now, and waits until all values have passed.
+  const passed = values.some((value) => value instanceof Promise) ? Promise.all(values).then(checkTotal) : undefined
+  if (passed === undefined) checkTotal(values as Uint8Array[])
+  return inSteps((step) =>
+    allEnded(encoded.map(({ key, value }) => step(write(key, passed?.then(() => value) ?? value)))),
+  )
+}
+
+/** Resolves with the number of keys that were present. */
+export async function deleteMany(
+  map: string,
+  keys: Iterable<string>,
+  remove: (key: string) => Promise<{ readonly existed: boolean }>,
+): Promise<number> {
+  const all = keysOf(map, keys)
+  const deleted = await inSteps((step) => allEnded(all.map((key) => step(remove(key)))))
+  return deleted.filter(({ existed }) => existed).length
+}
+
+function keysOf(map: string, keys: Iterable<string>): readonly string[] {
+  const all = listOf('keys', keys)
+  for (const key of all) checkKeyOf(map, key)
+  return all
+}
+
+/** Copies the items of a call for many keys. Stops at the limit, because an iterable may have no end. */
+function listOf<Item>(name: string, items: Iterable<Item>): readonly Item[] {
+  checkIterable(name, items)
+  const list: Item[] = []
+  for (const item of items) {
+    if (list.push(item) > MANY_KEYS_LIMIT)
+      throw new TroupeError(
+        'TOO_LARGE',
+        `\`${name}\` may have at most ${MANY_KEYS_LIMIT} items, got more: make several calls`,
+      )
+  }
+  return list
+}
+
+function pairOf<Pair>(pair: Pair): Pair {
+  if (Array.isArray(pair) && pair.length === 2) return pair
+  throw badArgument('each of the entries', 'a pair of key and value', pair, { remedy: 'see `Object.entries`' })
+}
+
+function checkTotal(values: readonly Uint8Array[]): void {
+  const total = values.reduce((sum, { length }) => sum + length, 0)
+  if (total <= MANY_LIMIT_BYTES) return
+  const message = `the values of map.setMany may have at most ${MANY_LIMIT_BYTES} bytes together, got ${total}: make several calls`
+  throw new TroupeError('TOO_LARGE', message)
+}
