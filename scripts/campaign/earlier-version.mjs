@@ -33,7 +33,7 @@ export function built(commit) {
   run('tar', ['xf', archive], unfinished)
   // The files find the packages of this checkout, in a parent directory.
   if (!isDeepStrictEqual(dependenciesOf(unfinished), dependenciesOf(root)))
-    run('npm', ['ci', '--omit=dev', '--no-audit', '--no-fund', '--loglevel=error'], unfinished)
+    run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'], unfinished)
   run(process.execPath, [join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', 'tsconfig.json'], unfinished)
   renameSync(unfinished, directory)
   return directory

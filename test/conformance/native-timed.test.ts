@@ -5,6 +5,7 @@ import { Log } from '../../src/telemetry/log/log.ts'
 import { LogStore } from '../../src/telemetry/log/store.ts'
 import type { Case } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
+import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
 import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
 import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
 import { NODE_CASES, PEER_CASES } from '../../src/testing/conformance/peer-case.ts'
@@ -14,6 +15,8 @@ import { TRANSACTION_CASES } from '../../src/testing/conformance/transaction-cas
 import { TestCluster } from '../unit/native/engine/cluster/cluster.ts'
 
 const suites = {
+  expiry: EXPIRY_CASES,
+  atomics: ATOMIC_CASES,
   queues: QUEUE_CASES,
   topics: TOPIC_CASES,
   locks: LOCK_CASES,

@@ -61,7 +61,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
   }
   const locks = new NativeLeases(router)
   const backup = new Backup(router, leaderless)
-  const restoration = new Restoration(router, { ...leaderless, maps })
+  const restoration = new Restoration(router, { ...leaderless, maps, clock: router.clock })
   const measures = (call: CallOptions): Promise<Measures> =>
     askMeasures(router, (topic, group) => topics.lagOf(topic, group, call), call)
   return {

@@ -9,6 +9,8 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, EventualOptions } from '../../../contract/contract.ts'
+import { readRecord } from '../../format/command/interval.ts'
+import { NO_END } from '../../format/command/key.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { requestVerb } from '../route/body.ts'
@@ -44,6 +46,8 @@ export interface BackupPosition {
   /** The number of parts of each shard that were stored. */
   readonly parts: readonly number[]
 }
+
+const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 
 export class Backup {
   readonly #router: Router
@@ -176,8 +180,9 @@ function areComplete(ranges: readonly CopiedRange[]): boolean {
  */
 function addRecords(part: Uint8Array, blocks: EntryBlocks): void {
   for (const reader = new ByteReader(part); reader.remaining > 0; ) {
-    const name = { map: reader.text(), key: reader.text() }
-    reader.u53()
-    blocks.add('ranged', name).blob(reader.blob())
+    const { map, key, value, end } = readRecord(reader)
+    const writer = blocks.add(end === NO_END ? 'ranged' : 'expiring', { map, key: DECODER.decode(key) })
+    writer.blob(value)
+    if (end !== NO_END) writer.u53(end)
   }
 }

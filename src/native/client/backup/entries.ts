@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts
 import { isTroupeError } from '../../../base/error.ts'
 import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
+import type { Clock } from '../../../base/time.ts'
 import type { CallOptions, EventualEntry, EventualOptions, Maps } from '../../../contract/contract.ts'
 import { checkWhole } from '../../../contract/model/eventual/page.ts'
 import { readItems, writeItems } from '../../format/wire/eventual.ts'
@@ -11,8 +12,8 @@ import type { NativeEventualMaps } from '../map/eventual.ts'
 import type { NativeRegisters } from '../map/registers.ts'
 import type { BackupBlock, BackupEntries } from './format.ts'
 
-/** The kinds of entries. Backups contain these numbers. */
-const KIND = { register: 1, eventual: 2, ranged: 3 } as const
+/** The kinds of entries. Backups contain these numbers. `expiring` is `ranged` with `[end u53]` after the value. */
+const KIND = { register: 1, eventual: 2, ranged: 3, expiring: 4 } as const
 /** About how many bytes a block has. */
 const BLOCK_BYTES: number = 512 * 1024
 /** How many keys of range-sharded maps are written at once. */
@@ -22,6 +23,7 @@ const ALL = { from: '', until: '' }
 /** The facets that take the entries of a backup. */
 export interface RestoredMaps extends LeaderlessMaps {
   readonly maps: Required<Pick<Maps, 'set' | 'clear'>>
+  readonly clock: Clock
 }
 
 /** The facets whose maps are copied. */
@@ -83,7 +85,7 @@ interface Loading {
  * Returns `mayExist` for the next block.
  */
 export async function loadEntries(
-  { eventualMaps, registers, maps }: RestoredMaps,
+  { eventualMaps, registers, maps, clock }: RestoredMaps,
   { entries }: BackupEntries,
   { mayExist, claim }: Loading,
   options: CallOptions,
@@ -94,12 +96,18 @@ export async function loadEntries(
   while (reader.remaining > 0) {
     const kind = reader.u8()
     const [map, key] = [reader.text(), reader.text()]
-    if (kind !== KIND.ranged) await claim()
+    const isRanged = kind === KIND.ranged || kind === KIND.expiring
+    if (!isRanged) await claim()
     if (kind === KIND.register) {
       await registers.set(map, key, reader.blob(), { ...options, ifRevision: 0n }).catch(ignoreConflict)
-    } else if (kind === KIND.ranged) {
+    } else if (isRanged) {
       const given = isHashRanged(map) ? key.slice(SLOT_BYTES) : key
-      ranged.push(maps.set.bind(maps, map, given, reader.blob(), options))
+      const value = reader.blob()
+      const end = kind === KIND.expiring ? reader.u53() / 1000 : Number.POSITIVE_INFINITY
+      ranged.push(async () => {
+        const ttl = end - clock.wallTime()
+        if (ttl > 0) await maps.set(map, given, value, { ...options, ttl })
+      })
     } else if (kind === KIND.eventual) {
       isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, options)
     } else throw malformed(`an entry has the unknown kind ${kind}`)

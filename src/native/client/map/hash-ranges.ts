@@ -23,10 +23,11 @@ export async function* scanSlots(
   if (options.limit <= 0) return
   const read: PageReader = async (rest) => {
     const page = await ranged.page(map, rest, options, PAGE_BYTES)
-    const entries = (page?.entries ?? []).map(({ key, value, revision }) => ({
+    const entries = (page?.entries ?? []).map(({ key, value, revision, ttl }) => ({
       key: key.slice(SLOT_BYTES),
       revision,
       value,
+      ttl,
     }))
     return { entries, rest: page?.rest, missing: page?.missing }
   }

@@ -1,27 +1,39 @@
 /** The maps that have a leader, and their watches. */
 
+import { defined } from '../../../base/argument.ts'
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
+import type { Millis } from '../../../base/time.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
   Absent,
   Accepted,
   AckOptions,
+  Atomics,
   CallOptions,
   Change,
+  Counted,
+  CountOptions,
+  Demand,
+  Expiry,
   KeyRange,
   KeyReadOptions,
+  MapLimit,
   MapSize,
   Maps,
   ScannedEntry,
   ScanOptions,
   StoredValue,
+  Verdict,
   Watches,
   WatchOptions,
   WriteOptions,
   Written,
 } from '../../../contract/contract.ts'
-import { COMMAND } from '../../format/command/command.ts'
+import { COMMAND, encodeHead } from '../../format/command/command.ts'
+import { encodeOperands, encodePut, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
+import { encodeTransaction } from '../../format/command/transaction.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
@@ -29,13 +41,15 @@ import { ENDLESS, type Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
+import { INCREMENT, type KeyVerb, SWAP, SWAP_OUT, THROTTLE, TOUCH } from './atomic.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
 import { CLEAR, RangedMaps } from './ranged.ts'
 import { DELETE, explained, GET, GET_OR_STALE, LOCAL_GET, maxAgeOf, onAll, onLeader, SET } from './record.ts'
 import { PagedScan, scan } from './scan.ts'
+import { trim } from './trim.ts'
 
-export class NativeMaps implements Maps, Watches {
+export class NativeMaps implements Maps, Watches, Expiry, Atomics {
   readonly #router: Router
   readonly #ranged: RangedMaps
 
@@ -71,15 +85,18 @@ export class NativeMaps implements Maps, Watches {
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
     if (options.fence !== undefined)
-      return this.#fenced({ type: 'set', map, key, value, ...conditionOf(options) }, options).then(
+      return this.#fenced({ type: 'set', map, key, value, ...termsOf(options) }, options).then(
         ({ revision, receipt }) => ({ revision, receipt }),
       )
     const ifRevision = revisionNumber(options.ifRevision)
-    return this.#submit(new Operation(SET, { map, key: keyIn(map, key), value, ifRevision }), options)
+    return this.#submit(
+      new Operation(SET, { map, key: keyIn(map, key), value, ifRevision, lifetime: lifetimeOf(options) }),
+      options,
+    )
   }
 
   delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
-    if (options.fence !== undefined) return this.#fenced({ type: 'delete', map, key, ...conditionOf(options) }, options)
+    if (options.fence !== undefined) return this.#fenced({ type: 'delete', map, key, ...termsOf(options) }, options)
     const ifRevision = revisionNumber(options.ifRevision)
     return this.#submit(new Operation(DELETE, { map, key: keyIn(map, key), ifRevision }), options)
   }
@@ -90,10 +107,13 @@ export class NativeMaps implements Maps, Watches {
       if (options.fence === undefined) {
         const verb: Verb<Accepted> = WITH_ACK[options.ack][change.type]
         const ifRevision = revisionNumber(options.ifRevision)
-        return await this.#submit(new Operation(verb, { map, key: keyIn(map, key), ...change, ifRevision }), options)
+        return await this.#submit(
+          new Operation(verb, { map, key: keyIn(map, key), ...change, ifRevision, lifetime: lifetimeOf(options) }),
+          options,
+        )
       }
       const { existed, ...written } = await this.#fenced(
-        { ...change, map, key, ...conditionOf(options) },
+        { ...change, map, key, ...termsOf(options) },
         options,
         FENCED_ON_ALL,
       )
@@ -102,6 +122,53 @@ export class NativeMaps implements Maps, Watches {
     } catch (error) {
       throw explained(error, options)
     }
+  }
+
+  touch(
+    map: string,
+    key: string,
+    ttl: Millis,
+    options: WriteOptions,
+  ): Promise<Written & { readonly existed: boolean }> {
+    return this.#operate(TOUCH, { map, key, value: NO_BYTES, lifetime: lifetimeOf({ ttl }) }, options)
+  }
+
+  trim(map: string, limit: MapLimit, options: CallOptions): Promise<number> {
+    return trim(this.#router, map, limit, options)
+  }
+
+  increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
+    const { bodies } = this.#router
+    encodeOperands(bodies.begin(), by, options.min, options.max)
+    const lifetime = lifetimeOf(options.ttl === undefined ? KEEP_TTL : { ttl: options.ttl, keepTtl: true })
+    return this.#operate(INCREMENT, { map, key, value: bodies.end(), lifetime }, options)
+  }
+
+  swap(map: string, key: string, value: Uint8Array | undefined, options: WriteOptions): Promise<StoredValue | Absent> {
+    const command = { map, key, value: value ?? NO_BYTES, lifetime: lifetimeOf(options) }
+    return this.#operate(value === undefined ? SWAP_OUT : SWAP, command, options)
+  }
+
+  throttle(map: string, key: string, { intervalMicros, burst, cost }: Demand, options: CallOptions): Promise<Verdict> {
+    const value = this.#router.bodies.write((writer) => encodeOperands(writer, intervalMicros, burst, cost))
+    return this.#operate(THROTTLE, { map, key, value, lifetime: 0 }, options)
+  }
+
+  /** Submits a command that has the body of a `put`; with a fence, in one transaction with that. */
+  #operate<Answer>(
+    verb: KeyVerb<Answer>,
+    { map, key, value, lifetime }: PutCommand,
+    options: WriteOptions,
+  ): Promise<Answer> {
+    const asked = { map, key: keyIn(map, key), value, ifRevision: revisionNumber(options.ifRevision), lifetime }
+    const { fence } = options
+    if (fence === undefined) return this.#submit(new Operation(verb, asked), options)
+    const encode: Verb<Answer>['encode'] = (writer, operation) => {
+      encodeHead(writer, COMMAND.transaction, operation)
+      const part = { kind: verb.kind, encode: (): void => encodePut(writer, operation) }
+      encodeTransaction(writer, [fenceOf(this.#router, fence, operation.shard), part])
+    }
+    return this.#submit(new Operation({ ...verb, encode }, asked), options)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
@@ -160,6 +227,7 @@ export class NativeMaps implements Maps, Watches {
   }
 }
 
+const KEEP_TTL = { keepTtl: true } as const
 const FENCED = {
   set: commandVerb(COMMAND.transaction, SET.measured),
   delete: commandVerb(COMMAND.transaction, DELETE.measured),
@@ -181,6 +249,7 @@ function readOf(map: string, key: string, options: KeyReadOptions): Operation<St
   return new Operation(maxAge < 0 ? current : LOCAL_GET, { map, key: keyIn(map, key), maxAge })
 }
 
-function conditionOf({ ifRevision }: WriteOptions): { readonly ifRevision?: bigint } {
-  return ifRevision === undefined ? {} : { ifRevision }
+/** Returns the options of a write that belong to its change. */
+function termsOf({ ifRevision, ttl, keepTtl }: WriteOptions): Pick<WriteOptions, 'ifRevision' | 'ttl' | 'keepTtl'> {
+  return defined({ ifRevision, ttl, keepTtl })
 }

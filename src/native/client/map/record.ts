@@ -19,8 +19,8 @@ import {
   encodeDelete,
   encodeGet,
   encodeHead,
-  encodeSet,
 } from '../../format/command/command.ts'
+import { encodeWrite, kindOfWrite } from '../../format/command/key.ts'
 import { ONLY_WHEN_CUT_OFF, OPERATION } from '../../format/wire/request.ts'
 import { refusal } from '../route/failure.ts'
 import type { Operation, Verb } from '../route/operation.ts'
@@ -30,8 +30,8 @@ export const SET: Verb<Written> = {
   isWrite: true,
   isSet: true,
   encode(writer: ByteWriter, operation: Operation<Written>): void {
-    encodeHead(writer, COMMAND.set, operation)
-    encodeSet(writer, operation)
+    encodeHead(writer, kindOfWrite(operation), operation)
+    encodeWrite(writer, operation)
   },
   decode(bytes: Uint8Array, operation: Operation<Written>): Written {
     const { status, revision } = decodeCommandReply(bytes)
@@ -63,10 +63,12 @@ export const GET: Verb<StoredValue | Absent> = {
   isWrite: false,
   encode: encodeGet,
   decode(bytes: Uint8Array, operation: Operation<StoredValue | Absent>): StoredValue | Absent {
-    const { status, revision, value } = decodeGetReply(bytes)
+    const { status, revision, value, ttl } = decodeGetReply(bytes)
     if (status === 'absent') return { value: undefined, receipt: operation.receipt }
     if (status !== 'ok') throw refusal(status, revision)
-    return { value, revision: BigInt(revision), receipt: operation.receipt }
+    const { receipt } = operation
+    if (ttl === undefined) return { value, revision: BigInt(revision), receipt }
+    return { value, revision: BigInt(revision), receipt, ttl }
   },
   measured: { kind: 'map', operation: 'get' },
 }

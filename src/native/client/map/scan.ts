@@ -64,7 +64,7 @@ const LOCAL_PAGE: Verb<Page> = {
 /** Reads one page of a shard's keys, in order and as of one moment. */
 export function readPage(router: Router, shard: number, query: ScanQuery, options: ReadOptions): Promise<Page> {
   const writer = new ByteWriter()
-  encodeScan(writer, query)
+  encodeScan(writer, { level: router.sessions.level, ...query })
   const maxAge = maxAgeOf(options.read)
   const verb = maxAge < 0 ? PAGE : LOCAL_PAGE
   const operation = new Operation(verb, { map: query.map, shard, value: writer.take(0), maxAge })
@@ -202,7 +202,9 @@ export class PagedScan implements PolledIterator<ScannedEntry>, AsyncIterable<Sc
     const entry = this.#page[this.#at]
     if (entry === undefined || this.#signal?.aborted === true) return undefined
     this.#at++
-    return { key: entry.key, value: entry.value, revision: BigInt(entry.revision) }
+    const { key, value, ttl = 0 } = entry
+    const revision = BigInt(entry.revision)
+    return ttl === 0 ? { key, value, revision } : { key, value, revision, ttl }
   }
 
   async next(): Promise<IteratorResult<ScannedEntry, undefined>> {

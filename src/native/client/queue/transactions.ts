@@ -18,6 +18,7 @@ import type {
 import { placedShards } from '../../../contract/convention/placed-shards.ts'
 import { otherPlace } from '../../../contract/errors.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
+import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
@@ -160,6 +161,7 @@ export class NativeTransactions implements Transactions {
   }
 }
 
+/** Whether an effect sets a key that does not expire. */
 function isSet(effect: TransactionEffect): effect is SetEffect {
-  return effect.type === 'set'
+  return effect.type === 'set' && lifetimeOf(effect) === 0
 }

@@ -7,6 +7,8 @@ import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
+import type { Lifetime } from '../../format/command/key.ts'
+import type { Level } from '../../format/command/level.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
 import type { Session } from './session.ts'
 
@@ -125,6 +127,7 @@ export interface Asked {
   /** The request, if it is encoded only when it is sent. */
   readonly request?: LazyRequest
   readonly ifRevision?: number | undefined
+  readonly lifetime?: Lifetime
   /** The token of the lease on which the operation relies. */
   readonly token?: number
   /** The greatest age for a local read in milliseconds; Infinity for any. */
@@ -158,6 +161,9 @@ export class Operation<Answer> implements Expiring {
   /** An estimate of the memory that the operation takes until it is answered. */
   readonly bytes: number
   readonly ifRevision: number | undefined
+  readonly lifetime: Lifetime
+  /** The level of the cluster when the operation was last sent. */
+  level: Level = 0
   readonly token: number
   readonly maxAge: Millis
   readonly callers: readonly Caller<unknown>[] | undefined
@@ -219,6 +225,7 @@ export class Operation<Answer> implements Expiring {
     const names = this.map.length + this.key.length * 3
     this.bytes = OPERATION_BYTES * this.calls + names + (this.request ?? this.value).length
     this.ifRevision = asked.ifRevision
+    this.lifetime = asked.lifetime ?? 0
     this.token = asked.token ?? 0
     this.maxAge = asked.maxAge ?? -1
     this.shard = asked.shard ?? NO_SHARD

@@ -1,7 +1,8 @@
 /** Encodes the parts of transactions: changes of keys, conditions and fences. */
 
 import type { Effect, Expectation, Fence, TransactionEffect } from '../../../contract/contract.ts'
-import { COMMAND, encodeDelete, encodeSet } from '../../format/command/command.ts'
+import { COMMAND, encodeDelete } from '../../format/command/command.ts'
+import { encodeWrite, kindOfWrite, lifetimeOf } from '../../format/command/key.ts'
 import { fencePart, placeOfLock } from '../../format/command/lease.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import type { Part } from '../../format/command/transaction.ts'
@@ -14,15 +15,15 @@ export function changePart(change: ChangeEffect): Part {
   const ifRevision = revisionNumber(change.ifRevision)
   if (change.type === 'delete')
     return { kind: COMMAND.delete, encode: (writer) => encodeDelete(writer, { map, key, ifRevision }) }
-  const { value } = change
-  return { kind: COMMAND.set, encode: (writer) => encodeSet(writer, { map, key, value, ifRevision }) }
+  const write = { map, key, value: change.value, ifRevision, lifetime: lifetimeOf(change) }
+  return { kind: kindOfWrite(write), encode: (writer) => encodeWrite(writer, write) }
 }
 
 /** Encodes a changed value by the parts that differ, where these parts are known. All members must have level 3. */
 export function splicePart(change: Extract<TransactionEffect, { type: 'set' }>): Part {
   const { map, key, hunks } = change
   const ifRevision = revisionNumber(change.ifRevision)
-  if (hunks === undefined || ifRevision === undefined) return changePart(change)
+  if (hunks === undefined || ifRevision === undefined || lifetimeOf(change) !== 0) return changePart(change)
   return { kind: COMMAND.splice, encode: (writer) => encodeSplice(writer, { map, key, ifRevision, hunks }) }
 }
 

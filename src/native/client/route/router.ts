@@ -437,6 +437,7 @@ export class Router implements LinkHandler, RetryPorts {
     const needsSession = operation.verb.isWrite && operation.verb.isSentOnce !== true
     if (needsSession && operation.source === undefined) route.assignSession(operation, this.sessions)
     if (operation.source !== undefined) operation.acknowledged = operation.source.acknowledged
+    operation.level = this.sessions.level
     link.send(operation)
     if (!isLocal) route.sent(operation, link)
   }

@@ -2,7 +2,8 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { Written } from '../../../contract/contract.ts'
-import { COMMAND, decodeCommandReply, encodeHead, encodeSet } from '../../format/command/command.ts'
+import { COMMAND, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
+import { encodeWrite, kindOfWrite } from '../../format/command/key.ts'
 import { beginPart, endPart } from '../../format/command/transaction.ts'
 import { unknownOutcome } from './failure.ts'
 import { Moved, Operation, type Verb } from './operation.ts'
@@ -66,8 +67,8 @@ export class WriteBatch {
     encodeHead(writer, COMMAND.transaction, transaction)
     writer.u16(this.#parts.size)
     for (const member of this.#parts) {
-      const start = beginPart(writer, COMMAND.set)
-      encodeSet(writer, member)
+      const start = beginPart(writer, kindOfWrite(member))
+      encodeWrite(writer, member)
       endPart(writer, start)
       // The leader attaches a trace to the revision in its answer, which is that of the last part.
       transaction.trace = member.trace

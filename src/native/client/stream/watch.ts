@@ -218,7 +218,7 @@ class Watch implements FeedSource<Change>, ShardWatchHandler {
   #present({ type, key, value, revision, trace }: MapChange): Change {
     if (trace !== undefined) return { ...this.#present({ type, key, value, revision }), headers: decodeHeaders(trace) }
     const cursor = this.#layout?.cursor ?? ''
-    if (type === 'delete') return { type, key, revision: BigInt(revision), cursor }
+    if (type !== 'set') return { type, key, revision: BigInt(revision), cursor }
     return { type, key, value, revision: BigInt(revision), cursor }
   }
 

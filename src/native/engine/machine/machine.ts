@@ -22,8 +22,14 @@ export interface Machine {
    * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
    *
    * @param answer memory for the answer, which is then valid until this writer is used again
+   * @param now tells the present time, by which keys have expired. Default: the time of the newest entry.
    */
-  query(query: Uint8Array, answer?: ByteWriter): Uint8Array
+  query(query: Uint8Array, answer?: ByteWriter, now?: () => LeaderMicros): Uint8Array
+  /**
+   * Whether the last query has hidden a key that has not expired by the time of the log. The next leader might still
+   * show that key, so a linearizable read must wait for another entry.
+   */
+  readonly isAheadOfLog: boolean
   /**
    * Lets another thread wait for the disk, if this query would have to. Calls `done` once `query` would be quick.
    * Returns false, and never calls `done`, if the caller should ask at once.

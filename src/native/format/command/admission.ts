@@ -4,6 +4,7 @@ import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
 import { INTERVAL_COMMAND } from './interval.ts'
+import { KEY_COMMAND } from './key.ts'
 import { LEASE_COMMAND } from './lease.ts'
 import { QUEUE_COMMAND, TIMES_BYTES } from './queue.ts'
 import { RESTORE_STEP } from './restore.ts'
@@ -34,6 +35,10 @@ const ENGINES: ReadonlySet<number> = new Set([
 const GROWING: ReadonlySet<number> = new Set([
   COMMAND.set,
   COMMAND.splice,
+  KEY_COMMAND.put,
+  KEY_COMMAND.increment,
+  KEY_COMMAND.swap,
+  KEY_COMMAND.throttle,
   COMMAND.emit,
   QUEUE_COMMAND.send,
   QUEUE_COMMAND.sendAll,

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { COMMAND } from './command.ts'
+import { KEY_COMMAND } from './key.ts'
 
 /** A range of keys of one map in [from, until); an empty `until` means the end of the map. */
 export interface Selection {
@@ -11,16 +12,19 @@ export interface Selection {
 }
 
 export interface MapChange {
-  readonly type: 'set' | 'delete'
+  readonly type: 'set' | 'delete' | 'expired'
   readonly key: string
   readonly revision: number
-  /** The new value, as a view into the encoded changes; empty for `'delete'`. */
+  /** The new value, as a view into the encoded changes; empty unless the type is `'set'`. */
   readonly value: Uint8Array
   /** The encoded headers with the trace of the write, if they came with the change. */
   readonly trace?: Uint8Array
 }
 
-/** The kind of `[TRACE u8, headers blob]`, which precedes the change of a traced write in the events of a watch. */
+/**
+ * The kind of `[TRACE u8, headers blob]`, which precedes the change of a traced write in the events of a watch. With empty
+ * headers, it marks the deletion of a key that has expired. Clients of version 0.2.0 see a plain deletion then.
+ */
 const TRACE = 0
 
 export function encodeChangeTrace(headers: Uint8Array): Uint8Array {
@@ -30,17 +34,20 @@ export function encodeChangeTrace(headers: Uint8Array): Uint8Array {
   return writer.take(0)
 }
 
+const EXPIRED: Uint8Array = encodeChangeTrace(new Uint8Array(0))
+
 /** `[kind u8, revision u53]`, with which an encoded change begins. */
 export const CHANGE_HEAD_BYTES = 9
 
 /**
  * Writes a change of a key.
  *
- * @param kind `COMMAND.set` or `COMMAND.delete`
+ * @param kind `COMMAND.set`, `COMMAND.delete`, or `KEY_COMMAND.evict` for a key that has expired
  * @param body `[key text, value blob]` of a set, `[key text]` of a delete
  */
 export function encodeChange(writer: ByteWriter, kind: number, revision: number, body: Uint8Array): void {
-  writer.u8(kind)
+  if (kind === KEY_COMMAND.evict) writer.raw(EXPIRED)
+  writer.u8(kind === KEY_COMMAND.evict ? COMMAND.delete : kind)
   writer.u53(revision)
   writer.raw(body)
 }
@@ -50,10 +57,28 @@ export function decodeChanges(changes: Uint8Array): readonly MapChange[] {
   const decoded: MapChange[] = []
   while (reader.remaining > 0) {
     const kind = reader.u8()
-    if (kind !== TRACE) decoded.push(readChange(reader, kind))
-    else decoded.push({ trace: reader.blob(), ...readChange(reader, reader.u8()) })
+    const trace = kind === TRACE ? reader.blob() : undefined
+    const change = readChange(reader, trace === undefined ? kind : reader.u8())
+    if (trace === undefined) decoded.push(change)
+    else if (trace.length === 0 && change.type === 'delete') decoded.push({ ...change, type: 'expired' })
+    else decoded.push({ trace, ...change })
   }
   return decoded
+}
+
+/** Removes the marks of expired keys from encoded changes, for a client of version 0.1.0. */
+export function withoutMarks(changes: Uint8Array): Uint8Array {
+  const reader = new ByteReader(changes)
+  const writer = new ByteWriter(changes.length)
+  for (let start = 0; reader.remaining > 0; start = reader.at) {
+    const kind = reader.u8()
+    if (kind === TRACE) reader.blob()
+    else {
+      readChange(reader, kind)
+      writer.raw(changes.subarray(start, reader.at))
+    }
+  }
+  return writer.take(0)
 }
 
 function readChange(reader: ByteReader, kind: number): MapChange {

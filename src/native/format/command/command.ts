@@ -5,13 +5,14 @@ import type { SessionId } from '../../../base/identity.ts'
 import { type KeyInterval, writeInterval } from '../../../base/key/key-interval.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
 import type { LeaderMicros } from './batch.ts'
+import { type Level, LOSSLESS_LEVEL } from './level.ts'
 
 /**
  * The kinds of commands. Command: `[kind u8, session u53, sequence u53, acknowledged u53, body]`. The body of a kind
  * never changes: a new body gets a new kind, and a machine that does not know it answers `unsupported`. `level.ts`
  * explains levels. Kinds by type of table: 1–31 the machine itself · 32–63 map · 64–95 queue · 96–127 topic · 128–159
  * lease · 160–191 interval · 192–223 entity · 224–255 schedule. The kinds of the tables are in their own files
- * (`queue.ts` and so on).
+ * (`key.ts`, `queue.ts` and so on).
  *
  * - `transaction` has several parts, all or none: see `transaction.ts`.
  * - `refuse` takes the place of a command that the leader refused: `fenced`, unless the command has run before.
@@ -45,7 +46,7 @@ export const COMMAND = {
  * The kinds of queries, in the same ranges as {@link COMMAND}. Query: `[kind u8, body]`. A node that does not know a kind
  * answers `unsupported`.
  */
-export const QUERY = { get: 32, scan: 33, maps: 34 } as const
+export const QUERY = { get: 32, scan: 33, maps: 34, usage: 35 } as const
 
 /**
  * The result of a command or query; the first byte of its reply.
@@ -66,6 +67,7 @@ export const QUERY = { get: 32, scan: 33, maps: 34 } as const
  * - `unruled` done, but the queue or topic has no rules yet, or none since it was deleted: send them.
  * - `elsewhere` not done: all messages of this queue belong in one shard, and the sender did not know. From level 3 on.
  * - `moved` not done: another shard has the interval of this key. From level 3 on.
+ * - `expiring` like `ok`, and the answer has remaining times. Only a query that asks for these gets it.
  */
 export const STATUS = {
   ok: 1,
@@ -83,6 +85,7 @@ export const STATUS = {
   unruled: 13,
   elsewhere: 14,
   moved: 15,
+  expiring: 16,
 } as const
 
 /** Whether the status is final: the session keeps the reply, and sending the command again changes nothing. */
@@ -151,6 +154,8 @@ export interface ResolveCommand {
 }
 
 export interface GetQuery {
+  /** The level of the cluster. From level 4 on, the query asks for the remaining time, too. */
+  readonly level?: Level
   readonly map: string
   readonly key: string
 }
@@ -160,11 +165,13 @@ export interface GetQuery {
  * means the end of the map.
  */
 export interface ScanQuery {
+  /** See {@link GetQuery.level}. */
+  readonly level?: Level
   readonly map: string
   readonly from: string
   readonly until: string
   readonly reverse: boolean
-  /** The maximum number of entries in a page. The state machine may return fewer, but at least one if there is any. */
+  /** The maximum number of entries in a page. The state machine may return fewer, also none where many have expired. */
   readonly limit: number
   /** The maximum size of the keys and values in a page. Only a single entry may exceed it. */
   readonly byteLimit: number
@@ -198,6 +205,7 @@ export function encodeGet(writer: ByteWriter, query: GetQuery): void {
   writer.u8(QUERY.get)
   writer.text(query.map)
   writer.text(query.key)
+  writeTtlFlag(writer, query.level)
 }
 
 export function encodeScan(writer: ByteWriter, query: ScanQuery): void {
@@ -208,6 +216,20 @@ export function encodeScan(writer: ByteWriter, query: ScanQuery): void {
   writer.u8(query.reverse ? 1 : 0)
   writer.u32(query.limit)
   writer.u32(query.byteLimit)
+  writeTtlFlag(writer, query.level)
+}
+
+/** The last byte of a `get` or `scan` that asks for remaining times. Older clients and nodes do not know it. */
+const WITH_TTL = 0x74
+
+function writeTtlFlag(writer: ByteWriter, level: Level = 0): void {
+  if (level >= LOSSLESS_LEVEL) writer.u8(WITH_TTL)
+}
+
+export function readTtlFlag(reader: ByteReader): boolean {
+  const isSet = reader.remaining === 1 && reader.bytes[reader.at] === WITH_TTL
+  if (isSet) reader.at++
+  return isSet
 }
 
 /**
@@ -260,19 +282,23 @@ export type Resolution = 'committed' | 'not-committed' | 'unknown'
 
 export const RESOLUTIONS: readonly Resolution[] = ['unknown', 'committed', 'not-committed']
 
-/** The reply to a `get`: `[status u8, revision u53, value]`. */
+/** The reply to a `get`: `[status u8, revision u53, value]`. With `expiring`, `[ttl u53]` precedes the value. */
 export interface GetReply {
   readonly status: Status
   /** With `ok` the revision of the value, with `absent` that of the shard, otherwise 0. */
   readonly revision: number
   /** The value, as a view into the reply; empty unless the status is `ok`. */
   readonly value: Uint8Array
+  /** The remaining time in milliseconds, if the key expires. */
+  readonly ttl?: number
 }
 
 export function decodeGetReply(reply: Uint8Array): GetReply {
   const reader = new ByteReader(reply)
   const status = decodeStatus(reader)
-  return { status, revision: reader.u53(), value: reader.raw(reader.remaining) }
+  const revision = reader.u53()
+  if (status !== 'expiring') return { status, revision, value: reader.raw(reader.remaining) }
+  return { status: 'ok', revision, ttl: reader.u53(), value: reader.raw(reader.remaining) }
 }
 
 export interface PageEntry {
@@ -280,9 +306,14 @@ export interface PageEntry {
   /** The value, as a view into the reply. */
   readonly value: Uint8Array
   readonly revision: number
+  /** The remaining time in milliseconds; 0 or undefined if the key does not expire. */
+  readonly ttl?: number | undefined
 }
 
-/** The reply to a `scan`: `[status u8, revision u53, more u8, next text, count u32]`, then `[key, revision, value]`. */
+/**
+ * The reply to a `scan`: `[status u8, revision u53, more u8, next text, count u32]`, then `[key, revision, value]`. With
+ * `expiring`, `[ttl u53]` follows each value.
+ */
 export interface Page {
   readonly status: Status
   /** The revision of the shard when the page was read. */
@@ -299,14 +330,15 @@ export function decodePage(reply: Uint8Array): Page {
   const reader = new ByteReader(reply)
   const status = decodeStatus(reader)
   const revision = reader.u53()
-  if (status !== 'ok') return { status, revision, entries: [], next: undefined }
+  if (status !== 'ok' && status !== 'expiring') return { status, revision, entries: [], next: undefined }
   const more = reader.u8() === 1
   const next = reader.text()
   const entries: PageEntry[] = []
   for (let left = reader.u32(); left > 0; left--) {
-    entries.push({ key: reader.text(), revision: reader.u53(), value: reader.blob() })
+    const entry = { key: reader.text(), revision: reader.u53(), value: reader.blob() }
+    entries.push(status === 'ok' ? entry : Object.assign(entry, { ttl: reader.u53() }))
   }
-  return { status, revision, entries, next: more ? next : undefined }
+  return { status: 'ok', revision, entries, next: more ? next : undefined }
 }
 
 /** The reply to `maps`: `[status u8, revision u53, count u32]`, then `[name text, keys u53]`. */
@@ -336,6 +368,8 @@ export interface Outcome {
   status: number
   /** The revision of the reply; see {@link CommandReply.revision}. */
   revision: number
+  /** The bytes that follow the number in the replies of some commands: see `KEY_COMMAND`. */
+  extra?: Uint8Array | undefined
 }
 
 /** The size of the fields with which every command begins: `[kind u8, session u53, sequence u53, acknowledged u53]`. */

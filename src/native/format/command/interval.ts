@@ -6,7 +6,9 @@
 import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
 import { type KeyInterval, readInterval, writeInterval } from '../../../base/key/key-interval.ts'
+import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import { anonymousCommand } from './command.ts'
+import { type End, NO_END } from './key.ts'
 
 /**
  * The kinds of commands. All of them need level 3.
@@ -152,18 +154,33 @@ export function sealedCommand(kind: number, handover: number): Uint8Array {
   return anonymousCommand(kind, (writer) => writer.u53(handover))
 }
 
+/** A record of the command `load`, and of a range shard's copy for a backup. */
+export interface CopiedRecord {
+  readonly map: string
+  readonly key: Uint8Array
+  /** 0 for a key that is absent. */
+  readonly revision: number
+  readonly value: Uint8Array
+  readonly end: End
+}
+
 /**
- * Writes a record of `load`: `[map text, key blob, revision u53, value blob]`.
- *
- * @param revision 0 for a key that is absent
+ * Writes `[map text, key blob, revision u53, value blob]`. If the key expires, an empty text and `[end u53]` come first.
  */
-export function writeRecord(
-  writer: ByteWriter,
-  { map, key }: { readonly map: string; readonly key: Uint8Array },
-  { revision, value }: { readonly revision: number; readonly value: Uint8Array },
-): void {
+export function writeRecord(writer: ByteWriter, { map, key, revision, value, end }: CopiedRecord): void {
+  if (end !== NO_END || map === '') {
+    writer.text('')
+    writer.u53(end)
+  }
   writer.text(map)
   writer.blob(key)
   writer.u53(revision)
   writer.blob(value)
+}
+
+export function readRecord(reader: ByteReader): CopiedRecord {
+  const first = reader.text(KEY_LIMIT_BYTES)
+  const end = first === '' ? reader.u53() : NO_END
+  const map = first === '' ? reader.text(KEY_LIMIT_BYTES) : first
+  return { map, key: reader.blob(KEY_LIMIT_BYTES), revision: reader.u53(), value: reader.blob(VALUE_LIMIT_BYTES), end }
 }

@@ -42,7 +42,8 @@ export class Shadow {
       )
       this.#follow(entry, replies)
     }
-    machine.query = (question) => this.#attempt(`to answer query ${question[0]}`, () => query(question))
+    machine.query = (question, _answer, now) =>
+      this.#attempt(`to answer query ${question[0]}`, () => query(question, undefined, now))
     machine.beginRestore = (isImage) => {
       this.#twin = undefined
       return beginRestore(isImage)

@@ -239,7 +239,7 @@ function* ownedRecords(
       const point = pointOf(map, DECODER.decode(key))
       const interval = owned[indexOfPoint(owned, point)]
       if (interval !== undefined && includesPoint(interval, point))
-        writeRecord(part, { map, key }, { revision: record.revision, value: bytesIn(record.value) })
+        writeRecord(part, { map, key, revision: record.revision, value: bytesIn(record.value), end: record.end })
     }
   })
   for (const frame of frozen.chunks()) {

@@ -4,8 +4,8 @@ import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
-import { nameShard } from '../../../format/command/batch.ts'
-import { COMMAND, STATUS } from '../../../format/command/command.ts'
+import { type LeaderMicros, nameShard } from '../../../format/command/batch.ts'
+import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -60,6 +60,8 @@ export interface ShardPorts extends TimePorts {
  * could not reuse its buffer, and they would leave the log's cache before the followers execute them.
  */
 const ENTRY_BYTES = 64 * 1024
+/** A command that does nothing. Its entry brings the time into the log. */
+const TICK: Uint8Array = anonymousCommand(COMMAND.refuse, () => {})
 
 export class ShardReplica {
   /** The shard's number. */
@@ -82,6 +84,11 @@ export class ShardReplica {
   #isResting = false
   /** The batch that was proposed because something is due: its number, and its index in the log once known. */
   #due: { readonly number: number; index: LogIndex } | undefined
+  /** The time by which reads hide expired keys. After a restart, only the wall clock knows how much has passed. */
+  readonly #now = (): LeaderMicros => {
+    if (this.isActive) return this.time.next()
+    return Math.max(this.time.now(), this.time.isStale ? Math.floor(this.#ports.clock.wallTime() * 1000) : 0)
+  }
 
   constructor(machine: Machine, ports: ShardPorts) {
     this.shard = ports.shards.shard
@@ -184,7 +191,7 @@ export class ShardReplica {
     const writer = new ByteWriter()
     writer.f64(age)
     try {
-      writer.raw(this.machine.query(query, source.scratch))
+      writer.raw(this.machine.query(query, source.scratch, this.#now))
       source.reply(id, REPLY.answered, writer.take())
     } catch (error) {
       refuseFailed(source, id, error)
@@ -203,7 +210,8 @@ export class ShardReplica {
     return lost !== undefined
   }
 
-  #answer({ source, id, operation, bytes }: Read): void {
+  #answer(read: Read): void {
+    const { source, id, operation, bytes } = read
     const { machine } = this
     if (machine.isClosed) {
       source.reply(id, REPLY.refused, CLOSED_SHARD)
@@ -218,10 +226,23 @@ export class ShardReplica {
       return
     }
     this.traffic?.query(bytes)
-    const answer = machine.query(bytes, source.scratch)
+    const answer = machine.query(bytes, source.scratch, this.#now)
+    if (machine.isAheadOfLog) {
+      this.#answerAfterTick(read)
+      return
+    }
     const lost = answer[0] === STATUS.absent ? machine.lostPiece(bytes) : undefined
     if (lost === undefined) source.reply(id, REPLY.answered, answer)
     else this.#pieceRepair.repair(lost, bytes, () => source.reply(id, REPLY.answered, machine.query(bytes)))
+  }
+
+  /** Answers a read at the time of the next entry, so that no later leader shows a key that this read has hidden. */
+  #answerAfterTick({ source, id, bytes }: Read): void {
+    const reply = (_id: number, status: number): void => {
+      if (status === REPLY.answered) source.reply(id, status, this.machine.query(bytes))
+      else source.reply(id, REPLY.notLeader, leaderHint(undefined))
+    }
+    this.add({ reply }, id, TICK)
   }
 
   /** Measures the write that this connection has just sent, for a trace. */

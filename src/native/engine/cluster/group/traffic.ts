@@ -6,6 +6,7 @@ import { isTroupeError } from '../../../../base/error.ts'
 import { comparePoints, type KeyPoint, pointOf } from '../../../../base/key/key-interval.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { COMMAND, QUERY, readCondition } from '../../../format/command/command.ts'
+import { isKeyed } from '../../../format/command/key.ts'
 import { forEachBody } from '../../../format/command/transaction.ts'
 
 const SAMPLED_KEYS = 128
@@ -26,7 +27,7 @@ export class Traffic {
   /** Counts each change as a call, because a driver sends the `set`s of a busy key as one transaction. */
   command(bytes: Uint8Array): void {
     forEachBody(bytes, (kind, at) => {
-      if (kind === COMMAND.set || kind === COMMAND.delete || kind === COMMAND.splice) this.#note(bytes, at, true)
+      if (kind !== undefined && kind !== COMMAND.expect && isKeyed(kind)) this.#note(bytes, at, true)
     })
   }
 

@@ -3,7 +3,7 @@
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { intervalOf } from '../../../../base/key/key-interval.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { encodeChangeTrace, type Selection } from '../../../format/command/change.ts'
+import { encodeChangeTrace, type Selection, withoutMarks } from '../../../format/command/change.ts'
 import { REPLY, type WatchEvent, type WatchRequest, writeWatchEvent } from '../../../format/wire/request.ts'
 import type { TracedKey } from '../../../format/wire/trace.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
@@ -262,7 +262,8 @@ export class Watches {
   #send(watch: Watch, type: WatchEvent['type']): void {
     const { source, id, pending } = watch
     if (!watch.isBehind && pending.length === 0) watch.through = Math.max(watch.through, this.#through)
-    const changes = pending.length > 1 ? joined(pending) : (pending[0] ?? NO_BYTES)
+    const marked = pending.length > 1 ? joined(pending) : (pending[0] ?? NO_BYTES)
+    const changes = watch.readsTraces ? marked : withoutMarks(marked)
     const event = eventOf({ type, through: watch.through, changes })
     watch.pending.length = 0
     watch.pendingBytes = 0

@@ -9,7 +9,7 @@ import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 
 /** A change to add. `ChangeLog.add` copies what it needs, so the object can be reused. */
 export interface NewChange extends Span {
-  /** `COMMAND.set` or `COMMAND.delete`. */
+  /** See `encodeChange`. */
   kind: number
   map: string
 }

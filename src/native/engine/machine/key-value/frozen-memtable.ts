@@ -3,9 +3,11 @@
 import { assert } from '../../../../base/assert.ts'
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
+import { type End, NO_END } from '../../../format/command/key.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
+import type { RecordEnds } from '../../records/record-ends.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 
@@ -13,11 +15,12 @@ import type { ValueArena } from '../../records/value-arena.ts'
 const BUFFER_BYTES = 1024
 
 /** Stands for a record that did not exist in a generation. It has no memory of its own. */
-const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT }
+const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT, end: NO_END }
 
 /** The parts of a memtable that its frozen generations share. */
 export interface MemtableContent {
   readonly records: RecordStore
+  readonly ends: RecordEnds
   readonly table: KeyTable
   readonly index: KeyIndex
   readonly values: ValueArena
@@ -29,6 +32,7 @@ export interface FrozenRecord {
   readonly key: Span
   readonly value: Span
   revision: number
+  end: End
 }
 
 /**
@@ -40,6 +44,8 @@ export interface FrozenRecord {
 export class FrozenMemtable {
   readonly revision: number
   readonly content: MemtableContent
+  /** Whether any key of the generation has an end. */
+  readonly expires: boolean
   readonly #generations: FrozenMemtable[]
   readonly #released: () => void
   readonly #before: RecordMap<Version> = new RecordMap()
@@ -50,6 +56,7 @@ export class FrozenMemtable {
     this.revision = revision
     this.#generations = generations
     this.content = content
+    this.expires = content.ends.size > 0
     this.#released = released
   }
 
@@ -75,7 +82,7 @@ export class FrozenMemtable {
    */
   cursor(): () => FrozenRecord | undefined {
     const { index, prefetch } = this.content
-    const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0 }
+    const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0, end: NO_END }
     const buffer = new Uint8Array(BUFFER_BYTES)
     let position = index.seek(found.key)
     let { version } = index
@@ -128,7 +135,7 @@ export class FrozenMemtable {
   /** Reads a record into `found`. Returns false if the record was absent in this generation. */
   #read(record: RecordNumber, found: FrozenRecord, buffer: Uint8Array): boolean {
     const { values } = this.content
-    const { revision, address, keyLength, valueLength } = this.versionOf(record)
+    const { revision, address, keyLength, valueLength, end } = this.versionOf(record)
     if (valueLength === ABSENT || revision > this.revision) return false
     const { key, value } = found
     key.bytes = values.pass(address, buffer)
@@ -138,6 +145,7 @@ export class FrozenMemtable {
     value.start = key.end
     value.end = key.end + valueLength
     found.revision = revision
+    found.end = end
     return true
   }
 
@@ -147,12 +155,13 @@ export class FrozenMemtable {
       const version = this.#generations[at]?.versionBefore(record)
       if (version !== undefined) return version
     }
-    const { records } = this.content
+    const { records, ends } = this.content
     return {
       revision: records.revision(record),
       address: records.address(record),
       keyLength: records.keyLength(record),
       valueLength: records.valueLength(record),
+      end: ends.of(record),
     }
   }
 

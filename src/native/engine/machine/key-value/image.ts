@@ -5,13 +5,14 @@
 
 import { assert } from '../../../../base/assert.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { NO_END } from '../../../format/command/key.ts'
 import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/cold-slabs.ts'
 import type { KeepBlock } from '../../records/cold-store.ts'
 import { ABSENT, packRecord, RECORD_WORDS } from '../../records/record-store.ts'
 import type { FrozenMemtable, MemtableContent } from './frozen-memtable.ts'
 
 /** The kinds of parts, in their order. Change `IMAGE_LAYOUT` with any of them, or with the memory that they describe. */
-const PART = { records: 1, slab: 2, hashes: 3, leaf: 4, end: 5 } as const
+const PART = { records: 1, slab: 2, hashes: 3, leaf: 4, expiry: 6, end: 5 } as const
 const RECORDS_OF_PART = 2048
 const NO_BLOCK = -1
 const WORD_BYTES: number = Int32Array.BYTES_PER_ELEMENT
@@ -74,6 +75,10 @@ export class ImageWriter {
       this.#writeWords(count)
       yield
     }
+    for (let from = 0; this.#frozen.expires && from < this.#count; from += RECORDS_OF_PART) {
+      this.#writeEnds(from, Math.min(from + RECORDS_OF_PART, this.#count))
+      yield
+    }
     writer.u8(PART.end)
     writer.u53(this.#totals.size)
     writer.u53(this.#totals.bytes)
@@ -93,6 +98,16 @@ export class ImageWriter {
     }
     this.#writer.u8(PART.records)
     this.#writeWords((until - from) * RECORD_WORDS)
+  }
+
+  #writeEnds(from: number, until: number): void {
+    this.#writer.u8(PART.expiry)
+    for (let record = from; record < until; record++) {
+      const end = hasBit(this.#present, record) ? this.#frozen.versionOf(record).end : NO_END
+      if (end === NO_END) continue
+      this.#writer.u32(record)
+      this.#writer.u53(end)
+    }
   }
 
   /**
@@ -140,13 +155,14 @@ export class ImageReader {
 
   /** Loads the next part. Returns the totals of the table after the last one. */
   load(reader: ByteReader): Totals | undefined {
-    const { records, values, table, index } = this.#content
+    const { records, values, table, index, ends } = this.#content
     const kind = reader.u8()
     if (kind === PART.records) records.load(this.#readWords(reader))
     else if (kind === PART.slab) values.load(readSlab(reader))
     else if (kind === PART.hashes) table.load(reader.u8(), this.#readWords(reader))
     else if (kind === PART.leaf)
       index.load({ low: reader.blob().slice(), skip: reader.u32(), words: this.#readWords(reader) })
+    else if (kind === PART.expiry) while (reader.remaining > 0) ends.set(reader.u32(), reader.u53())
     else if (kind === PART.end) return this.#finish({ size: reader.u53(), bytes: reader.u53() })
     else throw malformed(`an image has a part of unknown kind ${kind}`)
     return undefined

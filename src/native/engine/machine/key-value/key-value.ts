@@ -3,12 +3,22 @@
 import { assert } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import { readIntervals } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { COMMAND, expectEnd, type Outcome, readCondition, STATUS } from '../../../format/command/command.ts'
+import {
+  COMMAND,
+  expectEnd,
+  type Outcome,
+  readCondition,
+  readTtlFlag,
+  STATUS,
+} from '../../../format/command/command.ts'
+import type { CopiedRecord } from '../../../format/command/interval.ts'
+import { type End, hasLifetime, KEY_COMMAND, NO_END, ttlAt, writeUsage } from '../../../format/command/key.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
@@ -16,7 +26,9 @@ import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
+import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
+import { answerScan, MOST_PAGE_ENTRIES, usageOf } from './scan.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -27,12 +39,18 @@ const ANNOUNCED_KEYS = 1000
  * time is ignored.
  */
 const LATEST_MICROS: LeaderMicros = 2 ** 53 - 2 ** 42
+/** Expired keys are removed in steps of this length, so that an idle shard needs few entries for them. */
+const EXPIRY_STEP: LeaderMicros = 20_000
+/** Of how many caches a shard notes the reads from their first key on. Others begin with their next `usage` query. */
+const MOST_CACHES = 1024
 
 /** A map by its name. It has a table only while it has a key, except for the map that was emptied last. */
 interface NamedMap {
   readonly name: string
   readonly encoded: Span
   table: Memtable | undefined
+  /** The map's place among those with keys that expire. Its priority is the first end. */
+  ending: HeapEntry<NamedMap> | undefined
 }
 
 /** The maps of a shard. Invariant: `revision` is that of the newest change, and higher than all others. */
@@ -50,12 +68,22 @@ export class KeyValue {
   keyChanged: (map: string, key: string) => void = () => {}
   /** Called instead of `keyChanged` when a map was cleared. */
   mapCleared: (map: string) => void = () => {}
+  /** Tells whether the shard must keep its expired keys for now: see `IntervalTable.isMoving`. */
+  isMoving: () => boolean = () => false
+  /** The latest end of a key that the last query has hidden; {@link NO_END} if it has hidden none. */
+  hiddenEnd: End = NO_END
+  /** The time of the present query, and the clock that has not been read for it yet. */
+  #queryTime: LeaderMicros = 0
+  #queryClock: (() => LeaderMicros) | undefined = undefined
+  readonly #ending = new Heap<NamedMap>()
+  /** The maps whose `usage` somebody has asked for. */
+  readonly #caches = new Set<string>()
   #revision = 0
   #isChecked = false
   /** The map that was emptied last. It keeps its table, so that filling it again does not allocate. */
   #emptied: NamedMap | undefined
   /** The map of the previous command, which is often that of the next one too. */
-  #last: NamedMap = { name: '', encoded: spanOf(NO_BYTES), table: undefined }
+  #last: NamedMap = { name: '', encoded: spanOf(NO_BYTES), table: undefined, ending: undefined }
   // The key of the present command. One object is reused, to avoid allocations.
   readonly #key: Key = emptyKey()
   readonly #value: Span = spanOf(NO_BYTES)
@@ -87,6 +115,17 @@ export class KeyValue {
     let bytes = 0
     for (const { table } of this.#maps.values()) bytes += table?.coldBytes ?? 0
     return bytes
+  }
+
+  /** Whether any key has an end. */
+  get expires(): boolean {
+    return this.#ending.size > 0
+  }
+
+  /** When the next expired keys are to be removed; Infinity for never. */
+  get dueAt(): LeaderMicros {
+    if (this.#ending.size === 0 || this.isMoving()) return Number.POSITIVE_INFINITY
+    return Math.ceil(this.#ending.lowest / EXPIRY_STEP) * EXPIRY_STEP
   }
 
   get hasKeys(): boolean {
@@ -128,8 +167,9 @@ export class KeyValue {
     const demanded = this.#condition(reader)
     const map = this.#readMap(reader)
     const start = reader.at
-    this.#readKeyAndValue(reader, end)
-    const present = demanded < 0 ? demanded : revisionIn(map, this.#key)
+    this.#readKeyAndValue(reader)
+    expectEnd(reader, end)
+    const present = demanded < 0 ? demanded : revisionIn(map, this.#key, time)
     if (present !== demanded) {
       outcome.status = STATUS.conflict
       outcome.revision = present
@@ -139,6 +179,7 @@ export class KeyValue {
     outcome.revision = this.revise(time)
     if (demanded < 0) this.#tableOf(map).setLazily(this.#key, this.#value, outcome.revision)
     else this.#tableOf(map).set(this.#key, this.#value, outcome.revision)
+    if (map.ending !== undefined) this.#review(map)
     this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end })
   }
 
@@ -148,7 +189,7 @@ export class KeyValue {
     const start = reader.at
     readKey(reader, this.#key, this.#hash)
     expectEnd(reader, end)
-    const present = revisionIn(map, this.#key)
+    const present = revisionIn(map, this.#key, time)
     if (present === 0 || (demanded >= 0 && present !== demanded)) {
       const isConflict = demanded >= 0 && present !== demanded
       outcome.status = isConflict ? STATUS.conflict : STATUS.absent
@@ -159,8 +200,65 @@ export class KeyValue {
     outcome.revision = this.revise(time)
     const table = this.#tableOf(map)
     table.delete(table.find(this.#key), outcome.revision)
-    if (table.size === 0) this.#dropEmpty(map)
+    this.#review(map)
     this.#note(COMMAND.delete, map.name, { bytes: reader.bytes, start, end })
+  }
+
+  /**
+   * Executes a command that has the body of a `put`.
+   *
+   * @param isTrial whether to find only the outcome, and to change nothing
+   */
+  operate({ kind, reader, end, time, outcome }: Task, isTrial = false): void {
+    const demanded = this.#condition(reader)
+    const map = this.#readMap(reader)
+    const start = reader.at
+    this.#readKeyAndValue(reader)
+    const given = { bytes: reader.bytes, start, end: reader.at }
+    const lifetime = reader.u53()
+    expectEnd(reader, end)
+    const key = this.#access(map, { given, time, isTrial })
+    if (demanded < 0 || demanded === key.revision) operate({ kind, value: this.#value, lifetime, time, outcome }, key)
+    else {
+      outcome.status = STATUS.conflict
+      outcome.revision = key.revision
+    }
+  }
+
+  /** Executes an `evict`. */
+  dropKeys({ reader, end, time, outcome }: Task): void {
+    const map = this.#readMap(reader)
+    const keys: (readonly [Uint8Array, number])[] = []
+    while (reader.at < end) keys.push([reader.blob(KEY_LIMIT_BYTES), reader.u53()])
+    expectEnd(reader, end)
+    outcome.status = STATUS.ok
+    outcome.revision = 0
+    for (const [key, revision] of this.isMoving() ? [] : keys) {
+      const record = map.table?.find(keyOf(key, this.#hash)) ?? NONE
+      if (record === NONE || map.table?.revisionOf(record) !== revision) continue
+      this.#remove(map, record, KEY_COMMAND.evict, time)
+      outcome.revision++
+    }
+  }
+
+  /** Removes up to `limit` keys that have expired, the same on all replicas. */
+  removeExpired(time: LeaderMicros, limit: number): void {
+    if (time < this.dueAt) return
+    // The heap orders maps with equal ends by chance. So all maps that are due leave it, and are sorted.
+    const due: NamedMap[] = []
+    for (let map = this.#ending.peek(); map !== undefined && this.#ending.lowest <= time; map = this.#ending.peek()) {
+      this.#ending.take()
+      map.ending = undefined
+      due.push(map)
+    }
+    let left = limit
+    for (const map of due.sort((a, b) => firstEndOf(a) - firstEndOf(b) || compareKeys(a.name, b.name))) {
+      for (; left > 0 && map.table?.expires === true && firstEndOf(map) <= time; left--)
+        this.#remove(map, map.table.firstToEnd, KEY_COMMAND.evict, time)
+      // The rows of a large table would stay in memory.
+      if (map.table?.size === 0) this.#drop(map)
+      else this.#review(map)
+    }
   }
 
   /**
@@ -190,8 +288,8 @@ export class KeyValue {
     const start = reader.at
     readKey(reader, this.#key, this.#hash)
     const hunks = reader.at
-    const former = valueIn(map, this.#key)
-    const present = revisionIn(map, this.#key)
+    const former = valueIn(map, this.#key, time)
+    const present = revisionIn(map, this.#key, time)
     if (present !== demanded) {
       outcome.status = this.#isChecked ? STATUS.ok : STATUS.conflict
       outcome.revision = present
@@ -208,23 +306,31 @@ export class KeyValue {
     outcome.revision = this.revise(time)
     const { bytes } = written
     this.#tableOf(map).set(this.#key, { bytes, start: bytes.length - length, end: bytes.length }, outcome.revision)
+    this.#review(map)
     this.#note(COMMAND.set, map.name, spanOf(bytes))
   }
 
-  check({ kind, reader, end, outcome }: Task): void {
+  check(task: Task): void {
+    if (hasLifetime(task.kind)) this.operate(task, true)
+    else this.#checkPlain(task)
+  }
+
+  #checkPlain({ kind, reader, end, time, outcome }: Task): void {
     const demanded = readCondition(reader)
     const map = this.#readMap(reader)
-    if (kind === COMMAND.set) this.#readKeyAndValue(reader, end)
+    if (kind === COMMAND.set) this.#readKeyAndValue(reader)
     else readKey(reader, this.#key, this.#hash)
-    const present = demanded < 0 ? demanded : revisionIn(map, this.#key)
+    const present = demanded < 0 ? demanded : revisionIn(map, this.#key, time)
     if (kind !== COMMAND.splice) expectEnd(reader, end)
-    else if (present === demanded) splicedLength(valueIn(map, this.#key).length, reader, end)
+    else if (present === demanded) splicedLength(valueIn(map, this.#key, time).length, reader, end)
     outcome.status = present === demanded ? STATUS.ok : STATUS.conflict
     outcome.revision = present === demanded ? 0 : present
   }
 
   /** Executes a part of a transaction that has passed `check`, ignoring its condition. */
-  apply({ kind, reader, end, time, outcome }: Task): void {
+  apply(task: Task): void {
+    const { kind, reader, end, time, outcome } = task
+    outcome.extra = undefined
     if (kind === COMMAND.expect) {
       outcome.status = STATUS.ok
       outcome.revision = this.#revision
@@ -233,6 +339,7 @@ export class KeyValue {
     this.#isChecked = true
     if (kind === COMMAND.set) this.set(reader, end, time, outcome)
     else if (kind === COMMAND.splice) this.splice(reader, end, time, outcome)
+    else if (hasLifetime(kind)) this.operate(task)
     else this.delete(reader, end, time, outcome)
     this.#isChecked = false
   }
@@ -248,12 +355,7 @@ export class KeyValue {
     const table = named?.table
     const record = table?.find(keyOf(ENCODER.encode(key), this.#hash)) ?? NONE
     if (named === undefined || table === undefined || record === NONE || table.revisionOf(record) > since) return
-    const revision = this.revise(time)
-    table.delete(record, revision)
-    if (table.size === 0) this.#dropEmpty(named)
-    const encoded = new ByteWriter(key.length + 8)
-    encoded.text(key)
-    this.#note(COMMAND.delete, map, spanOf(encoded.copy()))
+    this.#remove(named, record, COMMAND.delete, time)
   }
 
   announce({ map, key, value }: Announcement): void {
@@ -269,20 +371,52 @@ export class KeyValue {
     return this.#revision
   }
 
+  /**
+   * Call this before each query.
+   *
+   * @param time that of the newest entry
+   * @param now tells the present time. It is read only for a map that needs it.
+   */
+  beginQuery(time: LeaderMicros, now: (() => LeaderMicros) | undefined): void {
+    this.hiddenEnd = NO_END
+    this.#queryTime = time
+    this.#queryClock = now
+  }
+
   /** Answers a `get` query. Returns false if its body is malformed. */
   get(reader: ByteReader, reply: ByteWriter): boolean {
     const { table } = this.#readMap(reader)
     readKey(reader, this.#key, this.#hash)
+    const wantsTtl = readTtlFlag(reader)
     if (reader.remaining > 0) return false
     const record = table?.read(this.#key, this.#value) ?? NONE
-    if (table === undefined || record === NONE) {
+    const ttl = table === undefined || record === NONE ? undefined : this.#ttlOf(table, record)
+    if (table === undefined || ttl === undefined) {
       reply.u8(STATUS.absent)
       reply.u53(this.#revision)
       return true
     }
-    reply.u8(STATUS.ok)
+    if (table.notesUses) table.use(record, this.#now())
+    const hasTtl = ttl > 0 && wantsTtl
+    reply.u8(hasTtl ? STATUS.expiring : STATUS.ok)
     reply.u53(table.revisionOf(record))
+    if (hasTtl) reply.u53(ttl)
     reply.rawSpan(this.#value)
+    return true
+  }
+
+  /** Answers a `usage` query. Returns false if its body is malformed. A shard whose keys move counts none. */
+  usage(reader: ByteReader, reply: ByteWriter): boolean {
+    const { name, table } = this.#readMap(reader)
+    const limit = reader.u32()
+    if (reader.remaining > 0) return false
+    if (this.#caches.size < MOST_CACHES) this.#caches.add(name)
+    reply.u8(STATUS.ok)
+    reply.u53(this.#revision)
+    writeUsage(
+      reply,
+      table === undefined || this.isMoving() ? { keys: 0, bytes: 0, oldest: [] } : usageOf(table, limit, this.#now()),
+    )
     return true
   }
 
@@ -296,7 +430,8 @@ export class KeyValue {
   /** Answers a `scan` query. Returns false if its body is malformed. */
   scan(reader: ByteReader, reply: ByteWriter): boolean {
     const { table = new Memtable(this.#hash) } = this.#readMap(reader)
-    return answerScan({ table, revision: this.#revision, cold: this.#cold }, reader, reply)
+    const ttlOf = (record: RecordNumber): number | undefined => this.#ttlOf(table, record)
+    return answerScan({ table, revision: this.#revision, cold: this.#cold, ttlOf }, reader, reply)
   }
 
   /** See `ColdStore.overdueMs`. */
@@ -344,6 +479,7 @@ export class KeyValue {
   append(map: string, records: readonly LoadedRecord[]): void {
     if (map !== this.#last.name) this.#last = this.#named(map)
     this.#tableOf(this.#last).append(records)
+    this.#review(this.#last)
   }
 
   /** Loads a frame of an image. These come before all records; see `native/engine/machine/shard/shard.ts`. */
@@ -353,15 +489,16 @@ export class KeyValue {
     if (this.#maps.size === 0) this.#hash = new KeyHash(secret)
     const table = this.#tableOf(map)
     // Only `#emptied` may have an empty table.
-    if (table.loadImage(frame) && table.size === 0) this.#drop(map)
+    if (!table.loadImage(frame)) return
+    if (table.size === 0) this.#drop(map)
+    else this.#review(map)
   }
 
-  load(map: string, key: Span, revision: number, value: Uint8Array): void {
+  load({ map, key, revision, value, end }: CopiedRecord): void {
     assert(revision <= this.#revision, 'no record is newer than its shard')
     if (map !== this.#last.name) this.#last = this.#named(map)
-    // A spread would give each key a shape of its own on Node 20, which makes loading half as fast.
-    const hashed = { bytes: key.bytes, start: key.start, end: key.end, hash: this.#hash.of(key) }
-    this.#tableOf(this.#last).set(hashed, spanOf(value), revision)
+    this.#tableOf(this.#last).set(keyOf(key, this.#hash), spanOf(value), revision, end)
+    this.#review(this.#last)
   }
 
   /** Deletes up to `limit` keys of a range, which no watch sees. Returns how many there were. */
@@ -373,8 +510,67 @@ export class KeyValue {
     if (named === undefined || table === undefined || records.length === 0) return 0
     const revision = this.revise(time)
     for (const record of records) table.delete(record, revision)
-    if (table.size === 0) this.#dropEmpty(named)
+    this.#review(named)
     return records.length
+  }
+
+  /** Returns the means to read and change the key that was read last. */
+  #access(map: NamedMap, { given, time, isTrial }: Accessing): KeyAccess {
+    const record = findIn(map, this.#key, time)
+    const table = record === NONE ? undefined : map.table
+    const write = (end: End, value?: Uint8Array): number => {
+      if (isTrial) return 0
+      const change = value === undefined ? given : changeOf(given, this.#key, value)
+      const stored = value === undefined ? this.#value : { ...change, start: change.end - value.length }
+      this.#tableOf(map).set(this.#key, stored, this.revise(time), end)
+      this.#review(map)
+      this.#note(COMMAND.set, map.name, change)
+      return this.#revision
+    }
+    const remove = (): number => {
+      if (table !== undefined && !isTrial) this.#remove(map, record, COMMAND.delete, time)
+      return this.#revision
+    }
+    const read = (): Uint8Array | undefined => table?.valueOf(record)
+    return { revision: table?.revisionOf(record) ?? 0, end: table?.endOf(record), read, write, delete: remove }
+  }
+
+  /** Deletes a record, and tells the watches. */
+  #remove(map: NamedMap, record: RecordNumber, kind: number, time: LeaderMicros): void {
+    const table = this.#tableOf(map)
+    const key = table.keyOf(record)
+    const encoded = new ByteWriter(key.length + 4)
+    encoded.blob(key)
+    table.delete(record, this.revise(time))
+    this.#review(map)
+    this.#note(kind, map.name, spanOf(encoded.bytes))
+  }
+
+  /** Notes the first end of a map that has changed, and whether the map is empty now. */
+  #review(map: NamedMap): void {
+    const end = firstEndOf(map)
+    const { ending } = map
+    if (end === NO_END) {
+      if (ending !== undefined) this.#ending.remove(ending)
+      map.ending = undefined
+      if (map.table?.size === 0) this.#dropEmpty(map)
+    } else if (ending === undefined) map.ending = this.#ending.add(map, end)
+    else if (ending.priority !== end) this.#ending.update(ending, end)
+  }
+
+  /** Returns the remaining time of a record for a query: 0 if it has no end, and undefined if it has expired. */
+  #ttlOf(table: Memtable, record: RecordNumber): number | undefined {
+    const end = table.endOf(record)
+    if (end === NO_END) return 0
+    if (end > this.#now()) return ttlAt(end, this.#queryTime)
+    this.hiddenEnd = Math.max(this.hiddenEnd, end)
+    return undefined
+  }
+
+  #now(): LeaderMicros {
+    this.#queryTime = Math.max(this.#queryTime, this.#queryClock?.() ?? 0)
+    this.#queryClock = undefined
+    return this.#queryTime
   }
 
   #condition(reader: ByteReader): number {
@@ -393,12 +589,13 @@ export class KeyValue {
   }
 
   #named(name: string): NamedMap {
-    return this.#maps.get(name) ?? { name, encoded: spanOf(ENCODER.encode(name)), table: undefined }
+    return this.#maps.get(name) ?? { name, encoded: spanOf(ENCODER.encode(name)), table: undefined, ending: undefined }
   }
 
   #tableOf(map: NamedMap): Memtable {
     if (map.table !== undefined) return map.table
     map.table = new Memtable(this.#hash, (key) => this.keyChanged(map.name, DECODER.decode(key)), this.#cold)
+    if (this.#caches.has(map.name)) map.table.uses()
     this.#maps.set(map.name, map)
     this.#sorted?.add(map.name)
     return map.table
@@ -414,6 +611,7 @@ export class KeyValue {
   #drop(map: NamedMap): void {
     map.table?.discard()
     map.table = undefined
+    this.#review(map)
     this.#maps.delete(map.name)
     this.#sorted?.delete(map.name)
   }
@@ -429,13 +627,12 @@ export class KeyValue {
     })
   }
 
-  #readKeyAndValue(reader: ByteReader, end: number): void {
+  #readKeyAndValue(reader: ByteReader): void {
     readKey(reader, this.#key, this.#hash)
     const value = this.#value
     value.bytes = reader.bytes
     value.start = reader.skipBlob(VALUE_LIMIT_BYTES)
     value.end = reader.at
-    expectEnd(reader, end)
   }
 
   #note(kind: number, map: string, { bytes, start, end }: Span): void {
@@ -449,87 +646,40 @@ export class KeyValue {
   }
 }
 
-/** Returns the revision of a key; 0 if the key is absent. */
-function revisionIn({ table }: NamedMap, key: Key): number {
+interface Accessing {
+  /** The key and the value of the command, as a change has them. */
+  readonly given: Span
+  readonly time: LeaderMicros
+  readonly isTrial: boolean
+}
+
+/** Encodes a change with the key of the command and another value. */
+function changeOf({ bytes, start }: Span, key: Key, value: Uint8Array): Span {
+  const change = new ByteWriter(key.end - start + 4 + value.length)
+  change.rawSpan({ bytes, start, end: key.end })
+  change.blob(value)
+  return spanOf(change.bytes)
+}
+
+/** Finds the record of a key; {@link NONE} if the key is absent, or has expired by this time. */
+function findIn({ table }: NamedMap, key: Key, time: LeaderMicros): RecordNumber {
   const record = table?.find(key) ?? NONE
-  return table === undefined || record === NONE ? 0 : table.revisionOf(record)
+  const end = table === undefined || record === NONE ? NO_END : table.endOf(record)
+  return end !== NO_END && end <= time ? NONE : record
+}
+
+/** Returns the revision of a key; 0 if the key is absent. */
+function revisionIn(map: NamedMap, key: Key, time: LeaderMicros): number {
+  const record = findIn(map, key, time)
+  return map.table === undefined || record === NONE ? 0 : map.table.revisionOf(record)
 }
 
 /** Returns the value of a key, as a view that is valid until the next write; empty if the key is absent. */
-function valueIn({ table }: NamedMap, key: Key): Uint8Array {
-  const record = table?.find(key) ?? NONE
-  return table === undefined || record === NONE ? NO_BYTES : table.valueOf(record)
+function valueIn(map: NamedMap, key: Key, time: LeaderMicros): Uint8Array {
+  const record = findIn(map, key, time)
+  return map.table === undefined || record === NONE ? NO_BYTES : map.table.valueOf(record)
 }
 
-const MOST_PAGE_ENTRIES = 10_000
-const MOST_PAGE_BYTES = 1024 * 1024
-
-interface Scanned {
-  readonly table: Memtable
-  /** The revision of the shard. */
-  readonly revision: number
-  /** The page ends early if it waits too long for this store. */
-  readonly cold: ColdStore | undefined
-}
-
-/** The first `count` records are the page. Any further one is left for the next page. */
-interface Page {
-  readonly records: readonly RecordNumber[]
-  readonly count: number
-  readonly isReversed: boolean
-}
-
-/** @param reader the query after the name of its map. Returns false if it is malformed. */
-function answerScan(scanned: Scanned, reader: ByteReader, reply: ByteWriter): boolean {
-  const { table } = scanned
-  const range = { from: readSpan(reader), until: readSpan(reader) }
-  const reverse = reader.u8()
-  const limit = Math.max(1, Math.min(reader.u32(), MOST_PAGE_ENTRIES))
-  const byteLimit = Math.min(reader.u32(), MOST_PAGE_BYTES)
-  if (reader.remaining > 0 || reverse > 1) return false
-  const isReversed = reverse === 1
-  const records: RecordNumber[] = []
-  let [bytes, count] = [0, 0]
-  table.scan(range, isReversed, (record) => {
-    bytes += table.lengthOf(record)
-    records.push(record)
-    if (count >= limit || (bytes > byteLimit && count > 0)) return false
-    count++
-    return true
-  })
-  const start = reply.length
-  const written = writePage(scanned, { records, count, isReversed }, reply)
-  if (written === count) return true
-  // The head of a page names its end, so write the shorter page again. The operating system has its values cached now.
-  reply.length = start
-  writePage({ ...scanned, cold: undefined }, { records, count: written, isReversed }, reply)
-  return true
-}
-
-/** Returns how many records it has written before it had waited too long; at least one if there is any. */
-function writePage(
-  { table, revision, cold }: Scanned,
-  { records, count, isReversed }: Page,
-  reply: ByteWriter,
-): number {
-  const next = count < records.length ? records[isReversed ? count - 1 : count] : undefined
-  reply.u8(STATUS.ok)
-  reply.u53(revision)
-  reply.u8(next === undefined ? 0 : 1)
-  reply.blob(next === undefined ? NO_BYTES : table.keyOf(next))
-  reply.u32(count)
-  const overdueMs = cold?.overdueMs ?? 0
-  let written = 0
-  for (const record of records) {
-    if (written === count || (cold?.overdueMs ?? 0) > overdueMs) break
-    table.writeKey(record, reply)
-    reply.u53(table.revisionOf(record))
-    reply.blob(table.valueOf(record))
-    written++
-  }
-  return written
-}
-
-function readSpan(reader: ByteReader): Span {
-  return { bytes: reader.bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at }
+function firstEndOf({ table }: NamedMap): End {
+  return table?.expires === true ? table.endOf(table.firstToEnd) : NO_END
 }

@@ -2,14 +2,18 @@
 
 import { assert } from '../../../../base/assert.ts'
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
-import { copySpan, isEqualSpan, type Span } from '../../../../base/binary/span.ts'
+import { compareSpans, copySpan, isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type End, NO_END } from '../../../format/command/key.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, Prefetch } from '../../records/prefetch.ts'
+import { RecordEnds } from '../../records/record-ends.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
+import { RecordUses } from '../../records/record-uses.ts'
 import { REGIONS } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable, type MemtableContent, RecordMap } from './frozen-memtable.ts'
@@ -39,6 +43,7 @@ export interface LoadedRecord {
   readonly key: Key
   revision: number
   readonly value: Span
+  end: End
 }
 
 /**
@@ -48,6 +53,7 @@ export interface LoadedRecord {
  * - `records` has the fields of each key, in rows.
  * - `values` has the bytes: for each record its key, directly followed by its value.
  * - `table` finds single keys. `index` serves scans, and changes only when a key is added or removed.
+ * - `ends` has the times at which keys expire. The table itself treats an expired key like any other.
  * - `buffer` has the newest writes of a large table. Each method that finds records executes them first.
  *
  * Values are copied, because a view would keep the whole log entry, and the network's buffer around it, in memory.
@@ -65,6 +71,9 @@ export class Memtable {
   #reported = 0
   readonly #table: KeyTable = new KeyTable((record, key) => this.#hasKey(record, key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
+  readonly #ends: RecordEnds = new RecordEnds((one, other) => this.#precedes(one, other))
+  /** Undefined until `uses` is called. */
+  #uses: RecordUses | undefined = undefined
   /** Deleted records that keep their place in the index while a frozen generation needs them. */
   readonly #deleted: RecordMap<true> = new RecordMap()
   /** Oldest first. */
@@ -115,6 +124,42 @@ export class Memtable {
   /** The size of the keys and values in the cold store. */
   get coldBytes(): number {
     return this.#values.coldBytes
+  }
+
+  /** Whether any key has an end. */
+  get expires(): boolean {
+    return this.#ends.size > 0
+  }
+
+  /** The record that expires first, the same on all replicas; {@link NONE} if none expires. */
+  get firstToEnd(): RecordNumber {
+    return this.#ends.first
+  }
+
+  endOf(record: RecordNumber): End {
+    return this.#ends.of(record)
+  }
+
+  get notesUses(): boolean {
+    return this.#uses !== undefined
+  }
+
+  /** Notes a read, if the table notes uses. A write counts as a use by itself. */
+  use(record: RecordNumber, time: LeaderMicros): void {
+    this.#uses?.use(record, time)
+  }
+
+  /** Returns the records in the order of their last use. Before the first call, only writes count. */
+  uses(): RecordUses {
+    this.#drain()
+    if (this.#uses !== undefined) return this.#uses
+    const uses = new RecordUses()
+    const all = Array.from({ length: this.#records.count }, (_, record) => record)
+    const present = all.filter((record) => this.#records.valueLength(record) !== ABSENT)
+    for (const record of present.sort((a, b) => this.revisionOf(a) - this.revisionOf(b)))
+      uses.use(record, this.revisionOf(record))
+    this.#uses = uses
+    return uses
   }
 
   /** Moves keys and values to the cold store; see `ValueArena.evict`. */
@@ -201,9 +246,9 @@ export class Memtable {
    * Writes a key. Copies key and value. `revision` is higher than all earlier ones, unless the key is copied from another
    * shard or from a backup.
    */
-  set(key: Key, value: Span, revision: number): void {
+  set(key: Key, value: Span, revision: number, end: End = NO_END): void {
     this.#drain()
-    this.#set(key, value, revision)
+    this.#set(key, value, revision, end)
   }
 
   /**
@@ -212,8 +257,8 @@ export class Memtable {
    */
   setLazily(key: Key, value: Span, revision: number): void {
     const capacity = capacityFor(key.end - key.start + value.end - value.start, this.#size, this.#bytes)
-    // `keyChanged` must be called at once, and a whole buffer must not wait for the disk.
-    const mayWait = capacity > 0 && this.#reported === 0 && this.#values.hasHeads
+    // `keyChanged` must be called at once, an end must go at once, and a whole buffer must not wait for the disk.
+    const mayWait = capacity > 0 && this.#reported === 0 && !this.expires && this.#values.hasHeads
     if (!mayWait || !this.#bufferOf(capacity).add(key, value, revision)) this.set(key, value, revision)
   }
 
@@ -229,7 +274,7 @@ export class Memtable {
     if (this.#buffer?.isEmpty === false) this.#buffer.drain(this.#prefetcher(), this.#set)
   }
 
-  readonly #set = (key: Key, value: Span, revision: number): void => {
+  readonly #set = (key: Key, value: Span, revision: number, end: End = NO_END): void => {
     const found = this.#table.find(key)
     const record = found === NONE ? this.#create(key) : found
     const isOld = revision <= this.#frozenRevision
@@ -239,6 +284,8 @@ export class Memtable {
     if (found === NONE) this.#write(record, key, value)
     else this.#overwrite(record, key, value)
     this.#records.setRevision(record, revision)
+    this.#ends.set(record, end)
+    this.#uses?.use(record, revision)
     // Insert a new key into the index last, because the index reads keys through the records.
     if (found !== NONE) return
     this.#table.add(key.hash, record)
@@ -253,13 +300,14 @@ export class Memtable {
       prefetch?.add(key.hash)
     }
     prefetch?.loadSlots()
-    for (const { key, value, revision } of records) {
+    for (const { key, value, revision, end } of records) {
       const record = this.#create(key)
       this.#bytes += key.end - key.start + value.end - value.start
       this.#records.setValue(record, this.#values.putWithHead(key, value), value.end - value.start)
       this.#records.setRevision(record, revision)
       this.#table.add(key.hash, record)
       this.#index.push(record, key)
+      this.#ends.set(record, end)
     }
   }
 
@@ -280,11 +328,14 @@ export class Memtable {
     this.#report(record)
     this.#size--
     this.#bytes -= this.lengthOf(record)
-    if (this.#frozen.length === 0 || !(this.#isNeededByFrozen(record) || this.#hasOlderVersion(record))) {
+    const isKept = this.#frozen.length > 0 && (this.#isNeededByFrozen(record) || this.#hasOlderVersion(record))
+    if (isKept) this.#strip(record)
+    this.#ends.set(record, NO_END)
+    this.#uses?.forget(record)
+    if (!isKept) {
       this.#remove(record)
       return
     }
-    this.#strip(record)
     this.#records.setRevision(record, revision)
     this.#deleted.set(record, true)
   }
@@ -310,7 +361,20 @@ export class Memtable {
 
   #content(): MemtableContent {
     const prefetch = this.#prefetcher()
-    return { records: this.#records, table: this.#table, index: this.#index, values: this.#values, prefetch }
+    return {
+      records: this.#records,
+      ends: this.#ends,
+      table: this.#table,
+      index: this.#index,
+      values: this.#values,
+      prefetch,
+    }
+  }
+
+  /** Orders records with the same end. Only those that were copied from different shards can have the same revision. */
+  #precedes(one: RecordNumber, other: RecordNumber): boolean {
+    const difference = this.revisionOf(one) - this.revisionOf(other)
+    return (difference || compareSpans(spanOf(new Uint8Array(this.keyOf(one))), this.#keyOf(other))) < 0
   }
 
   #prefetcher(): Prefetch {
@@ -432,6 +496,7 @@ export class Memtable {
       address: this.#records.address(record),
       keyLength: this.#records.keyLength(record),
       valueLength: this.#records.valueLength(record),
+      end: this.#ends.of(record),
     })
   }
 

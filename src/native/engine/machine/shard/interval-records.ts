@@ -5,9 +5,9 @@ import { hashNumber } from '../../../../base/binary/hash.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { boundsOf, intervalOf, type KeyInterval, overlaps } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
-import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { writeRecord } from '../../../format/command/interval.ts'
+import { readRecord, writeRecord } from '../../../format/command/interval.ts'
+import { NO_END } from '../../../format/command/key.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { Memtable } from '../key-value/memtable.ts'
 import type { IntervalView, MapKey } from '../table/leader-view.ts'
@@ -53,7 +53,7 @@ export class IntervalRecords {
       const table = tables.get(map)
       if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`), () => false)
       if (writer.length === before)
-        writeRecord(writer, { map, key: ENCODER.encode(key) }, { revision: 0, value: NO_BYTES })
+        writeRecord(writer, { map, key: ENCODER.encode(key), revision: 0, value: NO_BYTES, end: NO_END })
       count++
     }
     return { records: writer.take(0), count }
@@ -107,17 +107,15 @@ export class IntervalRecords {
   /** Stores the records of the command `load`. */
   protected store({ reader, end, time }: Task): void {
     while (reader.at < end) {
-      const map = reader.text(KEY_LIMIT_BYTES)
-      const key = spanOf(reader.blob(KEY_LIMIT_BYTES))
-      const revision = reader.u53()
-      const value = reader.blob(VALUE_LIMIT_BYTES)
+      const record = readRecord(reader)
+      const { map, key, revision } = record
       if (revision === 0) {
-        const text = DECODER.decode(key.bytes)
+        const text = DECODER.decode(key)
         this.keyValue.erase(map, rangeOf(text, `${text}\0`), { limit: 1, time })
         continue
       }
       this.keyValue.raise(revision)
-      this.keyValue.load(map, key, revision, value)
+      this.keyValue.load(record)
     }
   }
 
@@ -143,7 +141,14 @@ function copyRecords(
   table.scan(range, false, (record) => {
     const key = table.keyOf(record)
     if (isFull()) next = DECODER.decode(key)
-    else writeRecord(writer, { map, key }, { revision: table.revisionOf(record), value: table.valueOf(record) })
+    else
+      writeRecord(writer, {
+        map,
+        key,
+        revision: table.revisionOf(record),
+        value: table.valueOf(record),
+        end: table.endOf(record),
+      })
     return next === undefined
   })
   return next

@@ -22,11 +22,13 @@ import {
   type CopyStep,
   type Handover,
   INTERVAL_COMMAND,
+  LAST_ATTEMPT,
   readHandover,
   readTaking,
   type Tally,
   writeHandover,
 } from '../../../format/command/interval.ts'
+import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import type { Memtable } from '../key-value/memtable.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
@@ -48,10 +50,7 @@ const NO_STEP: CopyStep = { handover: 0, attempt: 0, step: 0 }
 /** The commands about sessions, which a shard keeps even after it has handed all its keys over. */
 const OF_SESSIONS: ReadonlySet<number> = new Set([COMMAND.resolve, COMMAND.endSession])
 /** The commands that are for the whole shard, and not for a single key. */
-const KEYLESS: ReadonlySet<number> = new Set([COMMAND.refuse, COMMAND.clear])
-
-/** The commands, and parts of transactions, that begin with a condition, a map and a key. */
-const KEYED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMMAND.splice, COMMAND.expect])
+const KEYLESS: ReadonlySet<number> = new Set([COMMAND.refuse, COMMAND.clear, KEY_COMMAND.evict])
 
 /** An interval that the shard has taken at its revision `at`. It had not changed since the other's revision `sealed`. */
 interface Arrival {
@@ -92,6 +91,15 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
    */
   #firstRevision = 0
 
+  /**
+   * Whether the shard takes a copy of an interval, or has sealed one. It removes no expired keys then, because both shards
+   * must count the same keys.
+   */
+  get isMoving(): boolean {
+    const { handover, attempt, step } = this.#next
+    return this.sealed !== undefined || (handover > this.taken && step !== FAILED && attempt !== LAST_ATTEMPT)
+  }
+
   run(task: Task): void {
     const { kind, reader, end, outcome } = task
     outcome.status = STATUS.ok
@@ -102,7 +110,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
     else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
-    else if (kind === INTERVAL_COMMAND.seal) this.#seal(readHandover(reader), outcome)
+    else if (kind === INTERVAL_COMMAND.seal) this.#seal(readHandover(reader), task)
     else if (kind === INTERVAL_COMMAND.reopen) this.#reopen(reader.u53(), outcome)
     else if (kind === INTERVAL_COMMAND.release) this.#release(reader.u53(), task)
     if (outcome.status === STATUS.ok) expectEnd(reader, end)
@@ -155,7 +163,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     const start = reader.at
     let status: number = this.#isOpen ? STATUS.ok : STATUS.moved
     const check = (part: number): void => {
-      if (!KEYED.has(part)) status = STATUS.unsupported
+      if (!isKeyed(part)) status = STATUS.unsupported
       else if (status === STATUS.ok && !this.#ownsNextKey(reader)) status = STATUS.moved
     }
     if (kind === COMMAND.transaction) forEachPart(reader, end, check)
@@ -280,12 +288,14 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.#change(owned)
   }
 
-  #seal(handover: Handover, outcome: Outcome): void {
+  #seal(handover: Handover, { outcome, time }: Task): void {
     const { sealed } = this
     const left = withoutInterval(this.owned, handover)
     if (sealed !== undefined) outcome.status = sealed.number === handover.number ? STATUS.duplicate : STATUS.conflict
     else if (!this.owns(handover)) outcome.status = STATUS.conflict
     else {
+      // The revision tells the next owner this shard's time, so that no key comes back that has expired here.
+      if (this.keyValue.expires) this.keyValue.revise(time)
       this.sealed = { ...handover, revision: this.keyValue.revision }
       if (this.#departures.length >= MOST_MOVES) this.#departures.shift()
       this.#departures.push({ interval: this.#intervalAt(handover.from) ?? handover, at: this.sealed.revision })

@@ -5,6 +5,7 @@ import { FrameReader } from '../../../../base/binary/frame.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
+import { NO_END } from '../../../format/command/key.ts'
 import type { Level } from '../../../format/command/level.ts'
 import type { RestoreStep } from '../../../format/command/restore.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
@@ -136,7 +137,8 @@ export class ShardRestore {
       keyValue.raise(header.revision)
       this.#ports.reached(header.time)
       this.state = { ...this.state, savedAt: header.time }
-    } else if (kind === SNAPSHOT_FRAME.records) loadRecords(frame, keyValue)
+    } else if (kind === SNAPSHOT_FRAME.records || kind === SNAPSHOT_FRAME.expiringRecords)
+      loadRecords(frame, keyValue, kind === SNAPSHOT_FRAME.expiringRecords)
     else if (kind === SNAPSHOT_FRAME.table) {
       const { savedAt, pausesQueues } = this.state
       tables.load(frame.u8(), frame, { age: Math.max(0, time - savedAt), pausesQueues })
@@ -145,15 +147,16 @@ export class ShardRestore {
   }
 }
 
-function loadRecords(frame: ByteReader, keyValue: KeyValue): void {
+/** A key keeps its end, so that an old backup brings no session back that has expired. */
+function loadRecords(frame: ByteReader, keyValue: KeyValue, haveEnds: boolean): void {
   const map = frame.text(KEY_LIMIT_BYTES)
   while (frame.remaining > 0) {
     const start = frame.skipText(KEY_LIMIT_BYTES)
-    const key = { bytes: frame.bytes, start, end: frame.at }
+    const key = frame.bytes.subarray(start, frame.at)
     const revision = frame.u53()
     if (revision === 0 || revision > keyValue.revision)
       throw malformed('a record in a backup has a higher revision than the backup itself')
-    keyValue.load(map, key, revision, frame.blob(VALUE_LIMIT_BYTES))
+    keyValue.load({ map, key, revision, value: frame.blob(VALUE_LIMIT_BYTES), end: haveEnds ? frame.u53() : NO_END })
   }
 }
 

@@ -13,6 +13,8 @@ export const SESSION_WINDOW = 4096
  */
 export const TOUCH_MICROS: LeaderMicros = 1_000_000
 const FEWEST_SLOTS = 8
+/** How many extra bytes of replies a session keeps. Beyond that, the oldest replies lose theirs. */
+const EXTRA_BYTES: number = 4 * 1024 * 1024
 
 /**
  * The replies to a client's commands from the oldest unanswered one on, in a ring buffer indexed by sequence.
@@ -25,6 +27,9 @@ export class Session {
   #acknowledged: number
   #statuses: Uint8Array = new Uint8Array(FEWEST_SLOTS)
   #revisions: Float64Array = new Float64Array(FEWEST_SLOTS)
+  /** Undefined until a reply has extra bytes. */
+  #extras: (Uint8Array | undefined)[] | undefined = undefined
+  #extraBytes = 0
 
   constructor(id: number, touched: LeaderMicros, acknowledged = 1) {
     this.id = id
@@ -49,6 +54,7 @@ export class Session {
     const from = this.#acknowledged
     if (sequence <= from) return
     const slots = this.#statuses.length
+    for (let at = from; this.#extraBytes > 0 && at < sequence; at++) this.#keepExtra(at, undefined)
     if (sequence - from >= slots) this.#statuses.fill(0)
     else for (let at = from; at < sequence; at++) this.#statuses[at & (slots - 1)] = 0
     this.#acknowledged = sequence
@@ -68,6 +74,7 @@ export class Session {
     if (status === 0) return true
     outcome.status = status
     outcome.revision = this.#revisions[slot] ?? 0
+    outcome.extra = this.#extras?.[slot]
     return false
   }
 
@@ -78,6 +85,16 @@ export class Session {
     const slot = sequence & (this.#statuses.length - 1)
     this.#statuses[slot] = outcome.status
     this.#revisions[slot] = outcome.revision
+    if (outcome.extra === undefined) return
+    this.#keepExtra(sequence, outcome.extra)
+    for (let at = this.#acknowledged; this.#extraBytes > EXTRA_BYTES; at++) this.#keepExtra(at, undefined)
+  }
+
+  #keepExtra(sequence: number, extra: Uint8Array | undefined): void {
+    const slot = sequence & (this.#statuses.length - 1)
+    this.#extras ??= Array.from(this.#statuses, () => undefined)
+    this.#extraBytes += (extra?.length ?? 0) - (this.#extras[slot]?.length ?? 0)
+    this.#extras[slot] = extra
   }
 
   /** Adds the replies that another shard has kept for the same session. */
@@ -93,8 +110,9 @@ export class Session {
   forEach(visit: (sequence: number, outcome: Outcome) => void): void {
     const slots = this.#statuses.length
     for (let sequence = this.#acknowledged; sequence < this.#acknowledged + slots; sequence++) {
-      const status = this.#statuses[sequence & (slots - 1)] ?? 0
-      if (status !== 0) visit(sequence, { status, revision: this.#revisions[sequence & (slots - 1)] ?? 0 })
+      const slot = sequence & (slots - 1)
+      const status = this.#statuses[slot] ?? 0
+      if (status !== 0) visit(sequence, { status, revision: this.#revisions[slot] ?? 0, extra: this.#extras?.[slot] })
     }
   }
 
@@ -107,6 +125,8 @@ export class Session {
     })
     this.#statuses = new Uint8Array(slots)
     this.#revisions = new Float64Array(slots)
+    this.#extras = undefined
+    this.#extraBytes = 0
     for (const [sequence, outcome] of kept) this.settle(sequence, outcome)
   }
 }

@@ -19,7 +19,15 @@ import {
   STATUS,
 } from '../../../format/command/command.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
-import { CORRECTED_LEVEL, expectLevel, FIRST_LEVEL, LEVEL, type Level } from '../../../format/command/level.ts'
+import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
+import {
+  CORRECTED_LEVEL,
+  expectLevel,
+  FIRST_LEVEL,
+  LEVEL,
+  type Level,
+  LOSSLESS_LEVEL,
+} from '../../../format/command/level.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { readRestore } from '../../../format/command/restore.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
@@ -56,6 +64,8 @@ export interface ShardLimits extends MachineLimits {
   readonly hasInterval?: boolean
 }
 
+/** How many expired keys an entry removes: a few, and for each of its commands two more, so that no writer outruns it. */
+const [EXPIRED_OF_ENTRY, EXPIRED_OF_COMMAND] = [256, 2]
 const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
 export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
 
@@ -77,7 +87,7 @@ export class Shard implements Machine {
   readonly #restore: ShardRestore
   // The head of the present command. One object is reused, to avoid allocations.
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
-  readonly #outcome: Outcome = { status: 0, revision: 0 }
+  readonly #outcome: Outcome = { status: 0, revision: 0, extra: undefined }
   readonly #nothing: ByteReader = new ByteReader(NO_BYTES)
   readonly #task: { -readonly [Field in keyof Task]: Task[Field] } = {
     kind: 0,
@@ -150,7 +160,10 @@ export class Shard implements Machine {
     this.changes.begin(entry)
     this.#time = Math.max(this.#time, batch.time)
     this.#task.time = this.#time
-    if (this.#time >= this.dueAt) this.#tables.advance(this.#time, level)
+    if (this.#time >= this.dueAt) {
+      this.#tables.advance(this.#time, level)
+      this.#keyValue.removeExpired(this.#time, EXPIRED_OF_ENTRY + EXPIRED_OF_COMMAND * batch.count)
+    }
     while (batch.next()) {
       this.#execute(batch)
       reply(batch.position, this.#encodeReply())
@@ -162,8 +175,13 @@ export class Shard implements Machine {
     for (let position = batch.position + 1; position < batch.count; position++) reply(position, this.#encodeReply())
   }
 
-  query(query: Uint8Array, answer: ByteWriter = new ByteWriter()): Uint8Array {
+  get isAheadOfLog(): boolean {
+    return this.#keyValue.hiddenEnd > this.#time
+  }
+
+  query(query: Uint8Array, answer: ByteWriter = new ByteWriter(), now?: () => LeaderMicros): Uint8Array {
     answer.length = 0
+    this.#keyValue.beginQuery(this.#time, now)
     try {
       const reader = new ByteReader(query)
       const kind = reader.u8()
@@ -173,6 +191,7 @@ export class Shard implements Machine {
       }
       if (kind === QUERY.get && this.#keyValue.get(reader, answer)) return answer.lend()
       if (kind === QUERY.scan && this.#keyValue.scan(reader, answer)) return answer.lend()
+      if (kind === QUERY.usage && this.#keyValue.usage(reader, answer)) return answer.lend()
       if (kind === QUERY.maps && this.#keyValue.list(reader, answer, this.#tables.intervals)) return answer.lend()
       if (this.#tables.asked(kind).query(kind, reader, answer)) return answer.lend()
       this.#fail(Object.values(QUERY).some((known) => known === kind) ? STATUS.malformed : STATUS.unsupported)
@@ -345,6 +364,7 @@ export class Shard implements Machine {
 
   #execute(batch: BatchReader): void {
     const head = this.#head
+    this.#outcome.extra = undefined
     try {
       readHead(batch.reader, head)
       if (this.isClosed && head.kind !== COMMAND.restore) {
@@ -376,6 +396,11 @@ export class Shard implements Machine {
       this.#keyValue.splice(reader, end, this.#time, this.#outcome)
     else if (kind === COMMAND.clear && this.#task.level >= CORRECTED_LEVEL)
       this.#keyValue.clear(reader, end, this.#time, this.#outcome)
+    else if (hasLifetime(kind) && this.#task.level >= LOSSLESS_LEVEL)
+      this.#keyValue.operate(this.#taskOf(kind, reader, end))
+    else if (kind === KEY_COMMAND.evict && this.#task.level >= LOSSLESS_LEVEL)
+      this.#keyValue.dropKeys(this.#taskOf(kind, reader, end))
+    else if (kind === INTERVAL_COMMAND.take) this.#take(reader, end)
     else if (kind === INTERVAL_COMMAND.sessions)
       this.#tables.intervals.adopt(this.#taskOf(kind, reader, end), this.#sessions.dated)
     else if (tableOf(kind) !== TABLE.machine) this.#tableOf(kind).run(this.#taskOf(kind, reader, end))
@@ -388,6 +413,12 @@ export class Shard implements Machine {
     else if (kind === COMMAND.relay) runRelayed(this.#taskOf(kind, reader, end), this.#tables.outbox, this.#runForeign)
     else if (kind === COMMAND.restore && this.#task.level >= CORRECTED_LEVEL) this.#restorePart(reader, end)
     else this.#tables.outbox.run(this.#taskOf(kind, reader, end))
+  }
+
+  /** Takes an interval, and with it the time of its last owner, whose clock may be ahead. */
+  #take(reader: ByteReader, end: number): void {
+    this.#tableOf(INTERVAL_COMMAND.take).run(this.#taskOf(INTERVAL_COMMAND.take, reader, end))
+    if (this.#keyValue.expires) this.#task.time = this.#time = Math.max(this.#time, this.revision)
   }
 
   /** Executes a transaction: see `native/format/command/transaction.ts`. */
@@ -413,7 +444,7 @@ export class Shard implements Machine {
 
   #isOfMaps(kind: number): boolean {
     if (kind === COMMAND.splice || kind === COMMAND.expect) return this.#task.level >= CORRECTED_LEVEL
-    return kind === COMMAND.set || kind === COMMAND.delete
+    return kind === COMMAND.set || kind === COMMAND.delete || (hasLifetime(kind) && this.#task.level >= LOSSLESS_LEVEL)
   }
 
   /**
@@ -481,6 +512,7 @@ export class Shard implements Machine {
   #fail(status: number): void {
     this.#outcome.status = status
     this.#outcome.revision = 0
+    this.#outcome.extra = undefined
   }
 
   /**
@@ -493,10 +525,12 @@ export class Shard implements Machine {
   }
 
   #encodeReply(): Uint8Array {
-    const reply = this.#reply
+    const { extra } = this.#outcome
+    const reply = extra === undefined ? this.#reply : new ByteWriter(ANSWER_HEAD_BYTES + extra.length)
     reply.length = 0
     reply.u8(this.#outcome.status)
     reply.u53(this.#outcome.revision)
+    if (extra !== undefined) reply.raw(extra)
     return reply.bytes
   }
 }

@@ -9,6 +9,7 @@ import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { isSettled, STATUS } from '../../../format/command/command.ts'
+import { NO_END } from '../../../format/command/key.ts'
 import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import { emptyKey } from '../../records/key.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
@@ -52,6 +53,8 @@ export const SNAPSHOT_FRAME = {
   shard: 8,
   /** A part of a map's image. These frames come first, and only in the image of a shard. */
   image: 9,
+  /** Stands in place of `records` for a map with keys that expire: `[end u53]` follows each value. */
+  expiringRecords: 10,
 } as const
 const FRAME = SNAPSHOT_FRAME
 
@@ -165,7 +168,8 @@ function* encodeContent(
   const { writer } = frames
   for (const { name, table } of content.maps) {
     const next = table.cursor()
-    for (let full = fillFrame(frames, name, next); full !== undefined; full = fillFrame(frames, name, next)) yield full
+    const fill = (): Uint8Array | undefined => fillFrame(frames, name, next, table.expires)
+    for (let full = fill(); full !== undefined; full = fill()) yield full
     if (frames.isOpen) yield frames.close()
   }
   for (const { type, table } of content.tables) {
@@ -182,19 +186,25 @@ function* encodeContent(
  * Writes records of a map until a frame is full, and returns that frame. The record that did not fit begins the next
  * frame at once, because its memory can be reused later. Returns undefined after the last record.
  */
-function fillFrame(frames: FrameWriter, map: string, next: () => FrozenRecord | undefined): Uint8Array | undefined {
+function fillFrame(
+  frames: FrameWriter,
+  map: string,
+  next: () => FrozenRecord | undefined,
+  haveEnds: boolean,
+): Uint8Array | undefined {
   const { writer } = frames
   for (let record = next(); record !== undefined; record = next()) {
     const { key, value } = record
     const isFull = frames.isOpen && writer.length + unitsOf(key) * 3 + value.end - value.start > FULL_BYTES
     const full = isFull ? frames.close() : undefined
     if (!frames.isOpen) {
-      frames.open(FRAME.records)
+      frames.open(haveEnds ? FRAME.expiringRecords : FRAME.records)
       writer.text(map)
     }
     writer.span(key)
     writer.u53(record.revision)
     writer.span(value)
+    if (haveEnds) writer.u53(record.end)
     if (full !== undefined) return full
   }
   return undefined
@@ -269,6 +279,8 @@ class FrameWriter {
 
 /** The size of a reply in a session: distance from the oldest sequence, status, revision. */
 const REPLY_BYTES = 11
+/** Added to the status of a reply that `[extra blob]` follows. */
+const WITH_EXTRA = 0x80
 
 function encodeSession(writer: ByteWriter, session: Session): void {
   writer.u53(session.id)
@@ -279,8 +291,9 @@ function encodeSession(writer: ByteWriter, session: Session): void {
   let replies = 0
   session.forEach((sequence, outcome) => {
     writer.u16(sequence - session.acknowledged)
-    writer.u8(outcome.status)
+    writer.u8(outcome.status + (outcome.extra === undefined ? 0 : WITH_EXTRA))
     writer.u53(outcome.revision)
+    if (outcome.extra !== undefined) writer.blob(outcome.extra)
     replies++
   })
   writer.patchU32(count, replies)
@@ -320,11 +333,14 @@ function decodeSession(reader: ByteReader): Session {
   let last = -1
   for (let left = reader.u32(); left > 0; left--) {
     const distance = reader.u16()
-    const status = reader.u8()
+    const marked = reader.u8()
+    const status = marked % WITH_EXTRA
     if (distance <= last || distance >= SESSION_WINDOW || !isKept(status))
       throw malformed('a stored session has replies out of order, or one with an unknown status')
     last = distance
-    session.settle(session.acknowledged + distance, { status, revision: reader.u53() })
+    const revision = reader.u53()
+    const extra = marked >= WITH_EXTRA ? new Uint8Array(reader.blob()) : undefined
+    session.settle(session.acknowledged + distance, { status, revision, extra })
   }
   return session
 }
@@ -342,7 +358,7 @@ export class SnapshotReader {
   push(chunk: Uint8Array): void {
     this.#frames.push(chunk, (frame) => {
       // The sink may keep views of all other frames.
-      const isLent = frame[0] === FRAME.records || frame[0] === FRAME.image
+      const isLent = frame[0] === FRAME.records || frame[0] === FRAME.expiringRecords || frame[0] === FRAME.image
       this.#parser.frame(isLent ? frame : new Uint8Array(frame))
     })
   }
@@ -403,7 +419,9 @@ class SnapshotParser {
 
   frame(frame: Uint8Array): void {
     const reader = new ByteReader(frame)
-    const kind = reader.u8()
+    const haveEnds = frame[0] === FRAME.expiringRecords
+    const given = reader.u8()
+    const kind = haveEnds ? FRAME.records : given
     if (kind === FRAME.image && this.#kind === 0 && this.#sink.image !== undefined) {
       this.#sink.image(reader)
       return
@@ -426,7 +444,7 @@ class SnapshotParser {
     if (kind === FRAME.header) this.#readHeader(reader)
     else if (kind === FRAME.sessions) while (reader.remaining > 0) this.#readSession(reader)
     else if (kind === FRAME.expired) while (reader.remaining > 0) this.#sink.expired(reader.u53(), this.#time(reader))
-    else if (kind === FRAME.records) this.#readRecords(reader)
+    else if (kind === FRAME.records) this.#readRecords(reader, haveEnds)
     else if (kind === FRAME.table) this.#sink.section(reader.u8(), reader)
     else if (kind !== FRAME.end) throw malformed(`a snapshot has a frame of unknown kind ${kind}`)
     else if (reader.u32() !== this.#hash) throw malformed('the hash of a snapshot does not match its content')
@@ -460,7 +478,7 @@ class SnapshotParser {
     this.#sink.piece(upload, offset, bytes)
   }
 
-  #readRecords(reader: ByteReader): void {
+  #readRecords(reader: ByteReader, haveEnds: boolean): void {
     const map = reader.text(KEY_LIMIT_BYTES)
     if (map !== this.#map) {
       if (this.#map !== undefined && compareKeys(this.#map, map) > 0)
@@ -471,15 +489,15 @@ class SnapshotParser {
     while (reader.remaining > 0) {
       const records: LoadedRecord[] = []
       while (reader.remaining > 0 && records.length < MOST_PREFETCHED)
-        records.push(this.#readRecord(reader, records.length))
+        records.push(this.#readRecord(reader, records.length, haveEnds))
       this.#sink.records(map, records)
     }
     // Copy the last key, because the next frame may reuse the buffer.
     if (this.#key !== undefined) this.#key = spanOf(this.#key.bytes.slice(this.#key.start, this.#key.end))
   }
 
-  #readRecord(reader: ByteReader, place: number): LoadedRecord {
-    this.#records[place] ??= { key: emptyKey(), revision: 0, value: spanOf(reader.bytes) }
+  #readRecord(reader: ByteReader, place: number, hasEnd: boolean): LoadedRecord {
+    this.#records[place] ??= { key: emptyKey(), revision: 0, value: spanOf(reader.bytes), end: NO_END }
     const record = this.#records[place]
     const { key, value } = record
     if (key.bytes !== reader.bytes) key.bytes = value.bytes = reader.bytes
@@ -494,6 +512,7 @@ class SnapshotParser {
     record.revision = revision
     value.start = reader.skipBlob(VALUE_LIMIT_BYTES)
     value.end = reader.at
+    record.end = hasEnd ? reader.u53() : NO_END
     return record
   }
 

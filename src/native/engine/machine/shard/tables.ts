@@ -96,6 +96,7 @@ export class Tables implements LeaderView {
     keyValue.keyChanged = (map, key) => {
       if (this.level >= CORRECTED_LEVEL) this.leases.keyChanged(map, key)
     }
+    keyValue.isMoving = () => this.intervals.isMoving
     keyValue.mapCleared = (map) => this.leases.mapCleared(map)
     this.#byType = Array.from({ length: TYPES }, (_, type) => {
       return this.all.find((table) => table.type === type) ?? new EmptyTable(type)
@@ -108,7 +109,7 @@ export class Tables implements LeaderView {
    */
   get dueAt(): LeaderMicros {
     const { outbox, leases, schedules, queues, topics } = this
-    return Math.min(outbox.dueAt, leases.dueAt, schedules.dueAt, queues.dueAt, topics.dueAt)
+    return Math.min(outbox.dueAt, leases.dueAt, schedules.dueAt, queues.dueAt, topics.dueAt, this.#keyValue.dueAt)
   }
 
   advance(time: LeaderMicros, level: Level): void {

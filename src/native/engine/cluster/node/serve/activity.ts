@@ -5,6 +5,7 @@ import { isTroupeError } from '../../../../../base/error.ts'
 import type { Clock, Millis } from '../../../../../base/time.ts'
 import type { BusyKey, NodeFacts } from '../../../../../telemetry/node/facts.ts'
 import { COMMAND, COMMAND_HEAD_BYTES, QUERY } from '../../../../format/command/command.ts'
+import { hasLifetime } from '../../../../format/command/key.ts'
 import { countMessages, QUEUE_COMMAND } from '../../../../format/command/queue.ts'
 import { forEachBody } from '../../../../format/command/transaction.ts'
 import { isCommand } from '../../../../format/wire/delivery.ts'
@@ -119,7 +120,8 @@ export class Activity {
 
 /** Returns the kind, name and key of a command that concerns one key. */
 function placeOfCommand(kind: number | undefined, bytes: Uint8Array, at: number): string | undefined {
-  if (kind === COMMAND.set || kind === COMMAND.delete) return placeAt('map', bytes, at + CONDITION_BYTES)
+  if (kind === COMMAND.set || kind === COMMAND.delete || hasLifetime(kind ?? 0))
+    return placeAt('map', bytes, at + CONDITION_BYTES)
   return kind === QUEUE_COMMAND.send || kind === QUEUE_COMMAND.sendAll ? placeAt('queue', bytes, at) : undefined
 }
 

@@ -1,6 +1,5 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { spanOf } from '../../../../../../src/base/binary/span.ts'
 import { compareKeys } from '../../../../../../src/base/key/key-order.ts'
 import { ChangeLog } from '../../../../../../src/native/engine/machine/key-value/changes.ts'
 import { KeyValue } from '../../../../../../src/native/engine/machine/key-value/key-value.ts'
@@ -64,9 +63,10 @@ describe('a map', () => {
 
   test('deleted maps leave no memory in use, however many there were', () => {
     const keyValue = new KeyValue(new ChangeLog(), new KeyHash({ low: 1, high: 2 }))
-    const key = spanOf(new TextEncoder().encode('k'))
+    const key = new TextEncoder().encode('k')
     keyValue.begin(1)
-    for (let map = 0; map < 1000; map++) keyValue.load(`m${map}`, key, 1, Uint8Array.of(1))
+    for (let map = 0; map < 1000; map++)
+      keyValue.load({ map: `m${map}`, key, revision: 1, value: Uint8Array.of(1), end: 0 })
     const frozen = keyValue.maps().map(([, table]) => table.freeze(1))
     for (let map = 0; map < 1000; map++) keyValue.deleteKey(`m${map}`, 'k', map + 1, map + 2)
     expect(keyValue.maps().length).toBeLessThanOrEqual(1)

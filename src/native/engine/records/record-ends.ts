@@ -1,0 +1,76 @@
+/** The times at which the records of a table expire, and the record that does so first. */
+
+import { type End, NO_END } from '../../format/command/key.ts'
+import { NONE, type RecordNumber } from './record-store.ts'
+import { Rows } from './rows.ts'
+
+/** The words of a row. `end` (a double) and `position` belong to the record with the row's number, `heap` to that position. */
+const FIELD = { end: 0, position: 2, heap: 3 } as const
+const ROW_WORDS = 4
+
+/**
+ * A binary heap of record numbers. `Heap` would need an object for each key, and breaks ties by the order of insertion,
+ * which differs between a replica that has executed the log and one that has loaded a snapshot.
+ */
+export class RecordEnds {
+  readonly #rows = new Rows(ROW_WORDS)
+  readonly #precedes: (one: RecordNumber, other: RecordNumber) => boolean
+  #size = 0
+
+  /** @param precedes orders the records with equal ends. Call `set` when its answer for a record changes. */
+  constructor(precedes: (one: RecordNumber, other: RecordNumber) => boolean) {
+    this.#precedes = precedes
+  }
+
+  /** How many records have an end. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** The record that expires first; {@link NONE} if none expires. */
+  get first(): RecordNumber {
+    return this.#size === 0 ? NONE : this.#at(0)
+  }
+
+  of(record: RecordNumber): End {
+    return this.#size === 0 ? NO_END : this.#rows.double(record, FIELD.end)
+  }
+
+  set(record: RecordNumber, end: End): void {
+    const had = this.of(record) !== NO_END
+    if (!had && end === NO_END) return
+    const position = had ? this.#rows.word(record, FIELD.position) : this.#size++
+    this.#rows.setDouble(record, FIELD.end, end)
+    if (end !== NO_END) this.#settle(record, position)
+    else if (--this.#size === 0) this.#rows.clear()
+    else if (position < this.#size) this.#settle(this.#at(this.#size), position)
+  }
+
+  /** Moves a record from this position to where it belongs. */
+  #settle(record: RecordNumber, from: number): void {
+    let at = from
+    for (; at > 0 && this.#isBefore(record, this.#at((at - 1) >>> 1)); at = (at - 1) >>> 1)
+      this.#put(this.#at((at - 1) >>> 1), at)
+    for (let child = 2 * at + 1; at >= from && child < this.#size; child = 2 * at + 1) {
+      if (child + 1 < this.#size && this.#isBefore(this.#at(child + 1), this.#at(child))) child++
+      if (!this.#isBefore(this.#at(child), record)) break
+      this.#put(this.#at(child), at)
+      at = child
+    }
+    this.#put(record, at)
+  }
+
+  #isBefore(one: RecordNumber, other: RecordNumber): boolean {
+    const difference = this.#rows.double(one, FIELD.end) - this.#rows.double(other, FIELD.end)
+    return difference === 0 ? this.#precedes(one, other) : difference < 0
+  }
+
+  #at(position: number): RecordNumber {
+    return this.#rows.word(position, FIELD.heap)
+  }
+
+  #put(record: RecordNumber, position: number): void {
+    this.#rows.setWord(position, FIELD.heap, record)
+    this.#rows.setWord(record, FIELD.position, position)
+  }
+}
