@@ -26,7 +26,7 @@ const SUBJECTS = [
   {
     name: 'maps',
     about: 'Replicated maps, schemas and transactions.',
-    modules: /^(api\/data|api\/message\/transaction|contract\/facet\/map)/,
+    modules: /^(api\/data|api\/message\/transaction|contract\/facet\/(map|expiry|atomics))/,
   },
   {
     name: 'eventual-maps',

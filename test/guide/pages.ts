@@ -167,6 +167,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       ${CLOSE}`,
     prints: ['1', '1'],
   },
+  'docs/guide/data/expiry-and-counters.md': { end: CLOSE, prints: ['7 4711', 'true 4 0'] },
   'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
   'docs/guide/data/network-partitions.md': {
     end: CLOSE,

@@ -246,13 +246,13 @@ export interface NamedMap extends MapSize {
 }
 
 async function listMaps(driver: CompleteDriver, options: CallOptions): Promise<readonly NamedMap[]> {
-  const { name, maps, eventualMaps, registers } = driver
+  const { name, maps } = driver
   if (maps.list === undefined)
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
   const [strong, eventual, paxos] = await Promise.all([
     maps.list(options),
-    ifSupported(async () => eventualMaps.list(options)),
-    ifSupported(async () => registers.list(options)),
+    ifSupported(async () => driver.eventualMaps.list(options)),
+    ifSupported(async () => driver.registers.list(options)),
   ])
   return [...ofKind('strong', strong), ...ofKind('eventual', eventual), ...ofKind('paxos', paxos)]
 }

@@ -75,7 +75,7 @@ describe('expiry', () => {
       map.remember('a', () => 1),
     ]
     await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject(coded('UNSUPPORTED'))))
-    expect([await map.get('a'), await troupe.map(sessions).get('a')]).toEqual([undefined, undefined])
+    expect(await troupe.cluster.maps()).toEqual([])
   })
 })
 
