@@ -188,8 +188,9 @@ function parameter(name: string, { help, schema, isRequired }: Field<unknown>): 
   return { name, in: 'query', description: help, required: isRequired, schema }
 }
 
-function grantOf({ access: { right, kind, name } }: Route): string {
-  return [right, kind, ...(name === undefined ? [] : [`{${name}}`])].join(':')
+function grantOf({ access: { right, kind, name, alsoReads } }: Route): string {
+  const grant = (each: string): string => [each, kind, ...(name === undefined ? [] : [`{${name}}`])].join(':')
+  return alsoReads === true ? `${grant(right)} and ${grant('read')}` : grant(right)
 }
 
 /** `postQueuePurge` for `POST /api/queue/purge`. */

@@ -6,8 +6,10 @@ import { DRILL_COMMAND } from './command/cluster/drill-command.ts'
 import { TENANT_COMMANDS } from './command/cluster/tenant-commands.ts'
 import { ACTOR_COMMANDS } from './command/data/actor-commands.ts'
 import { CONFLICT_COMMANDS } from './command/data/conflict-commands.ts'
+import { KEY_COMMANDS } from './command/data/key-commands.ts'
 import { LOCK_COMMANDS } from './command/data/lock-commands.ts'
 import { MAP_COMMANDS } from './command/data/map-commands.ts'
+import { RATE_COMMANDS } from './command/data/rate-commands.ts'
 import { MESSAGE_COMMANDS } from './command/message/message-commands.ts'
 import { QUEUE_COMMANDS } from './command/message/queue-commands.ts'
 import { SCHEDULE_COMMANDS } from './command/message/schedule-commands.ts'
@@ -45,7 +47,9 @@ export const COMMANDS: readonly Command[] = [
   ...LOG_COMMANDS,
   ...TRACE_COMMANDS,
   ...MAP_COMMANDS,
+  ...KEY_COMMANDS,
   ...CONFLICT_COMMANDS,
+  ...RATE_COMMANDS,
   ...MESSAGE_COMMANDS,
   WORK_COMMAND,
   ...QUEUE_COMMANDS,

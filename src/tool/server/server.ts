@@ -5,7 +5,7 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Clock, Millis, Timer } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
 import { NAMESPACE_MARK } from '../../contract/convention/namespace.ts'
-import { allNeeds, isGranted } from './access/grant.ts'
+import { checkGranted, isGranted } from './access/grant.ts'
 import { checkHost, checkOrigin } from './access/guard.ts'
 import { type Identity, readToken, type Signer } from './access/token.ts'
 import { readSearch } from './http/address.ts'
@@ -169,15 +169,10 @@ async function noBody(): Promise<Uint8Array> {
 }
 
 function checkGrant({ access }: Pick<Route, 'access'>, { request, grants }: Pick<Asked, 'request' | 'grants'>): void {
-  const { right, kind, name } = access
+  const { right, kind, name, alsoReads } = access
   const dataset = name === undefined ? undefined : (request.query.get(name) ?? undefined)
   const need = { right, kind, name: dataset }
-  if (isGranted(grants, need)) return
-  const options = allNeeds(need).map((each) => ` --grant ${[each.right, each.kind, each.name ?? []].flat().join(':')}`)
-  throw new TroupeError(
-    'FORBIDDEN',
-    `the token lacks a grant: make a new token by 'troupe token' with the options of the old one and${options.join('')}`,
-  )
+  checkGranted(grants, alsoReads === true ? [need, { ...need, right: 'read' }] : [need])
 }
 
 interface Action extends Found {

@@ -27,6 +27,8 @@ export type Client = Pick<
   | 'schedule'
   | 'schedules'
   | 'lock'
+  | 'rateLimit'
+  | 'transaction'
   | 'observe'
   | 'actors'
   | 'cluster'

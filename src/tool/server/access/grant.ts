@@ -1,10 +1,11 @@
 /** Describes which rights a token of the HTTP API gives on which data. */
 
 import { badArgument, defined } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
 
 /** The rights that a token can have. `'admin'` includes the others. */
 export const RIGHTS = ['read', 'write', 'consume', 'admin'] as const
-export const KINDS = ['cluster', 'map', 'queue', 'topic', 'lock'] as const
+export const KINDS = ['cluster', 'map', 'queue', 'topic', 'lock', 'rate'] as const
 
 export type Right = (typeof RIGHTS)[number]
 export type Kind = (typeof KINDS)[number]
@@ -43,6 +44,19 @@ export function parseGrant(text: string): Grant {
   return { right: right as Right, ...defined({ kind: kind as Kind | undefined, name }) }
 }
 
+/** Throws `FORBIDDEN`, with the grants to add, unless a token has all these rights. */
+export function checkGranted(grants: readonly Grant[], needs: readonly Need[]): void {
+  const missing = needs.filter((need) => !isGranted(grants, need)).flatMap(allNeeds)
+  if (missing.length === 0) return
+  const options = new Set(
+    missing.map(({ right, kind, name }) => ` --grant ${[right, kind, name ?? []].flat().join(':')}`),
+  )
+  throw new TroupeError(
+    'FORBIDDEN',
+    `the token lacks a grant: make a new token by 'troupe token' with the options of the old one and${[...options].join('')}`,
+  )
+}
+
 export function isGranted(grants: readonly Grant[], need: Need): boolean {
   return allNeeds(need).every(({ right, kind, name }) =>
     grants.some(
@@ -58,7 +72,7 @@ export function isGranted(grants: readonly Grant[], need: Need): boolean {
  * Returns the rights that a request needs. For Troupe's own datasets this includes a right on the cluster, because a
  * change of them can break other programs.
  */
-export function allNeeds(need: Need): readonly Need[] {
+function allNeeds(need: Need): readonly Need[] {
   if (need.name?.startsWith(OWN_PREFIX) !== true) return [need]
   return [need, { right: need.right === 'read' ? 'read' : 'admin', kind: 'cluster' }]
 }

@@ -1,27 +1,21 @@
+/** Routes that list, read, write and watch maps. */
+
 import { endOfPrefix } from '../../../api/data/key.ts'
 import type { MapConflict } from '../../../api/data/map/eventual-map.ts'
-import { hasCrdtValue, type KindEntry, settleConflict } from '../../../api/data/map/map-kind.ts'
-import { badArgument, defined } from '../../../base/argument.ts'
+import type { MapChange } from '../../../api/data/map/map.ts'
+import { settleConflict } from '../../../api/data/map/map-kind.ts'
+import { defined } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import type { ConflictItem, EntryChange, EntryItem, JsonValue } from '../schema/answer.ts'
-import { type Field, integer, optionalText, text, textOrEmpty } from '../schema/field.ts'
+import type { ConflictItem, EntryChange, JsonValue } from '../schema/answer.ts'
+import { integer, optionalText, textOrEmpty } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
-import { eventualNamed, KIND, MAP, mapNamed, mapOf, notFound, PAYLOADS, refuseShortName } from '../service/dataset.ts'
+import { eventualNamed, KIND, MAP, mapOf, notFound, PAYLOADS, refuseShortName } from '../service/dataset.ts'
+import { requestedMap } from '../service/map-handle.ts'
+import { EXPIRY, entryItem, IF_REVISION, KEY } from './key.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { type Call, type Routes, route } from './route.ts'
 
-const KEY = text('The key.')
 const PREFIX = textOrEmpty('Only keys with this prefix.')
-const IF_REVISION: Field<bigint | undefined> = {
-  ...optionalText(
-    'The revision that the entry must have; 0 if the key must be absent. Not for eventually consistent maps.',
-  ),
-  read: (given, name) => {
-    if (given === undefined || /^\d{1,19}$/.test(given)) return given === undefined ? undefined : BigInt(given)
-    throw badArgument(name, 'the `revision` of an answer', given)
-  },
-}
-
 const CONTEXT = optionalText(
   'Replaces only the values that this names: the `context` of a conflict. For eventually consistent maps.',
 )
@@ -103,7 +97,7 @@ export const MAP_ROUTES: Routes = {
   'PUT /api/value': route({
     summary: 'Writes a key. The body is the value alone.',
     access: { right: 'write', kind: 'map', name: 'map' },
-    query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
+    query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT, ...EXPIRY },
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
     answer: async ({ troupe }, call) => {
@@ -128,19 +122,20 @@ export const MAP_ROUTES: Routes = {
   'POST /api/map/clear': route({
     summary: 'Deletes a map with all its keys.',
     access: { right: 'admin', kind: 'map', name: 'map' },
-    query: { map: MAP },
+    query: { map: MAP, kind: KIND },
     isAction: true,
-    answer: async ({ troupe }, call) => {
-      await refuseShortName(troupe, call)
-      return { changed: await troupe.map(mapNamed(call.query.map)).clear(call.options) }
-    },
+    answer: async ({ troupe }, call) => ({ changed: await (await requestedMap(troupe, call)).clear(call.options) }),
   }),
   'GET /api/watch': route({
     summary: 'Streams the changes of a map from now on.',
     access: { right: 'read', kind: 'map', name: 'map' },
-    query: { map: MAP, prefix: PREFIX, payloads: PAYLOADS },
-    answer: ({ troupe }, { query: { map, prefix, payloads }, lasting }) =>
-      changes(troupe.map(mapNamed(map)).watch({ prefix, signal: lasting }), payloads),
+    query: { map: MAP, kind: KIND, prefix: PREFIX, payloads: PAYLOADS },
+    answer: async ({ troupe }, call) => {
+      const { kind = 'strong', prefix, payloads } = call.query
+      // A watch may begin before its map has keys.
+      const map = await requestedMap(troupe, { ...call, query: { ...call.query, kind } })
+      return changes(map.watch({ prefix, signal: call.lasting }), payloads)
+    },
   }),
 }
 
@@ -179,25 +174,16 @@ function conflictItem({ key, context, values }: MapConflict<unknown>, payloads: 
   }
 }
 
-async function* changes(
-  source: AsyncIterable<{ readonly type: 'set' | 'delete'; readonly key: string; readonly revision: bigint }>,
-  payloads: boolean,
-): AsyncGenerator<EntryChange> {
+async function* changes(source: AsyncIterable<MapChange<unknown>>, payloads: boolean): AsyncGenerator<EntryChange> {
   for await (const change of source)
     yield { type: change.type, ...entryItem(change, payloads && change.type === 'set') }
 }
 
-function entryItem(entry: Omit<KindEntry, 'value'> & { readonly value?: unknown }, payloads: boolean): EntryItem {
-  const item = { key: entry.key, revision: `${entry.revision}` }
-  if (!payloads || hasCrdtValue(entry)) return item
-  const others = entry.others?.map((other) => toJson(other))
-  return { ...item, value: toJson(entry.value), ...(others && { others }) }
-}
-
-/** Adds the condition of a write to its options. A map refuses a condition that its kind does not have. */
+/** Adds the condition and the expiry of a write to its options. A map refuses an option that its kind does not have. */
 function writeOptions({
   query,
   options,
-}: Call<Partial<Record<'ifRevision' | 'context', unknown>>, unknown>): CallOptions {
-  return { ...options, ...defined({ ifRevision: query.ifRevision, context: query.context }) }
+}: Call<Partial<Record<'ifRevision' | 'context' | 'ttl' | 'keepTtl', unknown>>, unknown>): CallOptions {
+  const { ifRevision, context, ttl, keepTtl } = query
+  return { ...options, ...defined({ ifRevision, context, ttl, keepTtl }) }
 }

@@ -26,6 +26,8 @@ export interface Access {
    * those that the token may read.
    */
   readonly name?: string
+  /** Whether the token also needs the right `read`, because the answer to a write shows a value. */
+  readonly alsoReads?: true
 }
 
 /** A request that has passed all checks, for the function that answers it. */

@@ -6,15 +6,19 @@ import { LOG_ROUTES } from './logs.ts'
 import { MAP_ROUTES } from './maps.ts'
 import { MESSAGE_ROUTES } from './messages.ts'
 import { QUEUE_ROUTES } from './queues.ts'
+import { RATE_ROUTES } from './rates.ts'
 import { RECEIVE_ROUTES } from './receive.ts'
 import type { Route, Routes } from './route.ts'
 import { SCHEDULE_ROUTES } from './schedules.ts'
 import { TOPIC_ROUTES } from './topics.ts'
 import { TRACE_ROUTES } from './traces.ts'
+import { VALUE_ROUTES } from './values.ts'
 
 const ALL: Routes = {
   ...CLUSTER_ROUTES,
   ...MAP_ROUTES,
+  ...VALUE_ROUTES,
+  ...RATE_ROUTES,
   ...QUEUE_ROUTES,
   ...MESSAGE_ROUTES,
   ...RECEIVE_ROUTES,

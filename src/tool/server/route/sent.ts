@@ -6,8 +6,8 @@ import type { HttpRequest } from '../http/exchange.ts'
 import type { RecordBody } from '../schema/body.ts'
 import { fromJson } from '../schema/json-value.ts'
 
-export function sentValue({ value }: RecordBody): unknown {
-  if (value === undefined) throw invalidArgument('the body must have the member `value`, such as {"value":"hello"}')
+export function sentValue({ value }: RecordBody, what = 'the body'): unknown {
+  if (value === undefined) throw invalidArgument(`${what} must have the member \`value\`, such as {"value":"hello"}`)
   return fromJson(value)
 }
 

@@ -5,7 +5,7 @@
  */
 
 import type { ProgramActors } from '../../../api/actor/inspect/census.ts'
-import type { ScheduleStatus } from '../../../contract/contract.ts'
+import type { ScheduleStatus, Verdict } from '../../../contract/contract.ts'
 import type { MovePlan } from '../../../contract/model/moves.ts'
 import type {
   Acceptance,
@@ -39,6 +39,15 @@ export interface Answers {
   'PUT /api/value': WrittenAnswer
   'DELETE /api/value': Changed
   'POST /api/map/clear': Changed
+  'POST /api/value/touch': TouchedAnswer
+  'POST /api/value/increment': EntryItem
+  'POST /api/value/get-and-set': EntryItem
+  'POST /api/value/get-and-delete': EntryItem
+  'POST /api/values/get': FoundAnswer
+  'POST /api/values/set': Changed
+  'POST /api/values/delete': Changed
+  'POST /api/rate/take': Verdict
+  'POST /api/rate/reset': Changed
   'GET /api/queues': Page<QueueItem>
   'GET /api/queue': QueueAnswer
   'POST /api/queue/pause': Changed
@@ -242,7 +251,10 @@ export interface EntriesAnswer {
   readonly next?: string
 }
 
-/** An entry of a map, also the answer of `GET /api/value`. */
+/**
+ * An entry of a map, also the answer of `GET /api/value`. Routes that also answer for an absent key give it the revision
+ * 0 and no `value`.
+ */
 export interface EntryItem {
   readonly key: string
   /**
@@ -254,6 +266,20 @@ export interface EntryItem {
   readonly value?: JsonValue
   /** The older values of a key whose values are in conflict, the newest first. Programs may read or merge all of them. */
   readonly others?: readonly JsonValue[]
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: number
+}
+
+/** The entries of the keys that a request has named, in the same order. */
+export interface FoundAnswer {
+  readonly items: readonly EntryItem[]
+}
+
+export interface TouchedAnswer {
+  /** 1, or 0 if the key is absent. */
+  readonly changed: number
+  /** The new revision of the key. */
+  readonly revision: string
 }
 
 export interface WrittenAnswer {
@@ -262,7 +288,8 @@ export interface WrittenAnswer {
 
 /** A change of a map's entry, which is an event of `GET /api/watch`. */
 export interface EntryChange extends EntryItem {
-  readonly type: 'set' | 'delete'
+  /** `expired`: the key's time has ended, or its map is a cache and has dropped it. */
+  readonly type: 'set' | 'delete' | 'expired'
 }
 
 /** The answer of `GET /api/conflicts?map=…`: keys whose values are in conflict. */
@@ -478,7 +505,7 @@ export interface AuditItem {
   readonly by: string
   /** The route of the action, such as `POST /api/queue/redrive`. */
   readonly action: string
-  /** The queue, map, topic or lock that the action was about. */
+  /** The queue, map, topic, lock or rate limit that the action was about. */
   readonly name: string
   readonly changed?: number
   /** The code of the error if the action has failed. */

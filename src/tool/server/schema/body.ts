@@ -8,11 +8,26 @@ export interface Bodies {
   'PUT /api/value': JsonValue
   /** The value that replaces those in conflict, in the same form. */
   'PUT /api/conflict': JsonValue
+  /** The new value, in the same form. */
+  'POST /api/value/get-and-set': JsonValue
+  'POST /api/values/get': KeysBody
+  'POST /api/values/set': EntriesBody
+  'POST /api/values/delete': KeysBody
   'POST /api/messages': MessageBody
   'POST /api/settle': SettleBody
   'POST /api/records': RecordBody
   /** Spans of an OpenTelemetry SDK, in OpenTelemetry's form `ExportTraceServiceRequest`. */
   'POST /v1/traces': { readonly resourceSpans?: readonly JsonValue[] }
+}
+
+export interface KeysBody {
+  /** At most 10,000 keys. */
+  readonly keys: readonly string[]
+}
+
+export interface EntriesBody {
+  /** At most 10,000 keys with their values. */
+  readonly entries: readonly { readonly key: string; readonly value: JsonValue }[]
 }
 
 /** A message to send. The rules for the options are those of `TroupeQueue.send`. */

@@ -24,15 +24,7 @@ export type ValuesOf<Given extends Fields> = {
 
 /** A parameter with a text, which the request must have. */
 export function text(help: string): Field<string> {
-  return {
-    help,
-    schema: { type: 'string' },
-    isRequired: true,
-    read: (given, name) => {
-      if (given === undefined) throw invalidArgument(`the query parameter \`${name}\` is missing`)
-      return given
-    },
-  }
+  return required(optionalText(help))
 }
 
 export function optionalText(help: string): Field<string | undefined> {
@@ -53,6 +45,34 @@ export function integer(help: string, least: number, most: number, usual: number
       const value = /^\d{1,15}$/.test(given) ? Number(given) : Number.NaN
       if (value >= least && value <= most) return value
       throw badArgument(name, `an integer from ${least} to ${most}`, given)
+    },
+  }
+}
+
+/** A parameter with a safe integer, which has no default. */
+export function optionalInteger(help: string, least: number): Field<number | undefined> {
+  const most = Number.MAX_SAFE_INTEGER
+  return {
+    help,
+    schema: { type: 'integer', minimum: least, maximum: most },
+    isRequired: false,
+    read: (given, name) => {
+      if (given === undefined) return undefined
+      if (/^-?\d+$/.test(given) && Number(given) >= least && Number(given) <= most) return Number(given)
+      throw badArgument(name, `an integer from ${least} to ${most}`, given)
+    },
+  }
+}
+
+/** Returns a parameter that the request must have. */
+export function required<Value>(field: Field<Value | undefined>): Field<Value> {
+  return {
+    ...field,
+    isRequired: true,
+    read: (given, name, all) => {
+      const value = field.read(given, name, all)
+      if (value === undefined) throw invalidArgument(`the query parameter \`${name}\` is missing`)
+      return value
     },
   }
 }

@@ -20,13 +20,8 @@ export class FakeTerminal implements Terminal {
   readonly out: string[] = []
   readonly errors: string[] = []
   readonly #interrupt = new AbortController()
-  readonly #parts: TroupeParts = {
-    driver: facetDriver(memoryDriver()),
-    clock,
-    scheduler: new RealScheduler(clock),
-    random: new SeededRandom(1),
-  }
-  readonly troupe: Troupe = createTroupe(this.#parts)
+  readonly #parts: TroupeParts
+  readonly troupe: Troupe
   connectedTo: readonly string[] = []
   closed = 0
   /** The chunks of standard input; a text is one chunk. */
@@ -36,6 +31,13 @@ export class FakeTerminal implements Terminal {
   traces: TraceReader | undefined
   /** Answers in the place of those of the memory driver. */
   replaced: Partial<Pick<Client, 'map'> & Client['cluster']> = {}
+
+  /** @param parts the driver and its time; default: a memory driver in the time of the machine */
+  constructor(parts: Partial<TroupeParts> = {}) {
+    const { driver = facetDriver(memoryDriver()) } = parts
+    this.#parts = { clock, scheduler: new RealScheduler(clock), random: new SeededRandom(1), ...parts, driver }
+    this.troupe = createTroupe(this.#parts)
+  }
 
   async print(line: string): Promise<void> {
     this.out.push(line)
@@ -72,6 +74,8 @@ export class FakeTerminal implements Terminal {
       subscribe: (pattern, options) => troupe.subscribe(pattern, options),
       schedule: (queue, id, time, options) => troupe.schedule(queue, id, time, options),
       lock: (name, options) => troupe.lock(name, options),
+      rateLimit: (name, rule) => troupe.rateLimit(name, rule),
+      transaction: troupe.transaction.bind(troupe),
       observe: (name, options) => troupe.observe(name, options),
       actors: troupe.actors,
       schedules: troupe.schedules,

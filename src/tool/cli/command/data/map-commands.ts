@@ -1,33 +1,26 @@
 /** `troupe maps` and `troupe map …`: list, read, write and watch maps. */
 
-import { defineMap, type MapChange, type TroupeMap, type Versioned } from '../../../../api/data/map/map.ts'
-import { hasCrdtValue, type KindEntry } from '../../../../api/data/map/map-kind.ts'
-import { checkName, placeOf } from '../../../../api/data/name.ts'
+import type { MapChange } from '../../../../api/data/map/map.ts'
 import { defined } from '../../../../base/argument.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS, withClient } from '../../client/client-command.ts'
-import { KIND_FLAG, mapNamed } from '../../client/dataset.ts'
-import { fullMapName } from '../../client/map-name.ts'
-import type { Client, Command, Terminal } from '../../line/command.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
+import { KIND_FLAG } from '../../client/dataset.ts'
+import {
+  type AnyMap,
+  EXPIRY_FLAGS,
+  IF_REVISION_FLAG,
+  READ_FLAG,
+  withHandle,
+  withMap,
+  writeOptions,
+} from '../../client/with-map.ts'
+import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
-import { EXIT } from '../../line/failure.ts'
-import { listing, type Result, type Results } from '../../line/result.ts'
+import { listing, type Result } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
 import { row, show } from '../../terminal/text.ts'
+import { entryResult, SHOWN_AS, valueResult } from './key-result.ts'
 
-const READ_FLAG: Flags = {
-  read: { value: 'LEVEL', help: 'linearizable (default), local, or the greatest age allowed, such as 500ms' },
-}
-const IF_REVISION_FLAG: Flags = {
-  'if-revision': {
-    value: 'N',
-    help: 'write only if the key has this revision, else fail with CONFLICT; 0: only if the key is absent',
-  },
-}
 const PREFIX_FLAG: Flags = { prefix: { value: 'TEXT', help: 'only keys that begin with this' } }
-
-const SHOWN_AS = `Texts are printed as they are, other values as JSON. Values that JSON lacks (dates, sets, bytes)
-are printed as Node prints them. With --json, bytes become base64, sets and maps become lists, and revisions become
-texts of digits. If a key has values in conflict, the newest one is printed, and --json has the rest in "others".`
 
 const list: Command = {
   name: 'maps',
@@ -74,6 +67,7 @@ const set: Command = {
   flags: {
     ...VALUE_FLAGS,
     ...IF_REVISION_FLAG,
+    ...EXPIRY_FLAGS,
     ...KIND_FLAG,
     ...CLIENT_FLAGS,
   },
@@ -82,9 +76,13 @@ const set: Command = {
     [`troupe map set users ann '{"age":7}' --json-value`, 'an object'],
     ['troupe map set users ann - < ann.txt', 'the text from standard input'],
     ['troupe map set users ann Ann --if-revision 0', 'only if the key is absent'],
+    ['troupe map set sessions s1 ann --ttl 30m', 'a key that expires'],
     ['troupe map set numbers zero -- -1', 'a value that begins with -'],
   ],
-  notes: ['Prints the revision when a majority has the value on disk (or as the durability of the cluster says).'],
+  notes: [
+    'Prints the revision when a majority has the value on disk (or as the durability of the cluster says).',
+    'Without --ttl and --keep-ttl the key no longer expires. The `ttl` in the definition of a map counts only for programs.',
+  ],
   run: withMap('change', setValue),
 }
 
@@ -105,10 +103,10 @@ const clear: Command = {
   name: 'map clear',
   summary: 'delete a map with all its keys',
   parameters: ['MAP'],
-  flags: { yes: { help: 'confirm the deletion (required)' }, ...CLIENT_FLAGS },
+  flags: { yes: { help: 'confirm the deletion (required)' }, ...KIND_FLAG, ...CLIENT_FLAGS },
   examples: [['troupe map clear users --yes', 'however many keys it has']],
   notes: ['Prints the number of deleted keys. Keys that are written at the same time may stay.'],
-  run: withMap('change', async (map, line) => {
+  run: withHandle('change', async (map, line) => {
     if (!line.has('yes')) throw line.wrong(`'map clear' cannot be undone: confirm it with --yes`)
     const keys = await map.clear(callOptions(line))
     return { json: { map: map.name, keys }, text: `deleted ${keys} keys` }
@@ -147,6 +145,7 @@ const watch: Command = {
     ...PREFIX_FLAG,
     from: { value: 'POSITION', help: 'begin after this revision or cursor; default: now' },
     limit: { value: 'N', help: 'end after N changes' },
+    ...KIND_FLAG,
     ...UNTIMED_FLAGS,
   },
   examples: [
@@ -154,40 +153,19 @@ const watch: Command = {
     ['troupe map watch users --json | jq .cursor', 'with --from, a cursor resumes after its change'],
     ['troupe map watch users --from 1700000000000000', 'all changes since this revision'],
   ],
-  notes: ['When a node is lost, the watch continues on another node and misses no change.'],
-  run: withMap('read', watchMap),
+  notes: [
+    'Each line begins with set, delete or expired.',
+    'When a node is lost, the watch continues on another node and misses no change.',
+  ],
+  run: withHandle('read', watchMap),
 }
 
 export const MAP_COMMANDS: readonly Command[] = [list, get, set, remove, clear, scan, watch]
 
-type AnyMap = TroupeMap<unknown>
-
-/** Runs a command on the map that its first parameter names. */
-function withMap(
-  access: 'read' | 'change',
-  use: (map: AnyMap, line: CommandLine, terminal: Terminal) => Results,
-): Command['run'] {
-  return (line, terminal) => {
-    const given = { name: line.parameter(0), isChanged: access === 'change' }
-    checkName('the name of a map', placeOf(given.name).name)
-    return withClient(line, terminal, async (client: Client) => {
-      const full = await fullMapName(client, line, terminal, given)
-      const { name, ...place } = placeOf(full)
-      if ((line.text('kind') ?? 'strong') === 'strong') return use(client.map(defineMap(name, place)), line, terminal)
-      // Such a map refuses the options that it does not have.
-      return use(Object.assign(mapNamed(client, line, full), { name: full }) as AnyMap, line, terminal)
-    })
-  }
-}
-
 async function getValue(map: AnyMap, line: CommandLine): Promise<Result> {
   const key = line.parameter(1)
   const options = { ...callOptions(line), ...defined({ read: line.readLevel('read') }) }
-  const found: (Versioned<unknown> & Pick<KindEntry, 'others'>) | undefined = await map.get(key, options)
-  const { value, revision, receipt } = found ?? { value: null, revision: 0n, receipt: undefined }
-  const json = { map: map.name, key, value, others: found?.others, revision, receipt }
-  if (found === undefined) return { json, note: `'${key}' has no value in ${map.name}`, exitCode: EXIT.failed }
-  return { json, text: () => show(value), note: conflictNote({ key, ...found }) }
+  return valueResult(map.name, key, await map.get(key, options))
 }
 
 async function setValue(map: AnyMap, line: CommandLine, terminal: Terminal): Promise<Result> {
@@ -210,15 +188,7 @@ async function* scanMap(map: AnyMap, line: CommandLine): AsyncGenerator<Result> 
     ...defined({ prefix: line.text('prefix'), from: line.text('from'), until: line.text('until') }),
     ...defined({ limit: line.count('limit'), read: line.readLevel('read'), reverse: line.has('reverse') || undefined }),
   })
-  for await (const entry of entries) {
-    const { key } = entry
-    if (hasCrdtValue(entry)) yield { json: { key }, text: row(key, '(crdt value)'), note: conflictNote(entry) }
-    else yield { json: entry, text: () => row(key, show(entry.value)), note: conflictNote(entry) }
-  }
-}
-
-function conflictNote({ key, others }: KindEntry): string | undefined {
-  return others && `troupe: '${key}' has ${others.length + 1} values in conflict: --json prints all of them`
+  for await (const entry of entries) yield entryResult(entry)
 }
 
 async function* watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
@@ -239,9 +209,5 @@ async function* watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): As
 }
 
 function changeText(change: MapChange<unknown>): string {
-  return change.type === 'set' ? row('set', change.key, show(change.value)) : row('delete', change.key)
-}
-
-function writeOptions(line: CommandLine): { readonly timeout?: number; readonly ifRevision?: bigint } {
-  return { ...callOptions(line), ...defined({ ifRevision: line.revision('if-revision') }) }
+  return change.type === 'set' ? row('set', change.key, show(change.value)) : row(change.type, change.key)
 }

@@ -12,6 +12,7 @@ import type { CommandLine, Flags } from '../../line/command-line.ts'
 import type { Result } from '../../line/result.ts'
 import { withQueue } from '../message/queue-commands.ts'
 import { notCarried, recordLine } from './record-line.ts'
+import { timedScan } from './timed-scan.ts'
 
 const { json: _json, ...CONNECTION_FLAGS } = CLIENT_FLAGS
 const EXPORT_FLAGS: Flags = {
@@ -31,6 +32,7 @@ export const VALUES_NOTE = `Values that JSON lacks have the forms of the HTTP AP
 {"$bytes":"AQI="}: 'troupe import' restores them exactly.`
 const MERGED_NOTE = `If a key of an eventually consistent map has values in conflict, "value" is the newest, and "others" lists the rest.
 Values made by \`crdt\` cannot be exported: 'troupe backup' saves them.`
+const EXPIRY_NOTE = `A key that expires has "expiresAt", the time of its end by the clock of this machine. 'troupe import' keeps this end.`
 const MOMENT_NOTE = 'An export is no backup: changes that are made meanwhile can be missing.'
 
 const exportMap: Command = {
@@ -42,14 +44,15 @@ const exportMap: Command = {
     ['troupe export map users > users.jsonl', 'one line per key, such as {"key":"ann","value":{"age":7}}'],
     ['troupe export map users | jq .value.age', 'for other tools'],
   ],
-  notes: [VALUES_NOTE, MOMENT_NOTE, MERGED_NOTE],
+  notes: [VALUES_NOTE, EXPIRY_NOTE, MOMENT_NOTE, MERGED_NOTE],
   run: (line, terminal) => {
     const options = { ...callOptions(line), ...defined({ prefix: line.text('prefix') }) }
     return withClient(line, terminal, async function* (client) {
       const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: false })
-      for await (const entry of mapNamed(client, line, name).scan(options)) {
+      for await (const [entry, end] of timedScan(mapNamed(client, line, name), options)) {
         const { key, others } = entry
-        yield exported(line, `the key '${key}'`, () => recordLine({ key, value: entry.value, others }))
+        const expiresAt = end === undefined ? undefined : new Date(end).toISOString()
+        yield exported(line, `the key '${key}'`, () => recordLine({ key, value: entry.value, others, expiresAt }))
       }
     })
   },

@@ -1,5 +1,6 @@
 /** `troupe import …`: writes JSON Lines from standard input to a map, a queue or a topic. */
 
+import { defined } from '../../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import { queueNamed, topicNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
@@ -28,22 +29,24 @@ const importMap: Command = {
   examples: [['troupe import map users < users.jsonl', 'each line is {"key":"ann","value":…}']],
   notes: [
     'A key that exists gets the new value. The other keys of the map stay.',
+    `A line with "expiresAt", such as "2031-12-24T18:00Z", writes a key that expires then. If this time has passed on the
+clock of this machine, the line is left out.`,
     'With --kind eventual, a line can also have "others": the values that are in conflict with its value.',
     LINES_NOTE,
     VALUES_NOTE,
   ],
-  run: (line, terminal) =>
-    importLines(
-      line,
-      terminal,
-      line.text('kind') === 'eventual' ? ['key', 'value', 'others'] : ['key', 'value'],
-      async (client) => {
-        const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
-        const map = mapNamed(client, line, name)
-        return ({ value, others, options }) =>
-          map.set(options.key ?? '', value, { ...callOptions(line), ...(others && { others }) })
-      },
-    ),
+  run: (line, terminal) => {
+    const others = line.text('kind') === 'eventual' ? (['others'] as const) : []
+    return importLines(line, terminal, ['key', 'value', 'expiresAt', ...others], async (client) => {
+      const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
+      const map = mapNamed(client, line, name)
+      return ({ value, others, expiresAt, options }) => {
+        const ttl = expiresAt === undefined ? undefined : expiresAt - Date.now()
+        if (ttl !== undefined && ttl < 1) return undefined
+        return map.set(options.key ?? '', value, { ...callOptions(line), ...defined({ others, ttl }) })
+      }
+    })
+  },
 }
 
 const importQueue: Command = {
@@ -86,7 +89,8 @@ new one has 8 partitions and keeps records for 7 days.`,
 
 export const IMPORT_COMMANDS: readonly Command[] = [importMap, importQueue, importTopic]
 
-type Write = (record: RecordLine) => Promise<unknown>
+/** Writes a record. Returns undefined if it leaves the record out, because it has expired. */
+type Write = (record: RecordLine) => Promise<unknown> | undefined
 
 function importLines(
   line: CommandLine,
@@ -97,16 +101,23 @@ function importLines(
   const known = new Set(fields)
   return withClient(line, terminal, async (client) => {
     const write = await writer(client)
-    const lines = await sendLines(line, terminal, {
+    let expired = 0
+    const writeOrCount = async (record: RecordLine): Promise<unknown> => write(record) ?? expired++
+    const read = await sendLines(line, terminal, {
       parse: (text, what) => readRecordLine(line, { text, what }, known),
-      send: (records) => writeAll(records, write),
+      send: (records) => writeAll(records, writeOrCount),
     })
-    return { json: { lines }, text: `${lines} imported` }
+    const lines = read - expired
+    if (expired === 0) return { json: { lines }, text: `${lines} imported` }
+    return { json: { lines, expired }, text: `${lines} imported, ${expired} had expired` }
   })
 }
 
 /** Writes the records in order. After a failure, the error's `details.sent` tells which ones were written. */
-async function writeAll(records: readonly RecordLine[], write: Write): Promise<void> {
+async function writeAll(
+  records: readonly RecordLine[],
+  write: (record: RecordLine) => Promise<unknown>,
+): Promise<void> {
   const sent: true[] = []
   for (let from = 0; from < records.length; ) {
     const large = records.slice(from, from + AT_ONCE).findIndex(({ isLarge }) => isLarge)

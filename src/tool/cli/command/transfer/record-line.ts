@@ -15,7 +15,7 @@ import { json } from '../../terminal/text.ts'
 const CODEC = new ValueCodec()
 
 /** The members that a line can have. Each kind of dataset has some of them. */
-export type Field = 'key' | 'value' | 'others' | 'headers' | 'priority' | 'at'
+export type Field = 'key' | 'value' | 'others' | 'headers' | 'priority' | 'at' | 'expiresAt'
 
 /** The members besides the value. */
 export interface RecordOptions {
@@ -30,6 +30,8 @@ export interface RecordLine {
   readonly value: unknown
   /** The older values of a key whose values are in conflict. */
   readonly others?: readonly unknown[]
+  /** The end of a key that expires. */
+  readonly expiresAt?: WallMillis
   readonly options: RecordOptions
   /** Whether the value may be sent in pieces, so that later messages could overtake it. */
   readonly isLarge: boolean
@@ -78,17 +80,18 @@ function readFields(given: unknown, fields: ReadonlySet<string>): Omit<RecordLin
   if (unknown !== undefined) throw invalidArgument(unknownName('a line cannot have the member', unknown, fields))
   const [needed = ''] = fields
   if (!(needed in given)) throw invalidArgument(`a line must have the member "${needed}"`)
-  const { key, at, headers, priority, value, others } = given as Readonly<Partial<Record<Field, JsonValue>>>
+  const { key, at, headers, priority, value, others, expiresAt } = given as Readonly<Partial<Record<Field, JsonValue>>>
   const options = {
     ...(key === undefined ? {} : { key: textOf('key', key) }),
-    ...(at === undefined ? {} : { at: timeOf(at) }),
+    ...(at === undefined ? {} : { at: timeOf('at', at) }),
     // The call that sends the record checks the headers and the priority.
     ...(headers === undefined ? {} : { headers: headers as Readonly<Record<string, string>> }),
     ...(priority === undefined ? {} : { priority: priority as number }),
   }
-  if (others === undefined) return { value: fromJson(value ?? null), options }
+  const end = expiresAt === undefined ? {} : { expiresAt: timeOf('expiresAt', expiresAt) }
+  if (others === undefined) return { value: fromJson(value ?? null), options, ...end }
   if (!Array.isArray(others)) throw badArgument('others', 'a list of values', others)
-  return { value: fromJson(value ?? null), others: others.map((other) => fromJson(other)), options }
+  return { value: fromJson(value ?? null), others: others.map((other) => fromJson(other)), options, ...end }
 }
 
 function textOf(name: Field, json: JsonValue): string {
@@ -96,8 +99,8 @@ function textOf(name: Field, json: JsonValue): string {
   throw badArgument(name, 'a string', json)
 }
 
-function timeOf(json: JsonValue): WallMillis {
+function timeOf(name: Field, json: JsonValue): WallMillis {
   const time = typeof json === 'string' ? readTime(json) : undefined
   if (time !== undefined) return time
-  throw badArgument('at', "a time such as '2031-12-24T18:00Z'", json)
+  throw badArgument(name, "a time such as '2031-12-24T18:00Z'", json)
 }
