@@ -427,6 +427,8 @@ const TIMES: ReadonlySet<string> = new Set(['dueAt', 'nextAt', 'time', 'missedTi
 /** Lists in any order. */
 const UNORDERED: ReadonlySet<string> = new Set(['consumers'])
 const DURATIONS: ReadonlySet<string> = new Set(['oldestWaitingMs'])
+/** The fields that say how long it takes until something ends. */
+const REMAINING: ReadonlySet<string> = new Set(['ttl', 'retryAfter', 'resetAfter'])
 
 /**
  * Makes the answers of two drivers comparable: replaces values that a driver chooses freely, such as ids, by numbers.
@@ -473,6 +475,7 @@ class Normalizer {
     if (typeof value === 'number' && TIMES.has(name)) return `second ${secondOf(value)}`
     if (typeof value === 'number' && DURATIONS.has(name))
       return `${Math.floor((value + 1060) / 5000)} times five seconds`
+    if (typeof value === 'number' && REMAINING.has(name)) return `${Math.ceil(value / 1000)} seconds`
     if (typeof value !== 'object' || value === null || value instanceof Error) return value
     if (Array.isArray(value)) {
       const items = value.map((item) => this.#plain(item, name, call))

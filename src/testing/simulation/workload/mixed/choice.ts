@@ -41,6 +41,10 @@ export const WORK_MS: readonly [Millis, ...Millis[]] = [0, 0, 1285, 11_285]
 export const ATTEMPT_MS: readonly [Millis, Millis] = [1035, 6035]
 /** How long workers, watches and subscriptions run. */
 export const LIFE_MS: readonly [Millis, ...Millis[]] = [3990, 13_990, 33_990]
+/** How long keys live. Their remaining time is far from a whole second whenever a call reads it. */
+export const TTL_MS: readonly [Millis, ...Millis[]] = [1125, 3125, 13_125]
+/** The time in which a rate limit gets a unit back. */
+export const UNIT_MS: Millis = 3035
 export const CALL_MS: Millis = 2240
 /** How long a call waits for something that may never come, such as a message. */
 export const PATIENCE_MS: Millis = 990

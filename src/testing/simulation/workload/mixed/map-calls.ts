@@ -1,27 +1,37 @@
 /** Generators for all calls on a map. */
 
 import type {
+  IncrementOptions,
+  ManyWriteOptions,
   MapDefinition,
   MapScanOptions,
   MapWatchOptions,
+  RememberOptions,
+  SwapOptions,
   TroupeMap,
   UpdateOptions,
 } from '../../../../api/data/map/map.ts'
 import { isTroupeError } from '../../../../base/error.ts'
-import type { ReadLevel, ReadOptions, WriteOptions } from '../../../../contract/contract.ts'
+import type { ReadLevel, ReadOptions, WriteOptions, Written } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { show } from './show.ts'
-import { contentOf, countOf, delicateOf, keyOf, MAPS, mapOf } from './things.ts'
+import { contentOf, countOf, delicateOf, keyOf, keysOf, MAPS, mapOf, ttlOf } from './things.ts'
 
 const READ: OptionsOf<ReadOptions> = {
   // Without faults, every replica has a write before the next call, so all levels of reading give the same value.
   read: (actor) => actor.pick<ReadLevel>('linearizable', 'local', { maxStalenessMs: 5000 }),
 }
-const WRITE: OptionsOf<WriteOptions> = {
-  ifRevision: revisionOf,
-  fence: fenceOf,
+const FENCED = { fence: fenceOf }
+const CONDITIONS: OptionsOf<SwapOptions> = { ...FENCED, ifRevision: revisionOf }
+const MANY: OptionsOf<ManyWriteOptions> = { ...FENCED, ttl: ttlOf, keepTtl: (actor) => actor.pick(true, false) }
+const WRITE: OptionsOf<WriteOptions> = { ...CONDITIONS, ...MANY }
+const UPDATE: OptionsOf<UpdateOptions> = { ...FENCED, ttl: ttlOf }
+const INCREMENT: OptionsOf<IncrementOptions> = {
+  ...UPDATE,
+  min: (actor) => actor.mostly([0, -2], [0.5, 2 ** 53]),
+  max: (actor) => actor.mostly([3, 2 ** 33], [-3, Number.NaN]),
 }
-const UPDATE: OptionsOf<UpdateOptions> = { fence: fenceOf }
+const REMEMBER: OptionsOf<RememberOptions> = { ttl: ttlOf }
 /** The checks of this workload expect complete scans. */
 const SCAN: OptionsOf<Omit<MapScanOptions, 'onMissing'>> = {
   ...READ,
@@ -56,9 +66,26 @@ export const MAP_CALLS: CallsOf<TroupeMap<unknown>> = {
     if (found?.revision === written.revision && stored !== given) actor.broken(`${given} is stored as ${stored}`)
     return written
   },
-  delete: async (actor) => {
-    const { existed, revision } = await actor.call(map(actor), 'delete', keyOf(actor), actor.options(WRITE))
-    return existed ? { existed, revision } : { existed }
+  delete: (actor) => actor.call(map(actor), 'delete', keyOf(actor), actor.options(CONDITIONS)).then(changeOf),
+  touch: (actor) => {
+    const ttl = actor.random.below(4) === 0 ? undefined : ttlOf(actor)
+    return actor.call(map(actor), 'touch', keyOf(actor), ttl, actor.options(CONDITIONS)).then(changeOf)
+  },
+  increment: (actor) => {
+    const by = actor.mostly([1, 2, -1], [0, 0.5, 2 ** 53 - 1, 1 - 2 ** 53, 2 ** 53])
+    return actor.call(map(actor), 'increment', keyOf(actor), by, actor.options(INCREMENT))
+  },
+  getAndSet: (actor) => actor.call(map(actor), 'getAndSet', keyOf(actor), contentOf(actor), actor.options(WRITE)),
+  getAndDelete: (actor) => actor.call(map(actor), 'getAndDelete', keyOf(actor), actor.options(CONDITIONS)),
+  getMany: (actor) => actor.call(map(actor), 'getMany', keysOf(actor), actor.options(READ)),
+  setMany: (actor) => {
+    const entries = keysOf(actor).map((key) => [key, contentOf(actor)] as const)
+    return actor.call(map(actor), 'setMany', entries, actor.options(MANY))
+  },
+  deleteMany: (actor) => actor.call(map(actor), 'deleteMany', keysOf(actor), actor.options(FENCED)),
+  remember: (actor) => {
+    const value = contentOf(actor)
+    return actor.call(map(actor), 'remember', keyOf(actor), () => value, actor.options(REMEMBER))
   },
   clear: (actor) => actor.call(map(actor), 'clear', actor.patience),
   update: (actor) => {
@@ -88,6 +115,11 @@ export const MAP_CALLS: CallsOf<TroupeMap<unknown>> = {
 
 function map(actor: Actor): TroupeMap<unknown> {
   return actor.troupe.map(mapOf(actor))
+}
+
+/** Leaves out the revision if the key was absent, because each driver chooses it then. */
+function changeOf({ existed, revision }: Written & { readonly existed: boolean }): object {
+  return existed ? { existed, revision } : { existed }
 }
 
 /** Returns a definition of the same map without a schema. */

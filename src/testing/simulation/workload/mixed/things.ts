@@ -9,9 +9,9 @@ import { defineQueue, type QueueDefinition, type QueueOptions } from '../../../.
 import { exponentialDelay, fixedDelay, linearDelay } from '../../../../api/message/retry.ts'
 import { defineTopic, type TopicDefinition, type TopicOptions } from '../../../../api/message/topic.ts'
 import { isTroupeError } from '../../../../base/error.ts'
-import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../../../base/limit.ts'
 import type { Actor } from './actor.ts'
-import { ATTEMPT_MS, choosePosition } from './choice.ts'
+import { ATTEMPT_MS, choosePosition, TTL_MS } from './choice.ts'
 import { fieldsOf } from './show.ts'
 
 /** A schema that refuses every tenth number, as an old version of a program refuses the values of a newer one. */
@@ -33,7 +33,7 @@ export const MAPS: readonly [MapDefinition<unknown>, MapDefinition<unknown>] = [
 ]
 const PICKY_MAPS: readonly [MapDefinition<unknown>, MapDefinition<unknown>] = [
   defineMap('maps.a', { schema }),
-  defineMap('maps.b', { placement: 'home', schema }),
+  defineMap('maps.b', { placement: 'home', schema, ttl: TTL_MS[0] }),
 ]
 
 const retry = fixedDelay(3000)
@@ -116,6 +116,16 @@ function choice<Value extends { readonly name: string }>(
 
 export function keyOf(actor: Actor): string {
   return actor.mostly(['ann', 'bob', 'eve'], ['', '\ud800', '\ufeffann', 'ü€𝄞', LONGEST_KEY, `${LONGEST_KEY}k`])
+}
+
+/** Draws up to three keys, which may be equal. */
+export function keysOf(actor: Actor): readonly string[] {
+  return Array.from({ length: actor.random.below(4) }, () => keyOf(actor))
+}
+
+/** Draws the time to live of a key. */
+export function ttlOf(actor: Actor): number {
+  return actor.mostly([...TTL_MS, Number.POSITIVE_INFINITY], [0, -1, Number.NaN, TTL_LIMIT_MS - 875, TTL_LIMIT_MS + 1])
 }
 
 export function nameFor(actor: Actor): string {

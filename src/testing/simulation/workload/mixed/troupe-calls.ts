@@ -3,6 +3,7 @@
 import type { Barrier, Latch } from '../../../../api/data/lock/barrier.ts'
 import type { CampaignOptions, ObserveOptions, Office } from '../../../../api/data/lock/election.ts'
 import type { Lease, Lock, LockOptions, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
+import type { RateLimiter, RateLimitOptions, TakeOptions } from '../../../../api/data/rate-limit.ts'
 import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import type { PatternSubscribeOptions } from '../../../../api/message/topic.ts'
 import type { Transaction } from '../../../../api/message/transaction.ts'
@@ -12,11 +13,11 @@ import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Fence } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
-import { chooseNamed, choosePosition, PATIENCE_MS } from './choice.ts'
+import { chooseNamed, choosePosition, PATIENCE_MS, UNIT_MS } from './choice.ts'
 import { fenceOf, MAP_CALLS } from './map-calls.ts'
 import { timeOf } from './message-options.ts'
 import { QUEUE_CALLS } from './queue-calls.ts'
-import { contentOf, headersOf, keyOf, mapOf, nameFor, queueFor } from './things.ts'
+import { contentOf, countOf, headersOf, keyOf, mapOf, nameFor, queueFor } from './things.ts'
 import { noteRecords, TOPIC_CALLS } from './topic-calls.ts'
 
 const ttl = (actor: Actor): number => actor.mostly([1000, 13_000], [999, 2 ** 31, 2 ** 42, 2 ** 42 + 1])
@@ -45,6 +46,8 @@ const SCHEDULE: OptionsOf<Omit<ScheduleOptions<unknown>, 'value'>> = {
   overlap: (actor) => actor.pick('queue', 'ordered', 'skip', 'replace'),
   until: timeOf,
 }
+const RATE: OptionsOf<Pick<RateLimitOptions, 'burst'>> = { burst: (actor) => actor.mostly([1, 3], [0, 2 ** 53 - 1]) }
+const TAKE: OptionsOf<TakeOptions> = { cost: countOf }
 
 /** Generators for the calls on a lock that is held. */
 const LOCK_CALLS: CallsOf<Lock> = {
@@ -77,6 +80,14 @@ const BARRIER_CALLS: CallsOf<Barrier> = {
     return actor.call(barrier, 'arrive', actor.patience)
   },
 }
+const RATE_CALLS: CallsOf<RateLimiter> = {
+  take: async (actor) => {
+    const handle = limiter(actor)
+    const take = (): Promise<unknown> => actor.call(handle, 'take', keyOf(actor), actor.options(TAKE))
+    return [await take(), await take(), await take()]
+  },
+  reset: (actor) => actor.call(limiter(actor), 'reset', keyOf(actor), actor.patience),
+}
 
 const all =
   (calls: CallsOf<object>) =>
@@ -94,6 +105,7 @@ type ScheduleCalls = 'unschedule' | 'pauseSchedule' | 'resumeSchedule' | 'nextFi
 
 const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCalls, ClusterCalls | ScheduleCalls>>> = {
   map: all(MAP_CALLS),
+  rateLimit: all(RATE_CALLS),
   queue: all(QUEUE_CALLS),
   topic: all(TOPIC_CALLS),
   subscribe: (actor) => {
@@ -243,6 +255,11 @@ function held<Held, Result>(actor: Actor, all: Held[], use: (held: Held) => Resu
 
 function latch(actor: Actor): Latch {
   return actor.call(actor.troupe, 'latch', nameFor(actor), actor.mostly([1, 2], [0]))
+}
+
+function limiter(actor: Actor): RateLimiter {
+  const limit = actor.mostly([2], [1, 0, 1.5])
+  return actor.call(actor.troupe, 'rateLimit', nameFor(actor), { ...actor.some(RATE), limit, per: limit * UNIT_MS })
 }
 
 function scheduleId(actor: Actor): string {
