@@ -1,10 +1,26 @@
 /** Conformance cases of eventually consistent maps: what a program sees that uses one node. */
 
-import type { EventualItem, EventualStep } from '../../contract/contract.ts'
-import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, WHOLE } from './case.ts'
+import type { Millis } from '../../base/time.ts'
+import { standing } from '../../call/standing.ts'
+import type { EventualItem, EventualStep, EventualWritten } from '../../contract/contract.ts'
+import {
+  bytes,
+  type Case,
+  type CaseContext,
+  casesOf,
+  check,
+  checkEqual,
+  checkRejects,
+  gather,
+  relaxed,
+  WHOLE,
+} from './case.ts'
 
 const NEWEST = { isNewest: true }
 const ALL = { isNewest: false }
+const SCAN = { ...ALL, limit: Number.POSITIVE_INFINITY, isContested: false }
+const HOUR: Millis = 3_600_000
+const SHORT: Millis = 1000
 
 export const EVENTUAL_CASES: readonly Case[] = casesOf({
   async 'a read after a write returns the newest value, and nothing after a deletion'(context) {
@@ -42,7 +58,63 @@ export const EVENTUAL_CASES: readonly Case[] = casesOf({
     const sum = (await read(context, false)).reduce((total, { count }) => total + (count?.sum ?? 0), 0)
     checkEqual(sum, 3, 'sum')
   },
+  async 'an eventually consistent key tells its remaining time, until a write without one ends it'(context) {
+    const { driver, name } = context
+    if (driver.eventualMaps.writeTimed === undefined) return
+    const ttlOf = async (): Promise<Millis | undefined> => (await driver.eventualMaps.read(name, 'k', ALL)).ttl
+    const isNear = (ttl = 0): boolean => ttl <= HOUR && ttl > HOUR / 2
+    checkEqual((await writeTimed(context, [], HOUR))?.hasFound, false, 'a touch of an absent key')
+    await writeTimed(context, [{ type: 'newest', value: bytes('one') }], HOUR, true)
+    await writeTimed(context, [{ type: 'newest', value: bytes('two') }], 3 * HOUR, true)
+    const [entry] = await gather(driver.eventualMaps.scan(name, WHOLE, SCAN))
+    check(isNear(await ttlOf()) && isNear(entry?.ttl), 'reads and scans must tell the time that `keepTtl` has kept')
+    checkEqual(valuesOf(entry?.items ?? []), [bytes('two')], 'the items of the scan')
+    await write(context, { type: 'newest', value: bytes('three') })
+    checkEqual(await ttlOf(), undefined, 'the time after a plain write')
+    checkEqual((await writeTimed(context, [], HOUR))?.hasFound, true, 'a touch of a present key')
+    check(isNear(await ttlOf()), 'a touch must give the key its time')
+  },
+  async 'an expired eventually consistent key is absent, and its counter begins again at 0'(context) {
+    const { driver, name } = context
+    if (driver.eventualMaps.writeTimed === undefined) return
+    await write(context, { type: 'count', path: '', by: 5 })
+    await writeTimed(context, [{ type: 'count', path: '', by: 1 }], SHORT)
+    await context.sleep(relaxed(context, 2 * SHORT))
+    checkEqual(await read(context, false), [], 'a read')
+    checkEqual(await gather(driver.eventualMaps.scan(name, WHOLE, SCAN)), [], 'a scan')
+    checkEqual((await writeTimed(context, [], HOUR))?.hasFound, false, 'a touch')
+    await write(context, { type: 'count', path: '', by: 2 })
+    const sums = (await read(context, false)).map(({ count }) => count?.sum)
+    checkEqual(sums, [2], 'the parts of the counter')
+  },
+  async 'a watch of an eventually consistent map yields each change of its keys, and how a key has ended'(context) {
+    const { driver, name } = context
+    const watch = driver.eventualMaps.watch?.bind(driver.eventualMaps)
+    if (watch === undefined) return
+    const range = { from: 'k', until: 'l' }
+    const { changes, first } = await standing((onStanding) => watch(name, range, { ...NEWEST, onStanding }))
+    const one: EventualStep = { type: 'newest', value: bytes('one') }
+    await driver.eventualMaps.write(name, 'other', { steps: [one], context: [] }, {})
+    for (const value of [bytes('one'), undefined, undefined]) await write(context, { type: 'newest', value })
+    const isTimed = (await writeTimed(context, [one], relaxed(context, SHORT))) !== undefined
+    const wanted = [[bytes('one')], 'delete', ...(isTimed ? [[bytes('one')], 'expired'] : [])]
+    const found = [(await first).value]
+    while (found.length < wanted.length) found.push((await changes.next()).value)
+    await changes.return?.()
+    const shown = found.map((change) => (change.type === 'set' ? valuesOf(change.items) : change.type))
+    checkEqual(shown, wanted, 'the changes')
+  },
 })
+
+/** Returns undefined if the driver's keys cannot expire. */
+function writeTimed(
+  { driver, name }: CaseContext,
+  steps: readonly EventualStep[],
+  ttl: Millis,
+  keepTtl = false,
+): Promise<EventualWritten> | undefined {
+  return driver.eventualMaps.writeTimed?.(name, 'k', { steps, context: [], ttl, keepTtl }, {})
+}
 
 function write({ driver, name }: CaseContext, step: EventualStep): ReturnType<typeof driver.eventualMaps.write> {
   return driver.eventualMaps.write(name, 'k', { steps: [step], context: [] }, {})

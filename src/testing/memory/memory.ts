@@ -72,7 +72,7 @@ export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPo
     name: 'memory',
     maps,
     watches: maps,
-    eventualMaps: new MemoryEventualMaps(calls, ports?.clock),
+    eventualMaps: new MemoryEventualMaps(calls, ports),
     // A single copy needs no consensus, so registers are maps of their own, without watches and fences.
     registers: new MemoryKeyValue(1, calls, () => {}),
     ...(ports && locks && timedFacets(ports, calls, { locks, keyValue: maps, places })),

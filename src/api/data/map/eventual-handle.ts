@@ -1,12 +1,21 @@
 /** Implements the handles of eventually consistent maps, one for each way to merge values. */
 
-import { badArgument, checkFunction, checkIntegerOrInfinity } from '../../../base/argument.ts'
+import {
+  badArgument,
+  checkFunction,
+  checkIntegerOrInfinity,
+  invalidArgument,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { timeOfStamp } from '../../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type {
+  CallOptions,
+  EventualEntry,
   EventualItem,
   EventualMaps,
   EventualOptions,
@@ -15,22 +24,29 @@ import type {
 } from '../../../contract/contract.ts'
 import { KIND } from '../../../contract/model/eventual/item.ts'
 import { checkWhole, isLeftOut } from '../../../contract/model/eventual/page.ts'
-import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../call.ts'
+import { CALL_OPTIONS, callOf, NO_OPTIONS } from '../call.ts'
 import { type CrdtTarget, newestFirst, OtherType, pointerOf } from '../crdt/crdt.ts'
 import { checkKey, checkValue, rangeOf } from '../key.ts'
 import { unreadable, validate, whenValid } from '../schema.ts'
+import { orderlyEnd } from '../stream.ts'
 import { changesOf, contextOf, readContext, readToken, tokenOf, WriteTokens } from './change-text.ts'
+import { clearEventual } from './eventual-clear.ts'
 import type {
   ConflictingValue,
   CrdtMap,
   CrdtMapDefinition,
   EventualCallOptions,
+  EventualChangeOptions,
   EventualDeletion,
   EventualGetOptions,
   EventualMap,
+  EventualMapChange,
   EventualMapDefinition,
+  EventualMapEntry,
   EventualMapScanOptions,
+  EventualMapWatchOptions,
   EventualResult,
+  EventualSetOptions,
   EventualValue,
   EventualValues,
   EventualWriteOptions,
@@ -38,14 +54,28 @@ import type {
   KeepBothMapDefinition,
   MapConflict,
 } from './eventual-map.ts'
+import { checkExpiry, checkTtl, EXPIRY_OPTIONS } from './expiry.ts'
+import { deleteMany, type Encoded, getMany, setMany } from './many.ts'
 import type { HandleParts } from './map-handle.ts'
 import { checkReceipt, type WithReceipt } from './map-options.ts'
+import { checkCallOfKind, refuseOtherCalls } from './strong-only.ts'
+import { ALL_KEYS } from './write-queue.ts'
 
 const CALL: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'after'])
 const READ: ReadonlySet<string> = new Set([...CALL, 'receipt'])
 const WRITE: ReadonlySet<string> = new Set([...CALL, 'context'])
+const SET: ReadonlySet<string> = new Set([...WRITE, ...EXPIRY_OPTIONS])
+const CHANGE: ReadonlySet<string> = new Set([...CALL, ...EXPIRY_OPTIONS])
+const WATCH: ReadonlySet<string> = new Set(['prefix', 'range', 'signal', 'onStanding'])
+const RANGE_BOUNDS: ReadonlySet<string> = new Set(['from', 'until'])
 const SCAN: ReadonlySet<string> = new Set([...CALL, 'prefix', 'from', 'until', 'limit'])
 
+/** The calls of strong maps whose work `change` does. */
+const CHANGING_CALLS: ReadonlySet<string> = new Set(['set', 'setMany', 'update', 'increment'])
+
+type SetType = 'newest' | 'replace' | 'beside'
+type Single<Value> = { readonly value: Value }
+type Several<Value> = { readonly values: readonly Value[] }
 type Parts = HandleParts
 type Steps = readonly EventualStep[]
 type AnyDefinition<Value, Input> =
@@ -57,10 +87,11 @@ type AnyDefinition<Value, Input> =
 interface Found extends EventualResult {
   readonly items: readonly EventualItem[]
   readonly context: string
+  readonly ttl: Millis | undefined
 }
 
-/** The common calls. Each kind of map reads values in its own way. */
-abstract class Handle<Value, Input> {
+/** The common calls. Each kind of map makes its own `Content` of a key's items, and `Read` is the result of `get`. */
+abstract class Handle<Value, Input, Content extends object, Read> {
   readonly name: string
   protected readonly codec: ValueCodec
   protected readonly definition: AnyDefinition<Value, Input>
@@ -76,9 +107,65 @@ abstract class Handle<Value, Input> {
     this.#maps = parts.driver.eventualMaps
   }
 
+  abstract get(key: string, options?: EventualGetOptions): Promise<Read | undefined>
+
+  protected abstract contentOf(items: readonly EventualItem[], key: string): Promise<Content>
+
+  async getMany(keys: Iterable<string>, options: EventualCallOptions = NO_OPTIONS): Promise<(Read | undefined)[]> {
+    check('map.getMany', options, CALL)
+    return getMany(this.name, keys, (key) => this.get(key, options))
+  }
+
+  async deleteMany(keys: Iterable<string>, options: EventualCallOptions = NO_OPTIONS): Promise<number> {
+    check('map.deleteMany', options, CALL)
+    return deleteMany(this.name, keys, (key) => this.delete(key, options))
+  }
+
+  async clear(options: EventualCallOptions = NO_OPTIONS): Promise<number> {
+    check('map.clear', options, CALL)
+    const write = { map: this.name, key: ALL_KEYS, value: undefined, options }
+    return this.#parts.writes.enter(write, this.#parts, (_, left) =>
+      clearEventual(this.#maps, this.name, callWith(left)),
+    )
+  }
+
+  async touch(key: string, given?: Millis, options: EventualCallOptions = NO_OPTIONS): Promise<EventualDeletion> {
+    checkKey(key)
+    check('map.touch', options, CALL)
+    const ttl = given ?? this.definition.ttl
+    if (ttl === undefined)
+      throw invalidArgument(`map.touch needs a \`ttl\`, because the map '${this.name}' defines none`)
+    checkTtl(ttl)
+    const { change, receipt, hasFound } = await this.#send(key, [], { ...options, ttl })
+    return { token: this.#tokens.of(options.after, change), receipt, existed: hasFound }
+  }
+
+  scan(options: EventualMapScanOptions = NO_OPTIONS): AsyncIterable<EventualMapEntry<Content>> {
+    return mapStream(
+      () => this.#scan('map.scan', options, false),
+      (entry) => this.#shown({}, entry),
+    )
+  }
+
+  watch(options: EventualMapWatchOptions = NO_OPTIONS): AsyncIterable<EventualMapChange<Content>> {
+    check('map.watch', options, WATCH)
+    const { prefix, range, ...others } = options
+    if (range !== undefined) refuseUnknownOptions('range', range, RANGE_BOUNDS)
+    if (others.onStanding !== undefined) checkFunction('onStanding', others.onStanding)
+    const selected = rangeOf(prefix, range?.from, range?.until)
+    const watch = this.#maps.watch?.bind(this.#maps)
+    if (watch === undefined) throw this.#unsupported('watch eventually consistent maps: scan the map instead')
+    return mapStream(
+      () => watch(this.name, selected, { ...others, isNewest: this.definition.merge === 'last-writer-wins' }),
+      (change): EventualMapChange<Content> | Promise<EventualMapChange<Content>> =>
+        change.type === 'set' ? this.#shown({ type: change.type }, change) : change,
+      orderlyEnd(this.#parts.ending),
+    )
+  }
+
   async delete(key: string, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualDeletion> {
     checkKey(key)
-    checkCall('map.delete', options, WRITE)
+    check('map.delete', options, WRITE)
     const { change, receipt, hasFound } = await this.#delete(key, options)
     return { token: this.#tokens.of(options.after, change), receipt, existed: hasFound }
   }
@@ -109,15 +196,16 @@ abstract class Handle<Value, Input> {
 
   protected async read(key: string, options: EventualGetOptions): Promise<Found | undefined> {
     checkKey(key)
-    checkCall('map.get', options, READ)
+    check('map.get', options, READ)
     checkReceipt(options)
     const isNewest = this.definition.merge === 'last-writer-wins'
-    const { items, seen, receipt } = await this.#maps.read(this.name, key, { ...callWith(options), isNewest })
+    const { items, seen, receipt, ttl } = await this.#maps.read(this.name, key, { ...callWith(options), isNewest })
     if (items.length === 0 && options.receipt !== true) return undefined
     const { name } = this
     return {
       items,
       receipt,
+      ttl,
       // Make the two texts only when they are read, because most callers need neither.
       get token() {
         return tokenOf(options.after, changesOf(items), seen)
@@ -128,42 +216,60 @@ abstract class Handle<Value, Input> {
     }
   }
 
-  protected write(key: string, steps: Steps | Promise<Steps>, options: EventualWriteOptions): Promise<EventualResult> {
-    return this.#send(key, steps, options).then(({ change, receipt }) => ({
+  protected write(key: string, steps: Steps | Promise<Steps>, options: EventualSetOptions): Promise<EventualResult> {
+    return this.#send(key, steps, this.#timed(options)).then(({ change, receipt }) => ({
       token: this.#tokens.of(options.after, change),
       receipt,
     }))
   }
 
+  /** Implements `setMany` for the maps that have `set`. */
+  protected async writeMany(
+    entries: Iterable<readonly [string, Input]>,
+    type: SetType,
+    options: EventualChangeOptions,
+  ): Promise<EventualResult[]> {
+    check('map.setMany', options, CHANGE)
+    checkExpiry(options)
+    const write = (key: string, value: Encoded): Promise<EventualResult> =>
+      this.write(key, stepsOf(type, value), options)
+    return setMany(this.name, entries, (key, value) => this.bytesOf(key, value), write)
+  }
+
+  /** Returns the options of a write with the map's `ttl` as the default. They have no `ttl` if the key cannot expire. */
+  #timed(options: EventualSetOptions): EventualSetOptions {
+    if (options.ttl === undefined && options.keepTtl !== true && this.definition.ttl === undefined) return options
+    const { ttl = this.definition.ttl ?? Number.POSITIVE_INFINITY, ...others } = options
+    return ttl === Number.POSITIVE_INFINITY && options.keepTtl !== true ? others : { ...others, ttl }
+  }
+
   /** Sends a write once its value is checked, and after the earlier writes of the key. */
-  #send(key: string, value: Steps | Promise<Steps>, options: EventualWriteOptions): Promise<EventualWritten> {
+  #send(key: string, value: Steps | Promise<Steps>, options: EventualSetOptions): Promise<EventualWritten> {
     const { writes } = this.#parts
     if (!(value instanceof Promise) && writes.isFree(this.name, key)) return this.#sendNow(key, value, options)
     const write = { map: this.name, key, value, options }
     return writes.enter(write, this.#parts, (steps, left) => this.#sendNow(key, steps, left))
   }
 
-  #sendNow(key: string, steps: Steps, options: EventualWriteOptions): Promise<EventualWritten> {
+  #sendNow(key: string, steps: Steps, options: EventualSetOptions): Promise<EventualWritten> {
     const context = readContext(this.name, key, options.context)
-    return this.#maps.write(this.name, key, { steps, context }, callWith(options))
+    const { ttl, keepTtl = false } = options
+    if (ttl === undefined) return this.#maps.write(this.name, key, { steps, context }, callWith(options))
+    return (
+      this.#maps.writeTimed?.(this.name, key, { steps, context, ttl, keepTtl }, callWith(options)) ??
+      Promise.reject(this.#unsupported('let keys of eventually consistent maps expire: write without `ttl`'))
+    )
   }
 
-  /** Yields an item for each key. If its value cannot be read, reading `value` or `values` throws. */
-  protected entries<Entry extends object>(
-    options: EventualMapScanOptions,
-    make: (items: readonly EventualItem[], key: string) => Promise<Entry>,
-  ): AsyncIterable<{ readonly key: string } & Entry> {
-    return mapStream(
-      () => this.#scan('map.scan', options, false),
-      async ({ key, items }) => {
-        try {
-          return { key, ...(await make(items, key)) }
-        } catch (error) {
-          const name = this.definition.merge === 'keep-both' ? 'values' : 'value'
-          return unreadable({ key }, error, name) as unknown as { readonly key: string } & Entry
-        }
-      },
-    )
+  /** Adds a key with its value to `head`. If the value cannot be read, reading `value` or `values` throws. */
+  async #shown<Head extends object>(head: Head, entry: EventualEntry): Promise<Head & EventualMapEntry<Content>> {
+    const { key, items } = entry
+    try {
+      return withTtl({ ...head, key, ...(await this.contentOf(items, key)) }, entry)
+    } catch (error) {
+      const name = this.definition.merge === 'keep-both' ? 'values' : 'value'
+      return unreadable(withTtl({ ...head, key }, entry), error, name) as unknown as Head & EventualMapEntry<Content>
+    }
   }
 
   /** Decodes the whole value of a key. Refuses a part of a `crdt` value. */
@@ -182,17 +288,23 @@ abstract class Handle<Value, Input> {
     return validate(schema, decoded, `the stored value of '${key}'`)
   }
 
-  /** Checks a value by the schema, and returns the step that writes it. */
-  protected stepsOf(key: string, value: Input, type: 'newest' | 'replace' | 'beside'): Steps | Promise<Steps> {
+  /** Checks a value by the schema, and encodes it. */
+  protected bytesOf(key: string, value: Input): Encoded {
     const { schema } = this.definition
-    if (schema === undefined) return [stepOf(type, this.#encode(key, value))]
-    const gate = { schema, codec: this.codec }
-    return whenValid(gate, value, `the value for '${key}'`, (valid) => [stepOf(type, this.#encode(key, valid))])
+    if (schema === undefined) return this.#encode(key, value)
+    return whenValid({ schema, codec: this.codec }, value, `the value for '${key}'`, (valid) =>
+      this.#encode(key, valid),
+    )
   }
 
   #encode(key: string, value: unknown): Uint8Array {
     checkValue(key, value)
     return this.codec.encode(value, undefined, this.#parts.pool)
+  }
+
+  #unsupported(what: string): TroupeError {
+    const driver = this.#parts.driver.name
+    return new TroupeError('UNSUPPORTED', `the driver '${driver}' cannot ${what}`, { details: { driver } })
   }
 
   protected otherType(key: string): TroupeError {
@@ -204,7 +316,7 @@ abstract class Handle<Value, Input> {
   }
 
   #scan(call: string, options: EventualMapScanOptions, isContested: boolean): ReturnType<EventualMaps['scan']> {
-    checkCall(call, options, SCAN)
+    check(call, options, SCAN)
     const { prefix, from, until, limit = Number.POSITIVE_INFINITY } = options
     checkIntegerOrInfinity('limit', limit, 0)
     const isNewest = this.definition.merge === 'last-writer-wins'
@@ -219,8 +331,15 @@ abstract class Handle<Value, Input> {
   }
 }
 
-export class EventualHandle<Value, Input> extends Handle<Value, Input> implements EventualMap<Value, Input> {
+export class EventualHandle<Value, Input>
+  extends Handle<Value, Input, Single<Value>, EventualValue<Value>>
+  implements EventualMap<Value, Input>
+{
   readonly #merge: EventualMapDefinition<Value, Input>['merge']
+
+  static {
+    refuseOtherCalls(EventualHandle, reason)
+  }
 
   constructor(definition: EventualMapDefinition<Value, Input>, parts: Parts) {
     super(definition, parts)
@@ -238,20 +357,29 @@ export class EventualHandle<Value, Input> extends Handle<Value, Input> implement
   }
 
   /** This is the hot path, and no `async` function, which would cost another promise. */
-  set(key: string, value: Input, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualResult> {
+  set(key: string, value: Input, options: EventualSetOptions = NO_OPTIONS): Promise<EventualResult> {
     try {
       checkKey(key)
-      checkCall('map.set', options, WRITE)
+      check('map.set', options, SET)
+      checkExpiry(options)
       // A write with a context keeps the values that the writer has not read.
       const merged = options.context === undefined ? 'replace' : 'beside'
-      return this.write(key, this.stepsOf(key, value, this.#merge === 'last-writer-wins' ? 'newest' : merged), options)
+      const type = this.#merge === 'last-writer-wins' ? 'newest' : merged
+      return this.write(key, stepsOf(type, this.bytesOf(key, value)), options)
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
-  scan(options: EventualMapScanOptions = NO_OPTIONS): AsyncIterable<{ readonly key: string; readonly value: Value }> {
-    return this.entries(options, async (items, key) => ({ value: await this.#value(items, key) }))
+  setMany(
+    entries: Iterable<readonly [string, Input]>,
+    options: EventualChangeOptions = NO_OPTIONS,
+  ): Promise<EventualResult[]> {
+    return this.writeMany(entries, this.#merge === 'last-writer-wins' ? 'newest' : 'replace', options)
+  }
+
+  protected async contentOf(items: readonly EventualItem[], key: string): Promise<Single<Value>> {
+    return { value: await this.#value(items, key) }
   }
 
   async #value(items: readonly EventualItem[], key: string): Promise<Value> {
@@ -287,14 +415,21 @@ export class EventualHandle<Value, Input> extends Handle<Value, Input> implement
   }
 }
 
-export class KeepBothHandle<Value, Input> extends Handle<Value, Input> implements KeepBothMap<Value, Input> {
+export class KeepBothHandle<Value, Input>
+  extends Handle<Value, Input, Several<Value>, EventualValues<Value>>
+  implements KeepBothMap<Value, Input>
+{
+  static {
+    refuseOtherCalls(KeepBothHandle, reason)
+  }
+
   get(key: string, options: EventualGetOptions & WithReceipt): Promise<EventualValues<Value>>
   get(key: string, options?: EventualGetOptions): Promise<EventualValues<Value> | undefined>
   async get(key: string, options: EventualGetOptions = NO_OPTIONS): Promise<EventualValues<Value> | undefined> {
     const found = await this.read(key, options)
     if (found === undefined) return undefined
     const values = await this.#values(found.items, key)
-    return {
+    const read = {
       values,
       receipt: found.receipt,
       get token() {
@@ -304,18 +439,25 @@ export class KeepBothHandle<Value, Input> extends Handle<Value, Input> implement
         return found.context
       },
     }
+    return withTtl(read, found)
   }
 
-  async set(key: string, value: Input, options: EventualWriteOptions = NO_OPTIONS): Promise<EventualResult> {
+  async set(key: string, value: Input, options: EventualSetOptions = NO_OPTIONS): Promise<EventualResult> {
     checkKey(key)
-    checkCall('map.set', options, WRITE)
-    return this.write(key, this.stepsOf(key, value, 'beside'), options)
+    check('map.set', options, SET)
+    checkExpiry(options)
+    return this.write(key, stepsOf('beside', this.bytesOf(key, value)), options)
   }
 
-  scan(
-    options: EventualMapScanOptions = NO_OPTIONS,
-  ): AsyncIterable<{ readonly key: string; readonly values: readonly Value[] }> {
-    return this.entries(options, async (items, key) => ({ values: await this.#values(items, key) }))
+  setMany(
+    entries: Iterable<readonly [string, Input]>,
+    options: EventualChangeOptions = NO_OPTIONS,
+  ): Promise<EventualResult[]> {
+    return this.writeMany(entries, 'beside', options)
+  }
+
+  protected async contentOf(items: readonly EventualItem[], key: string): Promise<Several<Value>> {
+    return { values: await this.#values(items, key) }
   }
 
   #values(items: readonly EventualItem[], key: string): Promise<readonly Value[]> {
@@ -323,8 +465,17 @@ export class KeepBothHandle<Value, Input> extends Handle<Value, Input> implement
   }
 }
 
-export class CrdtHandle<Value, Draft> extends Handle<Value, never> implements CrdtMap<Value, Draft> {
+export class CrdtHandle<Value, Draft>
+  extends Handle<Value, never, Single<Value>, EventualValue<Value>>
+  implements CrdtMap<Value, Draft>
+{
   readonly #type: CrdtMapDefinition<Value, Draft>['merge']
+
+  static {
+    refuseOtherCalls(CrdtHandle, (call) =>
+      CHANGING_CALLS.has(call) ? 'its values are merged by a type of `crdt`: use `change`' : reason(),
+    )
+  }
 
   constructor(definition: CrdtMapDefinition<Value, Draft>, parts: Parts) {
     super(definition, parts)
@@ -344,11 +495,12 @@ export class CrdtHandle<Value, Draft> extends Handle<Value, never> implements Cr
   async change(
     key: string,
     change: (draft: Draft) => void,
-    options: EventualCallOptions = NO_OPTIONS,
+    options: EventualChangeOptions = NO_OPTIONS,
   ): Promise<EventualResult> {
     checkKey(key)
     checkFunction('change', change)
-    checkCall('map.change', options, CALL)
+    check('map.change', options, CHANGE)
+    checkExpiry(options)
     const target: CrdtTarget = { steps: [], path: '', codec: this.codec }
     const result: unknown = change(this.#type.draft(target))
     if (result instanceof Promise) {
@@ -358,8 +510,8 @@ export class CrdtHandle<Value, Draft> extends Handle<Value, never> implements Cr
     return this.write(key, target.steps.slice(), options)
   }
 
-  scan(options: EventualMapScanOptions = NO_OPTIONS): AsyncIterable<{ readonly key: string; readonly value: Value }> {
-    return this.entries(options, async (items, key) => ({ value: this.#value(items, key) }))
+  protected async contentOf(items: readonly EventualItem[], key: string): Promise<Single<Value>> {
+    return { value: this.#value(items, key) }
   }
 
   #value(items: readonly EventualItem[], key: string): Value {
@@ -372,8 +524,23 @@ export class CrdtHandle<Value, Draft> extends Handle<Value, never> implements Cr
   }
 }
 
-function stepOf(type: 'newest' | 'replace' | 'beside', value: Uint8Array): EventualStep {
-  return type === 'replace' ? { type, path: '', value } : { type, value }
+function reason(): string {
+  return "with `consistency: 'eventual'` each node answers alone: leave out `consistency` and `merge` for a map that has it"
+}
+
+function check(call: string, options: CallOptions, known: ReadonlySet<string>): void {
+  checkCallOfKind(call, options, known, reason)
+}
+
+/** Returns the step that writes a value. */
+function stepsOf(type: SetType, value: Encoded): Steps | Promise<Steps> {
+  if (value instanceof Promise) return value.then((bytes) => stepsOf(type, bytes))
+  return [type === 'replace' ? { type, path: '', value } : { type, value }]
+}
+
+/** Adds the remaining time to a result, if its key expires. A copy of the result would run its getters. */
+function withTtl<Result extends object>(result: Result, { ttl }: { readonly ttl?: Millis | undefined }): Result {
+  return ttl === undefined ? result : Object.assign(result, { ttl })
 }
 
 function callWith(options: EventualCallOptions): EventualOptions {
@@ -381,7 +548,7 @@ function callWith(options: EventualCallOptions): EventualOptions {
 }
 
 function withValue<Value>(found: Found, value: Value): EventualValue<Value> {
-  return {
+  const read = {
     value,
     receipt: found.receipt,
     get token() {
@@ -391,4 +558,5 @@ function withValue<Value>(found: Found, value: Value): EventualValue<Value> {
       return found.context
     },
   }
+  return withTtl(read, found)
 }

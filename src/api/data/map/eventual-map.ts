@@ -1,7 +1,7 @@
 /** Declares the definitions and the handles of eventually consistent maps. */
 
-import type { WallMillis } from '../../../base/time.ts'
-import type { CallOptions, Receipt } from '../../../contract/contract.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { CallOptions, ExpiryOptions, KeyRange, Receipt } from '../../../contract/contract.ts'
 import type { Crdt } from '../crdt/crdt.ts'
 import type { StandardSchema } from '../schema.ts'
 import type { ReceiptOption, WithReceipt } from './map-options.ts'
@@ -22,6 +22,8 @@ export interface EventualDefinition<Value, Input> {
   readonly consistency: 'eventual'
   /** Checks the values of the map; undefined if any value is allowed. */
   readonly schema: StandardSchema<Input, Value> | undefined
+  /** The time to live of keys whose write names none. */
+  readonly ttl?: Millis
 }
 
 /** An eventually consistent map in which each key has one value. */
@@ -52,6 +54,8 @@ export interface EventualMapOptions<Merge> {
    * them. A type made by `crdt` merges all changes.
    */
   readonly merge: Merge
+  /** The time to live in milliseconds of each key whose write names no `ttl`. Default: keys do not expire. */
+  readonly ttl?: Millis
 }
 
 /** Options of an eventually consistent map whose values have a schema. */
@@ -78,6 +82,39 @@ export interface EventualWriteOptions extends EventualCallOptions {
   readonly context?: string | undefined
 }
 
+/** Options of `set` on an eventually consistent map. */
+export interface EventualSetOptions extends EventualWriteOptions, ExpiryOptions {}
+
+/** Options of `change` and `setMany` on an eventually consistent map. */
+export interface EventualChangeOptions extends EventualCallOptions, ExpiryOptions {}
+
+/** Options of `watch` on an eventually consistent map. */
+export interface EventualMapWatchOptions {
+  /** Yields only changes of keys with this prefix. Cannot be combined with `range`. */
+  readonly prefix?: string
+  /** Yields only changes of keys from `from` (included) to `until` (excluded). Default: all keys. */
+  readonly range?: Partial<KeyRange>
+  /**
+   * Called when the watch has started: every later change will be delivered. If this function throws or rejects, the loop
+   * throws that error.
+   */
+  readonly onStanding?: () => unknown
+  /** Ends the watch when it aborts: the loop then throws the signal's reason. */
+  readonly signal?: AbortSignal
+}
+
+/** An entry that a scan yields. `Content` has its `value`, or its `values` in a map that keeps conflicting ones. */
+export type EventualMapEntry<Content> = Content & {
+  readonly key: string
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: Millis
+}
+
+/** A change of a key at the program's node. A change of the type `'set'` has the whole value, as a read would return it. */
+export type EventualMapChange<Content> =
+  | ({ readonly type: 'set' } & EventualMapEntry<Content>)
+  | { readonly type: 'delete' | 'expired'; readonly key: string }
+
 /** Options of a scan of an eventually consistent map. */
 export interface EventualMapScanOptions extends EventualCallOptions {
   /** Yields only keys with this prefix. Cannot be combined with `from` and `until`. */
@@ -98,7 +135,7 @@ export interface EventualResult {
   readonly receipt: Receipt
 }
 
-/** The result of a deletion. */
+/** The result of a deletion, or of `touch`. */
 export interface EventualDeletion extends EventualResult {
   /** Whether the node had a value for the key. */
   readonly existed: boolean
@@ -110,6 +147,8 @@ export interface EventualValue<Value> extends EventualResult {
   readonly value: Value
   /** Pass this context to a write that replaces the value. */
   readonly context: string
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: Millis
 }
 
 /** The result of a read in a map that keeps conflicting values. */
@@ -118,6 +157,8 @@ export interface EventualValues<Value> extends EventualResult {
   readonly values: readonly Value[]
   /** Pass this context to the write that replaces all these values. */
   readonly context: string
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: Millis
 }
 
 /** One of the values in conflict. */
@@ -148,6 +189,19 @@ export interface EventualCalls<Value> {
    * were read are deleted; the call fails with `CONFLICT` if a counter among them has changed since.
    */
   delete(key: string, options?: EventualWriteOptions): Promise<EventualDeletion>
+  /** Deletes up to 10,000 keys, each by a write of its own. Resolves with the number of those that the node had. */
+  deleteMany(keys: Iterable<string>, options?: EventualCallOptions): Promise<number>
+  /**
+   * Deletes all values that this node has, key by key, and resolves with the number of deleted keys. Values that other
+   * nodes write at the same time stay. `timeout` covers each step. If a step fails after others have succeeded, the
+   * `outcome` of the error is `'unknown'`: call again.
+   */
+  clear(options?: EventualCallOptions): Promise<number>
+  /**
+   * Gives a key a new time to live, by default that of the map. With Infinity the key no longer expires. The result's
+   * `existed` is false if the node had no value for the key.
+   */
+  touch(key: string, ttl?: Millis, options?: EventualCallOptions): Promise<EventualDeletion>
   /**
    * Yields the keys that have values in conflict. Write a value, or delete the key, with the conflict's `context` to
    * settle it. With a type made by `crdt`, the values are those of registers: setting the register again settles them.
@@ -169,10 +223,28 @@ export interface EventualMap<Value, Input = Value> extends EventualCalls<Value> 
   /** Reads a key, and resolves with undefined if it has no value. */
   get(key: string, options: EventualGetOptions & WithReceipt): Promise<EventualValue<Value | undefined>>
   get(key: string, options?: EventualGetOptions): Promise<EventualValue<Value> | undefined>
-  /** Writes a value. */
-  set(key: string, value: Input, options?: EventualWriteOptions): Promise<EventualResult>
+  /** Writes a value. The key expires after `ttl`, by default that of the map. Each write sets this time anew, unless it has `keepTtl`. */
+  set(key: string, value: Input, options?: EventualSetOptions): Promise<EventualResult>
   /** Yields keys with their values in key order. */
-  scan(options?: EventualMapScanOptions): AsyncIterable<{ readonly key: string; readonly value: Value }>
+  scan(options?: EventualMapScanOptions): AsyncIterable<EventualMapEntry<{ readonly value: Value }>>
+  /**
+   * Yields the changes that the program's node makes or receives, in the order in which it applies them. Other nodes can
+   * show another order, and a node that was away skips values that were replaced meanwhile.
+   *
+   * A watch never misses a change silently. It ends with `COMPACTED` if it loses its node, or falls behind by 64 MiB: start
+   * a new one, wait for `onStanding`, and scan. The loop ends when the Troupe drains or closes.
+   *
+   * @example
+   * for await (const change of map.watch({ prefix: 'room-7/', signal })) console.log(change.type, change.key)
+   */
+  watch(options?: EventualMapWatchOptions): AsyncIterable<EventualMapChange<{ readonly value: Value }>>
+  /** Reads up to 10,000 keys, and resolves with their entries in the same order. */
+  getMany(keys: Iterable<string>, options?: EventualCallOptions): Promise<(EventualValue<Value> | undefined)[]>
+  /** Writes up to 10,000 keys, with 32 MiB together. All values are checked first. Each key is a write of its own. */
+  setMany(
+    entries: Iterable<readonly [key: string, value: Input]>,
+    options?: EventualChangeOptions,
+  ): Promise<EventualResult[]>
 }
 
 /** A handle on an eventually consistent map that keeps conflicting values. See {@link EventualMap}. */
@@ -184,9 +256,18 @@ export interface KeepBothMap<Value, Input = Value> extends EventualCalls<Value> 
    * Writes a value in place of those that `context` names. Without a `context` the value is added to those that are
    * there; above 32 this fails with `CONFLICT`.
    */
-  set(key: string, value: Input, options?: EventualWriteOptions): Promise<EventualResult>
+  set(key: string, value: Input, options?: EventualSetOptions): Promise<EventualResult>
   /** Yields keys with their values in key order. */
-  scan(options?: EventualMapScanOptions): AsyncIterable<{ readonly key: string; readonly values: readonly Value[] }>
+  scan(options?: EventualMapScanOptions): AsyncIterable<EventualMapEntry<{ readonly values: readonly Value[] }>>
+  /** Yields the changes that the program's node makes or receives; see {@link EventualMap.watch}. */
+  watch(options?: EventualMapWatchOptions): AsyncIterable<EventualMapChange<{ readonly values: readonly Value[] }>>
+  /** Reads up to 10,000 keys, and resolves with their entries in the same order. */
+  getMany(keys: Iterable<string>, options?: EventualCallOptions): Promise<(EventualValues<Value> | undefined)[]>
+  /** Writes up to 10,000 keys, with 32 MiB together. All values are checked first. Each key is a write of its own. */
+  setMany(
+    entries: Iterable<readonly [key: string, value: Input]>,
+    options?: EventualChangeOptions,
+  ): Promise<EventualResult[]>
 }
 
 /** A handle on an eventually consistent map whose values are merged. See {@link EventualMap}. */
@@ -196,6 +277,7 @@ export interface CrdtMap<Value, Draft> extends EventualCalls<unknown> {
   get(key: string, options?: EventualGetOptions): Promise<EventualValue<Value> | undefined>
   /**
    * Changes a value by the calls of a draft. All of them take effect together. The function must not wait for anything.
+   * The whole value expires after `ttl`, by default that of the map. Each change sets this time anew, unless it has `keepTtl`.
    *
    * @example
    * await posts.change('post-1', (post) => {
@@ -203,7 +285,11 @@ export interface CrdtMap<Value, Draft> extends EventualCalls<unknown> {
    *   post.tags.add('news')
    * })
    */
-  change(key: string, change: (draft: Draft) => void, options?: EventualCallOptions): Promise<EventualResult>
+  change(key: string, change: (draft: Draft) => void, options?: EventualChangeOptions): Promise<EventualResult>
   /** Yields keys with their values in key order. */
-  scan(options?: EventualMapScanOptions): AsyncIterable<{ readonly key: string; readonly value: Value }>
+  scan(options?: EventualMapScanOptions): AsyncIterable<EventualMapEntry<{ readonly value: Value }>>
+  /** Yields the changes that the program's node makes or receives; see {@link EventualMap.watch}. */
+  watch(options?: EventualMapWatchOptions): AsyncIterable<EventualMapChange<{ readonly value: Value }>>
+  /** Reads up to 10,000 keys, and resolves with their entries in the same order. */
+  getMany(keys: Iterable<string>, options?: EventualCallOptions): Promise<(EventualValue<Value> | undefined)[]>
 }

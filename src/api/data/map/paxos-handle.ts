@@ -1,6 +1,5 @@
 /** Implements the calls of a Paxos map with those of a map, and refuses what it does not have. */
 
-import { refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { CallOptions, Maps, Registers, Written } from '../../../contract/contract.ts'
@@ -10,6 +9,7 @@ import type { MapEntry, PaxosMapDefinition, Versioned } from './map.ts'
 import { type HandleParts, MapHandle } from './map-handle.ts'
 import type { WithReceipt } from './map-options.ts'
 import type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './paxos-map.ts'
+import { checkCallOfKind, refuseOtherCalls } from './strong-only.ts'
 import type { UpdateQueues } from './update-queue.ts'
 
 const READ_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'receipt'])
@@ -19,6 +19,10 @@ const WRITE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ifRevision
 export class PaxosHandle<Value, Input> implements PaxosMap<Value, Input> {
   readonly name: string
   readonly #map: MapHandle<Value, Input>
+
+  static {
+    refuseOtherCalls(PaxosHandle, reason)
+  }
 
   constructor(definition: PaxosMapDefinition<Value, Input>, parts: HandleParts) {
     const { name, schema } = definition
@@ -32,18 +36,33 @@ export class PaxosHandle<Value, Input> implements PaxosMap<Value, Input> {
   get(key: string, options: PaxosGetOptions & WithReceipt): Promise<Versioned<Value | undefined>>
   get(key: string, options?: PaxosGetOptions): Promise<Versioned<Value> | undefined>
   async get(key: string, options: PaxosGetOptions = NO_OPTIONS): Promise<Versioned<Value | undefined> | undefined> {
-    refuseUnknownOptions('map.get', options, READ_OPTIONS)
+    check('map.get', options, READ_OPTIONS)
     return this.#map.get(key, options)
   }
 
   async set(key: string, value: Input, options: PaxosWriteOptions = NO_OPTIONS): Promise<Written> {
-    refuseUnknownOptions('map.set', options, WRITE_OPTIONS)
+    check('map.set', options, WRITE_OPTIONS)
     return this.#map.set(key, value, options)
   }
 
   async delete(key: string, options: PaxosWriteOptions = NO_OPTIONS): Promise<Written & { readonly existed: boolean }> {
-    refuseUnknownOptions('map.delete', options, WRITE_OPTIONS)
+    check('map.delete', options, WRITE_OPTIONS)
     return this.#map.delete(key, options)
+  }
+
+  async getMany(keys: Iterable<string>, options: CallOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
+    check('map.getMany', options, CALL_OPTIONS)
+    return this.#map.getMany(keys, options)
+  }
+
+  async setMany(entries: Iterable<readonly [string, Input]>, options: CallOptions = NO_OPTIONS): Promise<Written[]> {
+    check('map.setMany', options, CALL_OPTIONS)
+    return this.#map.setMany(entries, options)
+  }
+
+  async deleteMany(keys: Iterable<string>, options: CallOptions = NO_OPTIONS): Promise<number> {
+    check('map.deleteMany', options, CALL_OPTIONS)
+    return this.#map.deleteMany(keys, options)
   }
 
   async update(
@@ -51,32 +70,22 @@ export class PaxosHandle<Value, Input> implements PaxosMap<Value, Input> {
     change: (value: Value | undefined) => Input | Promise<Input>,
     options: CallOptions = NO_OPTIONS,
   ): Promise<Versioned<Value>> {
-    refuseUnknownOptions('map.update', options, CALL_OPTIONS)
+    check('map.update', options, CALL_OPTIONS)
     return this.#map.update(key, change, options)
   }
 
   scan(options: PaxosScanOptions = NO_OPTIONS): AsyncIterable<MapEntry<Value>> {
-    refuseUnknownOptions('map.scan', options, SCAN_OPTIONS)
+    check('map.scan', options, SCAN_OPTIONS)
     return this.#map.scan(options)
   }
+}
 
-  // The type has no such calls. Programs without types get an error that says so.
+function reason(): string {
+  return "`consensus: 'paxos'` makes each of its keys a register of its own: leave `consensus` out for a map that has it"
+}
 
-  watch(): never {
-    return this.#lacks('watch')
-  }
-
-  clear(): never {
-    return this.#lacks('clear')
-  }
-
-  #lacks(call: string): never {
-    throw new TroupeError(
-      'UNSUPPORTED',
-      `'${this.name}' has no \`${call}\`, because \`consensus: 'paxos'\` makes each of its keys a register of its own: ` +
-        'leave `consensus` out for a map that has it',
-    )
-  }
+function check(call: string, options: CallOptions, known: ReadonlySet<string>): void {
+  checkCallOfKind(call, options, known, reason)
 }
 
 /** Returns parts whose calls of maps go to the registers. */

@@ -52,6 +52,18 @@ export interface PaxosMap<Value, Input = Value> {
   /** Deletes a key. The result's `existed` is false if the key was absent. */
   delete(key: string, options?: PaxosWriteOptions): Promise<Written & { readonly existed: boolean }>
 
+  /** Reads up to 10,000 keys, and resolves with their entries in the same order. Each key is a read of its own. */
+  getMany(keys: Iterable<string>, options?: CallOptions): Promise<(Versioned<Value> | undefined)[]>
+
+  /**
+   * Writes up to 10,000 keys, with 32 MiB together. Each key is a write of its own: if only some succeed, the `outcome` of
+   * the error is `'unknown'`.
+   */
+  setMany(entries: Iterable<readonly [key: string, value: Input]>, options?: CallOptions): Promise<Written[]>
+
+  /** Deletes up to 10,000 keys as `setMany` writes them. Resolves with the number of those that were present. */
+  deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<number>
+
   /**
    * Changes a value atomically: reads it, calls `change` with it (undefined if the key is absent), and writes what
    * `change` returns. If another client writes in between, `change` runs again with the newer value. To save a

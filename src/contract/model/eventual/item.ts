@@ -21,9 +21,11 @@ export const KIND = {
   member: 4,
   /** The part of a counter that one run of a replica has added. */
   count: 5,
+  /** The time at which other items of the key expire, as its `stamp`. Readers get a `ttl` in its place. */
+  deadline: 6,
 } as const
 /** The number of a kind of items, as `KIND` lists them. */
-export type EventualKind = 1 | 2 | 3 | 4 | 5
+export type EventualKind = 1 | 2 | 3 | 4 | 5 | 6
 
 /**
  * The part of a counter that one life (one run of a replica) has added, and how much of it was deleted. Each sum has the
@@ -87,6 +89,10 @@ export function isDead({ kind, count }: EventualItem): boolean {
 /** Whether only the newest item of this kind counts. */
 export function competes({ kind }: EventualItem): boolean {
   return kind === KIND.newest || kind === KIND.deletion
+}
+
+export function isDeadline({ kind }: EventualItem): boolean {
+  return kind === KIND.deadline
 }
 
 export type HashedItem = Pick<EventualItem, 'life' | 'number' | 'count'>

@@ -1,7 +1,9 @@
 /** The answers of a replica to reads and scans of an eventually consistent map. */
 
+import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { type EventualItem, KIND } from './item.ts'
+import type { Millis } from '../../../base/time.ts'
+import { type EventualItem, isDeadline, KIND, NO_BYTES } from './item.ts'
 
 export interface Selection {
   readonly map: string
@@ -23,6 +25,23 @@ export interface FoundEntry {
 export interface Page {
   readonly entries: readonly FoundEntry[]
   readonly next: string | undefined
+}
+
+/**
+ * Makes the last item of an answer whose key expires. It is no change of a replica, so its number can be the remaining
+ * time. Backups store it like other items.
+ */
+export function shownDeadline(end: Stamp, ttl: Millis): EventualItem {
+  return { life: 0, number: ttl, kind: KIND.deadline, path: '', stamp: end, value: NO_BYTES, count: undefined }
+}
+
+/** Divides the items of an answer into the parts of the value, and the remaining time; see `shownDeadline`. */
+export function withTtl(items: readonly EventualItem[]): {
+  readonly items: readonly EventualItem[]
+  readonly ttl?: Millis
+} {
+  const last = items.at(-1)
+  return last !== undefined && isDeadline(last) ? { items: items.slice(0, -1), ttl: last.number } : { items }
 }
 
 /** Whether an answer has only the dot of this item, because its key is too large. */

@@ -4,6 +4,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
 import { type Dot, readDots, writeDots } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
 
 /** One change of a key's value. `path` is a place in the value, and `''` the whole value. */
 export type EventualStep =
@@ -29,6 +30,20 @@ export interface Write {
   readonly steps: readonly EventualStep[]
   /** The highest stamp that the writer has seen. */
   readonly shown: Stamp
+  /** When the key expires. Undefined: never, if the write adds something. `writeWrite` leaves this field out. */
+  readonly expiry?: Expiry | undefined
+}
+
+export interface Expiry {
+  /** Infinity for no end. */
+  readonly ttl: Millis
+  /** Whether a present key keeps its time, so that `ttl` counts only for a new one. */
+  readonly keepTtl: boolean
+}
+
+/** Whether a step adds something to its key. The others only remove. */
+export function isAddition(step: EventualStep): boolean {
+  return step.type === 'newest' ? step.value !== undefined : step.type !== 'remove'
 }
 
 export const STEP_TYPES = ['newest', 'beside', 'replace', 'add', 'remove', 'count'] as const

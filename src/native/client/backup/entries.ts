@@ -122,5 +122,5 @@ function ignoreConflict(error: unknown): void {
 }
 
 function allEntries(maps: NativeEventualMaps, map: string, options: EventualOptions): AsyncIterable<EventualEntry> {
-  return maps.scan(map, ALL, { ...options, isNewest: false, isContested: false, limit: Number.POSITIVE_INFINITY })
+  return maps.stored(map, ALL, { ...options, isNewest: false, isContested: false, limit: Number.POSITIVE_INFINITY })
 }

@@ -3,23 +3,29 @@
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { type Dot, readDots } from '../../../base/causality/dot.ts'
 import { isTroupeError } from '../../../base/error.ts'
+import { mapStream } from '../../../call/map-stream.ts'
 import type {
   CallOptions,
   EventualEntry,
   EventualFound,
+  EventualKeyChange,
   EventualMaps,
   EventualOptions,
   EventualReadOptions,
   EventualScanOptions,
+  EventualTimedWrite,
+  EventualWatchOptions,
   EventualWrite,
   EventualWritten,
   KeyRange,
   Receipt,
 } from '../../../contract/contract.ts'
-import type { Page, Selection } from '../../../contract/model/eventual/page.ts'
+import { type FoundEntry, type Page, type Selection, withTtl } from '../../../contract/model/eventual/page.ts'
+import type { Write } from '../../../contract/model/eventual/step.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
 import {
   type EventualCall,
+  isTimed,
   readItems,
   readMapSizes,
   readPage,
@@ -32,17 +38,19 @@ import { encodeValue } from '../route/body.ts'
 import { type Asked, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
+import { EventualWatch } from './eventual-watch.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 
 const COMMON = { operation: OPERATION.eventual, isForAnyNode: true, encode: encodeValue } as const
 
-const READ: Verb<Pick<EventualFound, 'items' | 'seen'> & Pick<Receipt, 'ageMs'>> = {
+const READ: Verb<Pick<EventualFound, 'items' | 'seen' | 'ttl'> & Pick<Receipt, 'ageMs'>> = {
   ...COMMON,
   isWrite: false,
   decode(bytes) {
     const reader = new ByteReader(bytes)
-    return { ageMs: reader.f64(), seen: readDots(reader), items: readItems(reader) }
+    const found = { ageMs: reader.f64(), seen: readDots(reader), items: readItems(reader) }
+    return reader.remaining === 0 ? found : { ...found, ttl: reader.f64() }
   },
   measured: { kind: 'map', operation: 'get' },
 }
@@ -72,6 +80,8 @@ const WRITE: Verb<WrittenAnswer> = {
   measured: { kind: 'map', operation: 'set' },
 }
 
+const TIMED_WRITE = timed(WRITE)
+
 const PAGE_ENTRIES = 1000
 /** A change that no node has ever made. */
 const NO_CHANGE: Dot = { life: 0, number: 1 }
@@ -89,8 +99,9 @@ export class NativeEventualMaps implements EventualMaps {
 
   async read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
     const request = { type: 'read', map, key, isNewest: options.isNewest } as const
-    const { items, seen, ageMs } = await this.#submit(READ, { map, key }, request, options)
-    return { items, seen, receipt: { ...this.#written, ageMs } }
+    const { items, seen, ageMs, ttl } = await this.#submit(READ, { map, key }, request, options)
+    const receipt = { ...this.#written, ageMs }
+    return ttl === undefined ? { items, seen, receipt } : { items, seen, receipt, ttl }
   }
 
   write(
@@ -99,9 +110,23 @@ export class NativeEventualMaps implements EventualMaps {
     { steps, context }: EventualWrite,
     options: EventualOptions,
   ): Promise<EventualWritten> {
+    return this.#write(WRITE, { map, key, context, steps, shown: this.#times.shown }, options)
+  }
+
+  writeTimed(map: string, key: string, write: EventualTimedWrite, options: EventualOptions): Promise<EventualWritten> {
+    const { steps, context, ...expiry } = write
+    return this.#write(TIMED_WRITE, { map, key, context, steps, shown: this.#times.shown, expiry }, options)
+  }
+
+  watch(map: string, range: KeyRange, options: EventualWatchOptions): AsyncIterable<EventualKeyChange> {
+    const keys = { map, ...range, isNewest: options.isNewest }
+    return { [Symbol.asyncIterator]: () => new EventualWatch(this.#router, keys, options).changes.feed }
+  }
+
+  #write(verb: Verb<WrittenAnswer>, write: Write, options: EventualOptions): Promise<EventualWritten> {
     const times = this.#times
-    const request = new WriteRequest({ map, key, context, steps, shown: times.shown }, options, times)
-    const operation = new Operation(WRITE, { map, key, request })
+    const request = new WriteRequest(write, options, times)
+    const operation = new Operation(verb, { map: write.map, key: write.key, request })
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
       const answered = ({ change, hasFound }: WrittenAnswer): void =>
@@ -124,11 +149,19 @@ export class NativeEventualMaps implements EventualMaps {
     return this.#receipt
   }
 
-  async *scan(map: string, range: KeyRange, options: EventualScanOptions): AsyncGenerator<EventualEntry> {
+  scan(map: string, range: KeyRange, options: EventualScanOptions): AsyncIterable<EventualEntry> {
+    return mapStream(
+      () => this.stored(map, range, options),
+      ({ key, items }) => ({ key, ...withTtl(items) }),
+    )
+  }
+
+  /** Like `scan`, but yields the entries as `load` takes them: each has its deadline as its last item. */
+  async *stored(map: string, range: KeyRange, options: EventualScanOptions): AsyncGenerator<FoundEntry> {
     const { isNewest, isContested } = options
     let selection: Selection = { map, from: range.from, until: range.until, isNewest, isContested }
     for (let left = options.limit; left > 0; ) {
-      const request = { type: 'scan', selection, limit: Math.min(left, PAGE_ENTRIES) } as const
+      const request = { type: 'scan', selection, limit: Math.min(left, PAGE_ENTRIES), readsDeadlines: true } as const
       const { entries, next } = await this.#submit(SCAN, { map }, request, options)
       yield* entries
       left -= entries.length
@@ -146,7 +179,9 @@ export class NativeEventualMaps implements EventualMaps {
   async load(map: string, entry: EventualEntry, mayExist: boolean, options: CallOptions): Promise<boolean> {
     try {
       const request = { type: 'load', map, entry, mayExist } as const
-      return (await this.#submit(mayExist ? LOAD : LOAD_ONCE, { map, key: entry.key }, request, options)).hasFound
+      const verb = mayExist ? LOAD : LOAD_ONCE
+      return (await this.#submit(isTimed(request) ? timed(verb) : verb, { map, key: entry.key }, request, options))
+        .hasFound
     } catch (error) {
       if (mayExist || !isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
       return this.load(map, entry, true, options)
@@ -179,4 +214,8 @@ export class NativeEventualMaps implements EventualMaps {
     const { map = '', key = '' } = place
     return this.#router.submit(new Operation(verb, { map, key, value: this.#writer.copy() }), options)
   }
+}
+
+function timed(verb: Verb<WrittenAnswer>): Verb<WrittenAnswer> {
+  return { ...verb, operation: OPERATION.eventualTimed }
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Scheduler } from '../../../base/time.ts'
+import { OPERATION } from '../../format/wire/request.ts'
 import { unknownOutcome } from './failure.ts'
 import type { Link } from './link.ts'
 import { type Operation, takeAll, wait } from './operation.ts'
@@ -44,11 +45,12 @@ export class Waves {
 
   /** Returns whether a write must wait. If not, the caller must send it over this link. */
   holds(operation: Operation<unknown>, link: Link): boolean {
-    const { verb, map, key, request } = operation
-    const name = `${verb.operation}${map}\0${key}`
+    const { map, key, request } = operation
+    const kind = kindOf(operation)
+    const name = `${kind}${map}\0${key}`
     const wave = this.#waves.get(name)
     if (wave === undefined) {
-      const isOpen = this.#proven.get(verb.operation) === link
+      const isOpen = this.#proven.get(kind) === link
       const next = { name, link, first: operation, size: 1, held: undefined, isOpen }
       this.#waves.set(name, next)
       this.#sent.set(operation, next)
@@ -80,13 +82,13 @@ export class Waves {
     const wave = this.#sent.get(operation)
     if (wave === undefined) return
     wave.isOpen = false
-    this.#proven.delete(operation.verb.operation)
+    this.#proven.delete(kindOf(operation))
     this.ended(operation)
   }
 
   answered(operation: Operation<unknown>): void {
     const wave = this.#sent.get(operation)
-    if (wave !== undefined) this.#proven.set(operation.verb.operation, wave.link)
+    if (wave !== undefined) this.#proven.set(kindOf(operation), wave.link)
   }
 
   /** Ends the writes on a silent link for which others wait, so that those can go to another node. */
@@ -119,4 +121,9 @@ export class Waves {
     operation.delay = 'an earlier write to the same key is still under way'
     wait(operation, wave.held)
   }
+}
+
+/** Writes with and without a time to live change the same keys. */
+function kindOf({ verb }: Operation<unknown>): number {
+  return verb.operation === OPERATION.eventualTimed ? OPERATION.eventual : verb.operation
 }

@@ -3,9 +3,10 @@
 import { type BufferView, type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
-import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
+import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
-import { type EventualItem, readItem, writeItem } from '../../../contract/model/eventual/item.ts'
+import type { KeyChange } from '../../../contract/model/eventual/change-feed.ts'
+import { type EventualItem, isDeadline, readItem, writeItem } from '../../../contract/model/eventual/item.ts'
 import type { FoundEntry, Page, Selection } from '../../../contract/model/eventual/page.ts'
 import { readWrite, type Write, writeWrite } from '../../../contract/model/eventual/step.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
@@ -34,7 +35,13 @@ export type EventualCall =
       /** A node that gets the write later than this does not execute it; 0 for no limit. */
       readonly until: Stamp
     }
-  | { readonly type: 'scan'; readonly selection: Selection; readonly limit: number }
+  | {
+      readonly type: 'scan'
+      readonly selection: Selection
+      readonly limit: number
+      /** Whether the entries may have a `shownDeadline`. Version 0.2.0 neither sends nor reads this flag. */
+      readonly readsDeadlines?: boolean
+    }
   /** Lists the maps that have keys. */
   | { readonly type: 'list' }
   /**
@@ -45,15 +52,19 @@ export type EventualCall =
 
 export type EventualRequest = Condition & EventualCall
 
-const TYPES = ['read', 'write', 'scan', 'list', 'load'] as const
+const TYPES = ['read', 'write', 'scan', 'list', 'load', 'timed'] as const
 
 export function writeEventualRequest(writer: ByteWriter, request: EventualCall, { after, waitMs }: Condition): void {
-  writer.u8(TYPES.indexOf(request.type))
+  writer.u8(TYPES.indexOf(request.type === 'write' && isTimed(request) ? 'timed' : request.type))
   writeDots(writer, after)
   writer.f64(waitMs)
   if (request.type === 'write') {
     writer.u53(request.until)
     writeWrite(writer, request.write)
+    const { expiry } = request.write
+    if (expiry === undefined) return
+    writer.f64(expiry.ttl)
+    writer.u8(expiry.keepTtl ? 1 : 0)
   } else if (request.type === 'read') {
     writer.text(request.map)
     writer.text(request.key)
@@ -66,7 +77,7 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
     writer.text(map)
     writer.text(from)
     writer.text(until)
-    writer.u8((isNewest ? 1 : 0) + (isContested ? 2 : 0))
+    writer.u8((isNewest ? 1 : 0) + (isContested ? 2 : 0) + (request.readsDeadlines === true ? 4 : 0))
     writer.u32(request.limit)
   } else if (request.type === 'load') {
     writer.text(request.map)
@@ -94,6 +105,7 @@ export function readEventualRequest(
     const until = reader.u53()
     return { type, after, waitMs, until, write: readPlainWrite(reader, buffer.view) ?? readWrite(reader) }
   }
+  if (type === 'timed') return { type: 'write', after, waitMs, until: reader.u53(), write: readTimedWrite(reader) }
   if (type === 'read') {
     const read = { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
     if (reader.remaining === 0) return read
@@ -111,7 +123,21 @@ export function readEventualRequest(
   const range = { map: reader.text(), from: reader.text(), until: reader.text() }
   const flags = reader.u8()
   const selection = { ...range, isNewest: (flags & 1) !== 0, isContested: (flags & 2) !== 0 }
-  return { type, after, waitMs, selection, limit: reader.u32() }
+  return { type, after, waitMs, selection, limit: reader.u32(), readsDeadlines: (flags & 4) !== 0 }
+}
+
+function readTimedWrite(reader: ByteReader): Write {
+  const write = readWrite(reader)
+  const ttl = reader.f64()
+  if (!(ttl >= 1 && (ttl <= TTL_LIMIT_MS || ttl === Number.POSITIVE_INFINITY)))
+    throw malformed(`a write has the time to live ${ttl}`)
+  return { ...write, expiry: { ttl, keepTtl: reader.u8() === 1 } }
+}
+
+/** Whether a request lets a key expire. It then needs `OPERATION.eventualTimed`, and the level of version 0.3.0. */
+export function isTimed(request: EventualCall): boolean {
+  if (request.type === 'write') return request.write.expiry !== undefined
+  return request.type === 'load' && request.entry.items.some(isDeadline)
 }
 
 /** The answer to a write. If the number of `change` is 0, the write came too late and was not executed. */
@@ -171,4 +197,33 @@ export function readPage(reader: ByteReader): Page {
   const entries: Page['entries'][number][] = []
   while (reader.remaining > 0) entries.push({ key: reader.text(), items: readItems(reader) })
   return { entries, next: next === '' ? undefined : next }
+}
+
+/** The keys that a watch follows. Its first event is empty, and says that it stands. Each later one is a change. */
+export type WatchedKeys = Omit<Selection, 'isContested'>
+
+export function writeWatchedKeys(writer: ByteWriter, { map, from, until, isNewest }: WatchedKeys): void {
+  writer.text(map)
+  writer.text(from)
+  writer.text(until)
+  writer.u8(isNewest ? 1 : 0)
+}
+
+export function readWatchedKeys(reader: ByteReader): WatchedKeys {
+  return { map: reader.text(), from: reader.text(), until: reader.text(), isNewest: reader.u8() === 1 }
+}
+
+const CHANGE_TYPES = ['set', 'delete', 'expired'] as const
+
+export function writeKeyChange(writer: ByteWriter, { type, key, items }: KeyChange): void {
+  writer.u8(CHANGE_TYPES.indexOf(type))
+  writer.text(key)
+  writeItems(writer, items)
+}
+
+export function readKeyChange(reader: ByteReader): KeyChange {
+  const code = reader.u8()
+  const type = CHANGE_TYPES[code]
+  if (type === undefined) throw malformed(`a change of an eventually consistent map has the unknown type ${code}`)
+  return { type, key: reader.text(), items: readItems(reader) }
 }

@@ -1,6 +1,7 @@
 /**
  * The `eventual` workload: programs change eventually consistent maps through all nodes, also through isolated ones. At
- * the end counters must be exact, and no deleted key may have returned.
+ * the end counters must be exact, no deleted, cleared or expired key may have returned, and a watch must have
+ * missed nothing.
  */
 
 import { crdt } from '../../../api/data/crdt/catalogue.ts'
@@ -9,7 +10,16 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkEventual, type EventualEvent } from '../check/eventual.ts'
 import type { ProgramContext } from '../cluster/program.ts'
-import { type Attempt, attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
+import { endingPrograms, readEnded } from './eventual-ending.ts'
+import {
+  type Attempt,
+  attempt,
+  auditor,
+  hasSteppedClocks,
+  producer,
+  type Workload,
+  type WorkloadPorts,
+} from './workload.ts'
 
 const WRITERS = 5
 const KEYS = ['a', 'b', 'c']
@@ -51,10 +61,11 @@ export function eventualWorkload({ scenario, random }: WorkloadPorts): Workload 
           new Writer(troupe, context, log).change(number)
         return producer(`writer-${at}`, { working: log.working, pauseMs, make })
       }),
+      ...endingPrograms({ ...log, codes: mayLose ? ['CONFLICT'] : [] }),
     ],
     needsAll: true,
     isDone: () => log.isAudited,
-    judge: () => checkEventual(log.events, mayLose),
+    judge: () => checkEventual(log.events, mayLose, hasSteppedClocks(scenario)),
     history: log.events,
   }
 }
@@ -162,6 +173,6 @@ function auditorOf(log: Log): ReturnType<typeof auditor> {
     }
     const left: Record<string, number> = {}
     for await (const { key, value } of troupe.map(values).scan({ timeout })) left[key] = value
-    log.events.push({ type: 'left', values: left })
+    log.events.push({ type: 'left', values: left }, await readEnded(troupe, timeout))
   })
 }

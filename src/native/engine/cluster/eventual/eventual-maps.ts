@@ -9,9 +9,11 @@ import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import type { EventualStep } from '../../../../contract/model/eventual/step.ts'
+import { type Page, withTtl } from '../../../../contract/model/eventual/page.ts'
+import { isAddition } from '../../../../contract/model/eventual/step.ts'
 import {
   type EventualRequest,
+  isTimed,
   readEventualRequest,
   type WrittenAnswer,
   writeItems,
@@ -21,6 +23,7 @@ import {
 } from '../../../format/wire/eventual.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
+import { ExpiryTimer } from '../../protocol/eventual/expiry-timer.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
 import { PlainWrite, readPlainWrite } from '../../protocol/eventual/plain-write.ts'
 import { hasSeen, mapSizes, readItems, readPage } from '../../protocol/eventual/reading.ts'
@@ -31,6 +34,7 @@ import type { NodeMeters } from '../group/execution.ts'
 import { NODE_OUT_OF_MEMORY, refusal, refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import { type JournalLog, LogJournal } from './log-journal.ts'
+import { WatchStreams } from './watch-streams.ts'
 
 /** The pause between two reviews of comparisons, and of what can be forgotten. */
 const REVIEW_MS: Millis = 500
@@ -57,6 +61,10 @@ const LOST = refusal(
   'CONFLICT',
   'no member of the cluster has the changes that `after` names, so they are lost: read without `after`, and go on with the new token',
 )
+const LOW_LEVEL = refusal(
+  'UNSUPPORTED',
+  'keys of eventually consistent maps can expire only in a cluster of level 4: upgrade all nodes to version 0.3.0, and finish the upgrade',
+)
 
 export interface EventualPorts extends TimePorts {
   readonly self: NodeId
@@ -71,6 +79,8 @@ export interface EventualPorts extends TimePorts {
   isFounder(): boolean
   /** Whether the log was damaged, and has begun empty. */
   readonly hasLost: boolean
+  /** Whether all members can store deadlines. `'soon'`: they can, and are about to agree on that level. */
+  canExpire(): boolean | 'soon'
   isAlive(node: NodeId): boolean
   /** Whether this node is near its memory limit. */
   isFull(): boolean
@@ -102,10 +112,12 @@ interface Waiting extends Pending {
 }
 
 export class EventualMaps {
+  readonly watches: WatchStreams
   readonly #ports: EventualPorts
   readonly #journal: LogJournal
   readonly #replica: EventualReplica
   readonly #exchange: Exchange
+  readonly #expiry: ExpiryTimer
   /** Plain writes of this turn of the event loop. Executing several together saves time. */
   #gathered: Asked[] = []
   /** Writes whose answers wait for the disk. */
@@ -133,7 +145,8 @@ export class EventualMaps {
   constructor(ports: EventualPorts) {
     this.#ports = ports
     this.#journal = new LogJournal(ports.log)
-    this.#replica = new EventualReplica(ports.life, this.#journal, ports.hashSecret)
+    this.#replica = new EventualReplica(ports.life, this.#journal, ports.hashSecret, ports.clock)
+    this.watches = new WatchStreams(this.#replica.watchers, () => ports.schedule())
     this.#startedAt = ports.clock.now()
     this.#journal.load(this.#replica, this.#startedAt)
     this.#home = this.#journal.home
@@ -143,6 +156,19 @@ export class EventualMaps {
       send: (to, frame) => ports.send(to as NodeId, frame),
       repaired: (keys) => ports.meters?.repaired(keys),
       hinted: (event, hints) => ports.meters?.hinted(event, hints),
+    })
+    this.#expiry = new ExpiryTimer(this.#replica, {
+      clock: ports.clock,
+      scheduler: ports.scheduler,
+      passedOnOthers: () => {
+        const others = this.#others
+        return others === undefined ? 0 : this.#exchange.passedOnAll(others)
+      },
+      run: (step) =>
+        ports.guard(() => {
+          step()
+          this.#storeSoon()
+        }),
     })
     if (this.#replica.seen.size > 0) this.#arm()
   }
@@ -195,6 +221,7 @@ export class EventualMaps {
     this.#exchange.received(from, frame, this.#ports.clock.now())
     this.#settle()
     this.#arm()
+    this.#expiry.review()
     if (isNews(frame)) this.#storeSoon()
     else this.#store()
     if (this.#waiting.length > 0) this.#ports.schedule()
@@ -220,7 +247,7 @@ export class EventualMaps {
     const request = readEventualRequest(bytes, this.#frame, readPlainWrite)
     const asked = { source, id, request, bytes }
     const refused = request.type === 'write' ? this.#ports.diskRefusal?.(bytes.length) : undefined
-    if (refused !== undefined && request.type === 'write' && request.write.steps.some(needsMemory))
+    if (refused !== undefined && request.type === 'write' && request.write.steps.some(isAddition))
       source.reply(id, REPLY.refused, refused)
     else if (request.type === 'write' && request.write instanceof PlainWrite) {
       this.#replica.entries.expect(request.write.name)
@@ -245,7 +272,12 @@ export class EventualMaps {
     const { source, id, request } = asked
     const { now } = time
     if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge(asked, lateAnswer(time))
-    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now) && !this.#isBlocked(asked))
+    else if (
+      this.#hasAllFor(request) &&
+      !this.#mustSettle(request, now) &&
+      !this.#awaitsLevel(request) &&
+      !this.#isBlocked(asked)
+    )
       this.#answer(asked, request, time)
     else if (this.#waiting.length >= WAITING_LIMIT) {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
@@ -274,6 +306,7 @@ export class EventualMaps {
     const unsynced = this.#unsynced
     if (unsynced.length === 0) return
     this.#unsynced = []
+    this.#expiry.review()
     this.#ports.log.sync(() => {
       for (const pending of unsynced) this.#acknowledge(pending, pending.written)
       this.#ports.schedule()
@@ -283,6 +316,7 @@ export class EventualMaps {
   stop(): void {
     this.#timer?.cancel()
     this.#storing?.cancel()
+    this.#expiry.stop()
   }
 
   #acknowledge({ source, id }: Pending, written: WrittenAnswer): void {
@@ -293,23 +327,27 @@ export class EventualMaps {
 
   #answer({ source, id }: Pending, request: EventualRequest, time: Time): void {
     try {
-      if (request.type === 'write' && this.#ports.isFull() && request.write.steps.some(needsMemory)) {
+      if (request.type === 'write' && this.#ports.isFull() && request.write.steps.some(isAddition)) {
         source.reply(id, REPLY.refused, NODE_OUT_OF_MEMORY)
         return
       }
       if (request.type === 'write' || request.type === 'load') {
-        this.#unsynced.push({ source, id, written: this.#write(request, time) })
+        if (isTimed(request) && this.#ports.canExpire() !== true) source.reply(id, REPLY.refused, LOW_LEVEL)
+        else this.#unsynced.push({ source, id, written: this.#write(request, time) })
         return
       }
       const answer = new ByteWriter()
       if (request.type === 'read') {
         answer.f64(Math.max(0, time.now - this.#currentAt))
         writeDots(answer, this.#replica.seen.covered)
-        writeItems(answer, readItems(this.#replica, request.map, request.key, request.isNewest))
+        const { items, ttl } = withTtl(readItems(this.#replica, request.map, request.key, request.isNewest))
+        writeItems(answer, items)
+        if (ttl !== undefined) answer.f64(ttl)
       } else if (request.type === 'list') writeMapSizes(answer, mapSizes(this.#replica))
       else {
         const room = { entries: request.limit, bytes: PAGE_BYTES }
-        writePage(answer, readPage(this.#replica, request.selection, room))
+        const page = readPage(this.#replica, request.selection, room)
+        writePage(answer, request.readsDeadlines === true ? page : withoutDeadlines(page))
       }
       source.reply(id, REPLY.answered, answer.take())
     } catch (error) {
@@ -358,6 +396,7 @@ export class EventualMaps {
       if (request.type === 'read' && request.without !== undefined) this.#answerCompared(one, request.without, time)
       else if (isBlocked && now >= deadline) source.reply(id, REPLY.refused, BLOCKED)
       else if (isBlocked || this.#mustSettle(request, now)) this.#wait(one)
+      else if (now < deadline && this.#awaitsLevel(request)) this.#wait(one)
       else if (this.#hasAllFor(request)) this.#answer(one, request, time)
       else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request, time)
       else if (isComplete) source.reply(id, REPLY.refused, LOST)
@@ -394,6 +433,11 @@ export class EventualMaps {
     return this.#blocked.size > 0 && this.#blocked.get(source)?.has(keyOf(request) ?? '') === true
   }
 
+  /** A new cluster agrees on its level a moment after its first start. */
+  #awaitsLevel(request: EventualRequest): boolean {
+    return isTimed(request) && this.#ports.canExpire() === 'soon'
+  }
+
   /** Whether this node can answer without further changes of other nodes. */
   #hasAllFor(request: EventualRequest): boolean {
     if (request.type !== 'load' || !request.mayExist) return hasSeen(this.#replica, request.after)
@@ -413,11 +457,15 @@ export class EventualMaps {
 
   /** The time up to which this node and all members have the same changes; -Infinity while one cannot be reached. */
   get #confirmedAt(): Millis {
+    const others = this.#others
+    return others === undefined ? Number.NEGATIVE_INFINITY : this.#exchange.confirmedAt(others)
+  }
+
+  /** The other members; undefined while this node does not know them, and so cannot know what all of them have. */
+  get #others(): readonly NodeId[] | undefined {
     const { self } = this.#ports
     const members = this.#ports.members()
-    // A node that does not know the members yet cannot know whether all of them have its deletions.
-    if (!members.includes(self)) return Number.NEGATIVE_INFINITY
-    return this.#exchange.confirmedAt(members.filter((node) => node !== self))
+    return members.includes(self) ? members.filter((node) => node !== self) : undefined
   }
 
   /**
@@ -453,6 +501,7 @@ export class EventualMaps {
     this.#settle()
     this.#currentAt = Math.max(this.#currentAt, Math.min(now, this.#confirmedAt))
     this.#replica.review(now, Math.min(now, this.#confirmedAt))
+    this.#expiry.review()
     this.#ports.meters?.conflicted(this.#replica.aging.conflicts.size)
     this.#store()
   }
@@ -468,13 +517,13 @@ function neededForBackup(missing: readonly string[], without: readonly string[])
   )
 }
 
+function withoutDeadlines({ entries, next }: Page): Page {
+  return { entries: entries.map(({ key, items }) => ({ key, items: withTtl(items).items })), next }
+}
+
 /** Names the key of a write; undefined for other requests. */
 function keyOf(request: EventualRequest): string | undefined {
   return request.type === 'write' ? `${request.write.map}\0${request.write.key}` : undefined
-}
-
-function needsMemory(step: EventualStep): boolean {
-  return step.type === 'newest' ? step.value !== undefined : step.type !== 'remove'
 }
 
 /**

@@ -11,6 +11,7 @@ import { equalBytes } from '../../../../base/binary/bytes.ts'
 import type { Dot } from '../../../../base/causality/dot.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { competes, type EventualItem, isDead, KIND } from '../../../../contract/model/eventual/item.ts'
+import { isValue } from './draft.ts'
 import { type Entry, newestOf } from './entries.ts'
 
 /** How long a deletion waits for members that are away: a week. */
@@ -87,7 +88,7 @@ function isContested(items: readonly EventualItem[]): boolean {
   if (items.length < 2) return false
   const first = new Map<string, EventualItem>()
   for (const item of items) {
-    if (item.kind === KIND.member || item.kind === KIND.count) continue
+    if (!isValue(item)) continue
     const other = first.get(item.path)
     if (other === undefined) first.set(item.path, item)
     else if (isDifferent(item, other)) return true
@@ -99,7 +100,7 @@ function isContested(items: readonly EventualItem[]): boolean {
 export function contestedItems(items: readonly EventualItem[]): readonly EventualItem[] {
   const places = new Map<string, EventualItem[]>()
   for (const item of items) {
-    if (item.kind === KIND.member || item.kind === KIND.count) continue
+    if (!isValue(item)) continue
     const known = places.get(item.path)
     if (known === undefined) places.set(item.path, [item])
     else known.push(item)

@@ -13,7 +13,7 @@ import {
   NO_BYTES,
 } from '../../../../contract/model/eventual/item.ts'
 import type { EventualStep, Write } from '../../../../contract/model/eventual/step.ts'
-import { type Entry, isNewer, newestOf } from './entries.ts'
+import { isNewer, newestOf } from './entries.ts'
 
 /** The most values of a key that can stand beside each other because their writers had not read the key. */
 const SIBLINGS_LIMIT = 32
@@ -33,7 +33,10 @@ export interface Origin {
   next(): number
 }
 
-export type Present = Pick<Entry, 'items' | 'bytes'>
+export interface Present {
+  readonly items: readonly EventualItem[]
+  readonly bytes: number
+}
 
 /** The changes that one write makes to its key. */
 export interface Difference {
@@ -233,9 +236,8 @@ class Draft {
   /** Removes an item. A counter stays, with a note of the sum that was deleted. */
   #erase(item: EventualItem): void {
     if (isDead(item)) return
-    const { count } = item
-    if (count === undefined) this.#remove(item)
-    else this.#replace(item, { ...item, count: { ...count, deletedSum: count.sum, deletedLatest: count.latest } })
+    if (item.count === undefined) this.#remove(item)
+    else this.#replace(item, deletedCount(item))
     this.hasFound = true
   }
 
@@ -282,13 +284,19 @@ class Draft {
   }
 }
 
+/** Returns the part of a counter with a note that its whole sum is deleted. */
+export function deletedCount(item: EventualItem): EventualItem {
+  const { count } = item
+  return { ...item, count: count && { ...count, deletedSum: count.sum, deletedLatest: count.latest } }
+}
+
 const NOTHING = { sum: 0, latest: 0, deletedSum: 0, deletedLatest: 0 }
 
 function nameOf({ life, number }: Dot): string {
   return `${life}.${number}`
 }
 
-function isValue({ kind }: EventualItem): boolean {
+export function isValue({ kind }: EventualItem): boolean {
   return kind === KIND.value || kind === KIND.newest || kind === KIND.deletion
 }
 

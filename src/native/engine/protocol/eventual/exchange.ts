@@ -4,8 +4,10 @@
  */
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import type { Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'
 import type { Millis } from '../../../../base/time.ts'
+import { isDeadline } from '../../../../contract/model/eventual/item.ts'
 import { changeFor, compare, compareHinted } from './comparison.ts'
 import { PARTS } from './digests.ts'
 import { type Change, writeChange } from './entries.ts'
@@ -39,10 +41,14 @@ interface Comparison {
   readonly since: Millis
   /** The changes that the other replica had seen when it answered. */
   seen: VersionVector
+  /** The time of the other replica's wall clock when it answered. */
+  time: Stamp
   /** The ranges of keys that are not compared yet. */
   ranges: readonly number[]
   heardAt: Millis
 }
+
+type Finished = Readonly<Pick<Comparison, 'round' | 'since' | 'seen' | 'time'>>
 
 /** The delivery of hints to a replica that has returned. */
 interface Handoff {
@@ -58,11 +64,13 @@ interface Peer {
   handoff: Handoff | undefined
   own: Comparison | undefined
   /** The comparison that the other replica has begun and not ended yet. */
-  theirs: { readonly round: number; readonly seen: VersionVector; readonly since: Millis } | undefined
+  theirs: Finished | undefined
   /** When the next comparison is due. */
   dueAt: Millis
   /** The other replica has every change that this one had at this time. */
   confirmedAt: Millis
+  /** This replica has every change that the other one had at this time of its wall clock. */
+  passed: Stamp
 }
 
 export interface ExchangePorts {
@@ -107,7 +115,8 @@ export class Exchange {
     const dueAt = this.#ports.self < peer ? now : now + SECOND_DELAY_MS
     const hints = this.#hints.returned(peer)
     const handoff = hints.length === 0 ? undefined : { round: ++this.#round, hints, listed: 0, heardAt: now }
-    this.#peers.set(peer, { handoff, own: undefined, theirs: undefined, dueAt, confirmedAt: Number.NEGATIVE_INFINITY })
+    const confirmedAt = Number.NEGATIVE_INFINITY
+    this.#peers.set(peer, { handoff, own: undefined, theirs: undefined, dueAt, confirmedAt, passed: 0 })
   }
 
   disconnected(name: string, now: Millis): void {
@@ -123,6 +132,16 @@ export class Exchange {
     let earliest = Number.POSITIVE_INFINITY
     for (const peer of peers)
       earliest = Math.min(earliest, this.#peers.get(peer)?.confirmedAt ?? Number.NEGATIVE_INFINITY)
+    return earliest
+  }
+
+  /**
+   * A time that the wall clocks of these replicas have passed. This replica has all changes that they have made before, so
+   * nobody can still extend an earlier deadline. It is 0 while one is not connected.
+   */
+  passedOnAll(peers: Iterable<string>): Stamp {
+    let earliest = Number.POSITIVE_INFINITY
+    for (const peer of peers) earliest = Math.min(earliest, this.#peers.get(peer)?.passed ?? 0)
     return earliest
   }
 
@@ -265,21 +284,21 @@ export class Exchange {
     // Changes that are not sent yet would look like differences.
     this.flush(now)
     const round = ++this.#round
-    peer.own = { round, since: now, seen: new VersionVector(), ranges: [], heardAt: now }
-    const { entries, seen } = this.#replica
-    this.#send(to, { type: 'compare', round, seen, digests: entries.digests.ofParts() }, now)
+    peer.own = { round, since: now, seen: new VersionVector(), time: 0, ranges: [], heardAt: now }
+    const { entries, seen, expiries } = this.#replica
+    this.#send(to, { type: 'compare', round, seen, time: expiries.now, digests: entries.digests.ofParts() }, now)
   }
 
   /** Answers the digests of another replica with those of the parts that differ. */
   #answer(from: string, peer: Peer, message: ReplicaMessage & { readonly type: 'compare' }, now: Millis): void {
-    const { entries, seen } = this.#replica
+    const { entries, seen, expiries } = this.#replica
     const { round, digests } = message
     this.flush(now)
-    peer.theirs = { round, seen: message.seen, since: now }
+    peer.theirs = { round, seen: message.seen, time: message.time, since: now }
     peer.dueAt = now + COMPARE_EVERY_MS + SECOND_DELAY_MS
     const own = entries.digests.ofParts()
     const parts = differing(own, digests).map((part) => ({ part, digests: entries.digests.ofRanges(part) }))
-    this.#send(from, { type: 'differing', round, seen, parts }, now)
+    this.#send(from, { type: 'differing', round, seen, time: expiries.now, parts }, now)
   }
 
   /** Continues a comparison that this replica has begun. */
@@ -300,6 +319,7 @@ export class Exchange {
     }
     if (message.type === 'differing') {
       own.seen = message.seen
+      own.time = message.time
       own.ranges = message.parts.flatMap(({ part, digests }) =>
         differing(this.#replica.entries.digests.ofRanges(part), digests).map((range) => part * PARTS + range),
       )
@@ -342,7 +362,8 @@ export class Exchange {
     if (this.#sendChanges(from, changes, now)) this.#send(from, { type: 'wanted', round, entries: wanted, rest }, now)
   }
 
-  #finish(peer: Peer, { seen, since }: { readonly seen: VersionVector; readonly since: Millis }): void {
+  #finish(peer: Peer, { seen, since, time }: Finished): void {
+    peer.passed = time
     this.#replica.absorb(seen)
     peer.confirmedAt = Math.max(peer.confirmedAt, since)
   }
@@ -381,11 +402,15 @@ export class Exchange {
   }
 }
 
-/** Divides a change that is too long for a frame. Its last piece removes what the others replace. */
+/**
+ * Divides a change that is too long for a frame. Deadlines come first, so that no expired value shows. The last piece
+ * removes what the others replace.
+ */
 function inPieces(change: Change): readonly Change[] {
   const { map, key, added, removed } = change
   if (added.reduce((sum, { value }) => sum + value.length, 0) <= PIECE_BYTES) return [change]
-  return [...added.map((item) => ({ map, key, added: [item], removed: [] })), { map, key, added: [], removed }]
+  const sorted = [...added.filter(isDeadline), ...added.filter((item) => !isDeadline(item))]
+  return [...sorted.map((item) => ({ map, key, added: [item], removed: [] })), { map, key, added: [], removed }]
 }
 
 /** The places at which two lists of digests differ. Each digest has two sums. */

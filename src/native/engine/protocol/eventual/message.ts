@@ -1,5 +1,6 @@
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { type Dot, readDot, readDots, writeDot, writeDots } from '../../../../base/causality/dot.ts'
+import type { Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'
 import { type EventualItem, hashOfItem } from '../../../../contract/model/eventual/item.ts'
 import { PARTS } from './digests.ts'
@@ -46,12 +47,16 @@ export type ReplicaMessage =
       readonly type: 'compare'
       readonly round: number
       readonly seen: VersionVector
+      /** The time of the sender's wall clock; 0 from version 0.2.0, which also ignores it. */
+      readonly time: Stamp
       readonly digests: Uint32Array
     }
   | {
       readonly type: 'differing'
       readonly round: number
       readonly seen: VersionVector
+      /** As in `compare`. */
+      readonly time: Stamp
       readonly parts: readonly { readonly part: number; readonly digests: Uint32Array }[]
     }
   | {
@@ -137,6 +142,7 @@ export function writeMessage(writer: ByteWriter, message: ReplicaMessage): void 
     case 'confirmed':
       break
   }
+  if ('time' in message) writer.u53(message.time)
 }
 
 /** Whether a frame, whose first byte is not part of the message, has the type `news`. */
@@ -157,13 +163,13 @@ export function readMessage(reader: ByteReader): ReplicaMessage {
     case 'news':
       return { type, life: reader.u53(), from: reader.u53(), to: reader.u53(), changes: reader.raw(reader.remaining) }
     case 'compare':
-      return { type, round: reader.u53(), seen: VersionVector.read(reader), digests: readDigests(reader) }
+      return { type, ...readHead(reader), digests: readDigests(reader), time: readTime(reader) }
     case 'differing':
       return {
         type,
-        round: reader.u53(),
-        seen: VersionVector.read(reader),
+        ...readHead(reader),
         parts: readAll(reader, () => ({ part: reader.u32(), digests: readDigests(reader) })),
+        time: readTime(reader),
       }
     case 'listing':
       return {
@@ -173,12 +179,7 @@ export function readMessage(reader: ByteReader): ReplicaMessage {
         entries: readAll(reader, () => readListed(reader)),
       }
     case 'hints':
-      return {
-        type,
-        round: reader.u53(),
-        seen: VersionVector.read(reader),
-        entries: readAll(reader, () => readListed(reader)),
-      }
+      return { type, ...readHead(reader), entries: readAll(reader, () => readListed(reader)) }
     case 'changes':
     case 'hinted':
       return { type, changes: reader.raw(reader.remaining) }
@@ -210,6 +211,14 @@ function writeListed(writer: ByteWriter, { map, key, items }: ListedEntry): void
     writeDot(writer, item)
     writer.u32(item.mark)
   })
+}
+
+function readHead(reader: ByteReader): { readonly round: number; readonly seen: VersionVector } {
+  return { round: reader.u53(), seen: VersionVector.read(reader) }
+}
+
+function readTime(reader: ByteReader): Stamp {
+  return reader.remaining === 0 ? 0 : reader.u53()
 }
 
 function readListed(reader: ByteReader): ListedEntry {

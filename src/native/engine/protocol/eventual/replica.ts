@@ -9,15 +9,18 @@ import { compareDots, type Dot } from '../../../../base/causality/dot.ts'
 import { HybridClock, type Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'
 import type { Millis, WallMillis } from '../../../../base/time.ts'
-import { type EventualItem, joinCounts, KIND } from '../../../../contract/model/eventual/item.ts'
+import { type EventualItem, isDeadline, joinCounts, KIND } from '../../../../contract/model/eventual/item.ts'
 import type { Write } from '../../../../contract/model/eventual/step.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import { Aging } from './aging.ts'
 import { differenceOf, type Present } from './draft.ts'
-import { type Change, Entries, newestOf, readChange, writeChange } from './entries.ts'
+import { type Change, Entries, type Entry, newestOf, readChange, writeChange } from './entries.ts'
+import { Expiries, type WallClock } from './expiries.ts'
 import { PlainChange, readPlainChanges } from './plain-change.ts'
 import { PlainWrite } from './plain-write.ts'
+import { timedDifferenceOf } from './timed-write.ts'
+import { Watchers } from './watchers.ts'
 
 /**
  * Stores the state of a replica. The replica passes on each change immediately, and the journal must keep their order.
@@ -54,12 +57,18 @@ export interface Written {
 const LEFT_OUT = 1_000_000_007
 
 const NO_ENTRY: Present = { items: [], bytes: 0 }
+const NO_SECRET: HashSecret = { low: 0, high: 0 }
+const STILL: WallClock = { wallTime: () => 0 }
+/** How many keys one call of `expire` reports, and how many it removes. That takes a few milliseconds. */
+const MOST_EXPIRED = 500
 
 export class EventualReplica {
   #life: number
   readonly entries: Entries
   readonly seen: VersionVector = new VersionVector()
   readonly aging: Aging = new Aging()
+  readonly expiries: Expiries
+  readonly watchers: Watchers = new Watchers()
   readonly #journal: Journal
   readonly #clock = new HybridClock()
   readonly #writer = new ByteWriter()
@@ -70,8 +79,10 @@ export class EventualReplica {
   /**
    * @param life a random number that no replica has used before
    * @param secret keeps users from choosing keys that collide in the table. Default: none.
+   * @param clock says when keys expire. Default: a clock that stands still.
    */
-  constructor(life: number, journal: Journal, secret: HashSecret = { low: 0, high: 0 }) {
+  constructor(life: number, journal: Journal, secret: HashSecret = NO_SECRET, clock: WallClock = STILL) {
+    this.expiries = new Expiries(clock)
     this.entries = new Entries(new KeyHash(secret))
     this.#life = life
     this.#journal = journal
@@ -104,10 +115,10 @@ export class EventualReplica {
     return (write instanceof PlainWrite ? this.#writePlain(write, time) : undefined) ?? this.#writeAny(write, time)
   }
 
-  /** Executes a write of a key that is absent, or has one newest value. Returns undefined for any other key. */
+  /** Executes a write of a key that is absent, or has one newest value. Returns undefined for any other or watched key. */
   #writePlain(write: PlainWrite, { wallTime }: Time): Written | undefined {
     const present = this.entries.plainItem(write.name)
-    if (present?.kind !== KIND.newest) return undefined
+    if (present?.kind !== KIND.newest || this.watchers.hasMapOf(write.name)) return undefined
     const plain = required(this.#plains[0], 'a change')
     const writer = this.#writer
     const { added } = plain
@@ -133,7 +144,10 @@ export class EventualReplica {
     const stamp = this.#clock.next(wallTime, write.shown, newestOf(before.items)?.stamp)
     let number = this.#number
     const origin = { life: this.life, stamp, next: (): number => ++number }
-    const { added, removed, hasFound } = differenceOf(write, before, origin)
+    const { added, removed, hasFound } =
+      write.expiry === undefined && !before.items.some(isDeadline)
+        ? differenceOf(write, before, origin)
+        : timedDifferenceOf(write, before.items, { ...origin, now: this.expiries.now, seen: this.seen })
     // A write that only removes items has a number too, so that others can wait for it.
     if (number === this.#number) number++
     const change = this.#commit({ map, key, added, removed }, number, now)
@@ -142,7 +156,7 @@ export class EventualReplica {
 
   /**
    * Adds a key with all its items from a backup. Changes nothing if the key exists. The items become changes of this
-   * replica, and keep their times.
+   * replica, and keep their times. A deadline comes last, and so covers the others.
    */
   load(map: string, key: string, items: readonly EventualItem[], now: Millis): Written {
     const isNew = this.entries.get(map, key) === undefined
@@ -202,6 +216,34 @@ export class EventualReplica {
     }
   }
 
+  /**
+   * Tells watches of some keys that have expired, and removes some that have expired on all replicas.
+   *
+   * @param passedOnOthers see `Exchange.passedOnAll`
+   */
+  expire(now: Millis, passedOnOthers: Stamp): void {
+    const { expiries } = this
+    const time = expiries.now
+    for (let left = MOST_EXPIRED; left > 0; left--) {
+      const entry = expiries.passed(time)
+      if (entry === undefined) break
+      this.#showAt(entry, time)
+    }
+    for (let left = MOST_EXPIRED; left > 0; left--) {
+      const aged = expiries.removable(Math.min(time, passedOnOthers))
+      if (aged === undefined) break
+      this.#commit({ map: aged.map, key: aged.key, added: [], removed: aged.dots }, this.#number, now)
+    }
+  }
+
+  /** Tells watches which items of an entry have expired until a time. */
+  #showAt(entry: Entry, at: Stamp): void {
+    const shownAt = this.expiries.shownAt(entry)
+    if (shownAt === undefined) return
+    this.expiries.changed(entry, at)
+    if (this.watchers.has(entry.map)) this.watchers.tell(entry, { ...entry, at: shownAt }, { ...entry, at }, 'expired')
+  }
+
   /** Applies a change of this replica, whose last number is `number`. Returns its bytes. */
   #commit(change: Change, number: number, now: Millis): Uint8Array {
     writeChange(this.#writer, change)
@@ -230,8 +272,9 @@ export class EventualReplica {
     return Math.max(1, count)
   }
 
-  /** Applies a plain change if its key is absent, or has only the item that the change removes. */
+  /** Applies a plain change if nobody watches its key, and that is absent or has only the item that the change removes. */
   #replace(plain: PlainChange): boolean {
+    if (this.watchers.hasMapOf(plain.name)) return false
     const present = this.entries.plainItem(plain.name)
     if (present === undefined || !(present.number === 0 || compareDots(present, plain.removed) === 0)) return false
     this.entries.replace(plain)
@@ -242,9 +285,24 @@ export class EventualReplica {
 
   #merge(reader: ByteReader, learn: (dot: Dot) => boolean, now: Millis): void {
     const change = readChange(reader)
-    const entry = this.entries.merge(change, learn)
+    const entry = this.watchers.has(change.map) ? this.#mergeWatched(change, learn) : this.entries.merge(change, learn)
     for (const dot of change.removed) this.#learn(dot)
-    if (entry !== undefined) this.aging.changed(entry, now)
+    if (entry === undefined) return
+    this.aging.changed(entry, now)
+    if (!this.watchers.has(change.map)) this.expiries.changed(entry)
+  }
+
+  #mergeWatched(change: Change, learn: (dot: Dot) => boolean): Entry | undefined {
+    const at = this.expiries.now
+    const present = this.entries.get(change.map, change.key)
+    if (present !== undefined) this.#showAt(present, at)
+    const before = { items: present?.items.slice() ?? [], bytes: present?.bytes ?? 0, at }
+    const entry = this.entries.merge(change, learn)
+    if (entry === undefined) return undefined
+    this.expiries.changed(entry, at)
+    const isLate = change.added.some((item) => isDeadline(item) && item.stamp <= at)
+    this.watchers.tell(entry, before, { ...entry, at }, isLate ? 'expired' : 'delete')
+    return entry
   }
 
   /** Notes that a change was seen. Returns whether it is new. */

@@ -23,6 +23,14 @@ describe("a map with `consensus: 'paxos'`", () => {
     expect([(await map.delete('a')).existed, (await map.delete('a')).existed]).toEqual([true, false])
   })
 
+  test("a map with `consensus: 'paxos'` reads, writes and deletes many keys with one call", async () => {
+    const map = troupe.map(flags)
+    expect(await map.setMany(Object.entries({ a: 'one', b: 'two' }))).toHaveLength(2)
+    expect((await map.getMany(['b', 'c', 'a'])).map((found) => found?.value)).toEqual(['two', undefined, 'one'])
+    expect(await map.deleteMany(['a', 'c'])).toBe(1)
+    expect(await troupe.map(defineMap('flags')).get('b')).toBeUndefined()
+  })
+
   test("a map with `consensus: 'paxos'` and an ordinary map of the same name have different keys", async () => {
     await troupe.map(flags).set('a', 'register')
     await troupe.map(defineMap<string>('flags')).set('a', 'map')
@@ -47,7 +55,9 @@ describe("a map with `consensus: 'paxos'`", () => {
   })
 
   test("a map with `consensus: 'paxos'` has no watches, fences and options for stale reads, neither in its type nor at run time", async () => {
-    expectTypeOf<keyof PaxosMap<string>>().toEqualTypeOf<'name' | 'get' | 'set' | 'delete' | 'update' | 'scan'>()
+    expectTypeOf<keyof PaxosMap<string>>().toEqualTypeOf<
+      'name' | 'get' | 'set' | 'delete' | 'update' | 'scan' | 'getMany' | 'setMany' | 'deleteMany'
+    >()
     const map = troupe.map(flags)
     const untyped = map as unknown as Record<'watch' | 'clear', () => unknown>
     for (const call of ['watch', 'clear'] as const) expect(() => untyped[call]()).toThrow(`'flags' has no \`${call}\``)

@@ -3,6 +3,7 @@
 import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
+import { LOSSLESS_LEVEL } from '../../../../format/command/level.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
@@ -13,7 +14,7 @@ import type { AcceptorReport } from '../../member/request.ts'
 import { AcceptorChanges, unusedAt } from '../../paxos/acceptor-changes.ts'
 import { PaxosRegisters } from '../../paxos/registers.ts'
 import { LEFT, leaderHint, refusal } from '../../stream/refusal.ts'
-import type { ReplyTarget } from '../../stream/source.ts'
+import type { Source } from '../../stream/source.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { StoredCharter } from '../join/charter.ts'
@@ -29,6 +30,13 @@ interface LeaderlessParts {
   readonly requests: OwnRequests
   readonly storage: NodeStorage
 }
+
+const OPERATIONS: ReadonlySet<number> = new Set([
+  OPERATION.register,
+  OPERATION.eventual,
+  OPERATION.eventualTimed,
+  OPERATION.eventualWatch,
+])
 
 const STRANDED = refusal(
   'UNREACHABLE',
@@ -69,6 +77,9 @@ export class Leaderless implements NodePart {
       hashSecret: settings.hashSecret,
       hasLost: charter.isDamaged(LOCAL_GROUP.eventual),
       send: (to, frame) => transport.sendForApplications(to, frame),
+      canExpire: () =>
+        groups.level >= LOSSLESS_LEVEL ||
+        (!groups.isLevelHeld && parts.introductions.commonLevel() >= LOSSLESS_LEVEL && 'soon'),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
     })
     this.registers = new PaxosRegisters({
@@ -125,8 +136,8 @@ export class Leaderless implements NodePart {
   }
 
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
-  answer(source: ReplyTarget, request: Request): boolean {
-    if (request.operation !== OPERATION.register && request.operation !== OPERATION.eventual) return false
+  answer(source: Source, request: Request): boolean {
+    if (!OPERATIONS.has(request.operation)) return false
     // A new node has no data yet, and may never become a member. So it sends the client to another node.
     if (!this.#parts.introductions.isFounded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
     else if (request.operation === OPERATION.register) {
@@ -138,6 +149,7 @@ export class Leaderless implements NodePart {
     else if (this.#parts.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
     else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
     else if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING)
+    else if (request.operation === OPERATION.eventualWatch) this.eventual.watches.open(source, request)
     else this.eventual.request(source, request)
     return true
   }
@@ -161,6 +173,7 @@ export class Leaderless implements NodePart {
 
   review(): boolean {
     this.#parts.storage.reviewLocalLogs()
+    if (this.#parts.groups.hasLeft) this.eventual.watches.end(LEFT)
     return this.acceptors.review()
   }
 

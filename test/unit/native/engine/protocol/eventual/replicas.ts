@@ -4,7 +4,12 @@ import { ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.
 import type { Dot } from '../../../../../../src/base/causality/dot.ts'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import type { EventualItem } from '../../../../../../src/contract/model/eventual/item.ts'
-import { type EventualStep, type Write, writeWrite } from '../../../../../../src/contract/model/eventual/step.ts'
+import {
+  type EventualStep,
+  type Expiry,
+  type Write,
+  writeWrite,
+} from '../../../../../../src/contract/model/eventual/step.ts'
 import {
   type Change,
   copied,
@@ -67,6 +72,8 @@ export class Replicas {
   room = 1000
   /** The part of all frames that connections refuse, although they have room. */
   refused = 0
+  /** How far the wall clocks of some replicas are ahead, by their names. */
+  readonly ahead: Record<string, number> = {}
 
   constructor(count: number, seed: number) {
     this.random = new SeededRandom(seed)
@@ -87,9 +94,20 @@ export class Replicas {
   }
 
   write(at: number, key: string, steps: readonly EventualStep[], context: readonly Dot[] = []): Written {
-    const { replica, exchange } = this.site(at)
-    const time = { now: this.now, wallTime: 1e12 + this.now }
-    const written = replica.write(received({ map: MAP, key, context, steps, shown: 0 }), time)
+    return this.#write(at, received({ map: MAP, key, context, steps, shown: 0 }))
+  }
+
+  writeTimed(at: number, key: string, steps: readonly EventualStep[], expiry: Expiry): Written {
+    return this.#write(at, { map: MAP, key, context: [], steps, shown: 0, expiry })
+  }
+
+  #wallTime(name: string): number {
+    return 1e12 + this.now + (this.ahead[name] ?? 0)
+  }
+
+  #write(at: number, write: Write): Written {
+    const { name, replica, exchange } = this.site(at)
+    const written = replica.write(write, { now: this.now, wallTime: this.#wallTime(name) })
     exchange.tell(written.change, this.now)
     if (this.random.next() < 0.7) exchange.flush(this.now)
     return written
@@ -163,17 +181,18 @@ export class Replicas {
     }
   }
 
-  /** Lets replicas, by default all, forget old deletions and lost values. */
+  /** Lets replicas, by default all, forget old deletions, and lost and expired values. */
   forget(sites: readonly Site[] = this.sites): void {
     for (const { name, replica, exchange } of sites) {
       const others = this.sites.filter((site) => site.name !== name).map((site) => site.name)
       replica.review(this.now, exchange.confirmedAt(others))
+      replica.expire(this.now, exchange.passedOnAll(others))
     }
   }
 
   #newReplica(self: string): Pick<Site, 'replica' | 'exchange'> {
     this.#lives++
-    const replica = new EventualReplica(this.#lives, NO_JOURNAL)
+    const replica = new EventualReplica(this.#lives, NO_JOURNAL, undefined, { wallTime: () => this.#wallTime(self) })
     const send = (to: string, frame: Uint8Array): boolean => this.#send(self, to, frame)
     const repaired = (keys: number): void => {
       this.repairs += keys

@@ -1,0 +1,93 @@
+/**
+ * Keeps the keys with deadlines in the order of their times. Each deadline has two events. When it passes on this
+ * replica's clock, watches learn of it. Its items are removed later, once it has passed on all replicas: until then one of
+ * them may have extended it, and a removal would win over that.
+ */
+
+import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
+import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
+import type { Clock } from '../../../../base/time.ts'
+import { isDeadline } from '../../../../contract/model/eventual/item.ts'
+import type { Aged } from './aging.ts'
+import { divide, NEVER } from './deadline.ts'
+import type { Entry } from './entries.ts'
+
+export type WallClock = Pick<Clock, 'wallTime'>
+
+interface Places {
+  /** The time of the value that watches know. */
+  shownAt: Stamp
+  passing: HeapEntry<Entry> | undefined
+  removal: HeapEntry<Entry> | undefined
+}
+
+export class Expiries {
+  readonly #clock: WallClock
+  readonly #places = new Map<Entry, Places>()
+  /** The entries by their first deadline after `shownAt`. */
+  readonly #passing = new Heap<Entry>()
+  /** The entries by their first deadline, if that is not after `shownAt`. */
+  readonly #removals = new Heap<Entry>()
+
+  constructor(clock: WallClock) {
+    this.#clock = clock
+  }
+
+  get now(): Stamp {
+    return stampAt(this.#clock.wallTime())
+  }
+
+  /** How many keys have deadlines. */
+  get size(): number {
+    return this.#places.size
+  }
+
+  /** The next deadline that passes; Infinity if there is none. */
+  get nextPassing(): Stamp {
+    return this.#passing.lowest
+  }
+
+  /** The first deadline that has passed, and whose items are still there; Infinity if there is none. */
+  get nextRemoval(): Stamp {
+    return this.#removals.lowest
+  }
+
+  /** The time of the value that watches know; undefined for a key without deadlines. */
+  shownAt(entry: Entry): Stamp | undefined {
+    return this.#places.get(entry)?.shownAt
+  }
+
+  /** Notes the present items of an entry, and that watches know its value at the time `shownAt`. */
+  changed(entry: Entry, shownAt?: Stamp): void {
+    const known = this.#places.get(entry)
+    if (known === undefined && !entry.items.some(isDeadline)) return
+    if (known?.passing !== undefined) this.#passing.remove(known.passing)
+    if (known?.removal !== undefined) this.#removals.remove(known.removal)
+    const times = entry.items.filter(isDeadline).map(({ stamp }) => stamp)
+    if (times.length === 0) {
+      this.#places.delete(entry)
+      return
+    }
+    const now = shownAt ?? this.now
+    const [first, next] = [Math.min(...times), Math.min(...times.filter((time) => time > now))]
+    this.#places.set(entry, {
+      shownAt: now,
+      passing: next === NEVER ? undefined : this.#passing.add(entry, next),
+      removal: first === next ? undefined : this.#removals.add(entry, first),
+    })
+  }
+
+  /** Returns an entry with a deadline that has passed since `changed` was called for it. */
+  passed(now: Stamp): Entry | undefined {
+    return this.#passing.lowest <= now ? this.#passing.peek() : undefined
+  }
+
+  /** Returns the items of one entry that had expired at a time. */
+  removable(time: Stamp): Aged | undefined {
+    const entry = this.#removals.lowest <= time ? this.#removals.peek() : undefined
+    if (entry === undefined) return undefined
+    const { map, key, items } = entry
+    const deadlines = items.filter((item) => isDeadline(item) && item.stamp <= time)
+    return { map, key, dots: [...divide(items, time).expired, ...deadlines] }
+  }
+}
