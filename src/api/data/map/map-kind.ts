@@ -1,10 +1,10 @@
 /** Finds, opens and repairs maps of any kind, for tools that do not have their definitions. */
 
-import { badArgument } from '../../../base/argument.ts'
+import { badArgument, defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
-import type { CallOptions, Revision } from '../../../contract/contract.ts'
+import type { CallOptions, ExpiryOptions, Revision } from '../../../contract/contract.ts'
 import { type RegisterDraft, registerAt } from '../crdt/crdt.ts'
 import { placeOf } from '../name.ts'
 import { unreadable } from '../schema.ts'
@@ -16,7 +16,7 @@ export type MapKind = 'strong' | 'eventual' | 'paxos'
 
 export const MAP_KINDS: readonly ['strong', 'eventual', 'paxos'] = ['strong', 'eventual', 'paxos']
 
-interface KindWriteOptions extends CallOptions {
+interface KindWriteOptions extends CallOptions, ExpiryOptions {
   readonly ifRevision?: Revision
   /** Names the values that the write replaces. Only eventually consistent maps take it. */
   readonly context?: string
@@ -38,6 +38,8 @@ export interface KindEntry {
   readonly revision: Revision
   /** The older values of a key whose values are in conflict, the newest first. Programs may read or merge all of them. */
   readonly others?: readonly unknown[]
+  /** The remaining time of the key in milliseconds, if it expires. */
+  readonly ttl?: Millis
 }
 
 /** The calls that maps of all kinds have. */
@@ -91,25 +93,33 @@ export function hasCrdtValue(entry: { readonly value?: unknown }): boolean {
   }
 }
 
+interface AllValues {
+  readonly values: readonly unknown[]
+  readonly ttl?: Millis
+}
+
 /** Tools do not know the `merge` of a map. So they read all values of a key, of which programs make one. */
 function withAllValues(opener: MapOpener, place: Place): KindMap {
   const newest = eventualMap(opener, place)
   const all = open<KeepBothMap<unknown>>(opener, defineMap(place.name, { consistency: 'eventual', merge: 'keep-both' }))
   const revision = 0n
-  const entryOf = ([value, ...others]: readonly unknown[]): Omit<KindEntry, 'key'> =>
-    others.length === 0 ? { value, revision } : { value, revision, others }
-  const scanned = (entry: { readonly key: string; readonly values: readonly unknown[] }): KindEntry => {
+  const entryOf = ({ values: [value, ...others], ttl }: AllValues): Omit<KindEntry, 'key'> => ({
+    value,
+    revision,
+    ...defined({ others: others.length === 0 ? undefined : others, ttl }),
+  })
+  const scanned = (entry: AllValues & { readonly key: string }): KindEntry => {
     const { key } = entry
     try {
-      return { key, ...entryOf(entry.values) }
+      return { key, ...entryOf(entry) }
     } catch (error) {
-      return unreadable({ key, revision }, error)
+      return unreadable({ key, revision, ...defined({ ttl: entry.ttl }) }, error)
     }
   }
   return {
     get: async (key, options) => {
       const found = await all.get(key, options)
-      return found && entryOf(found.values)
+      return found && entryOf(found)
     },
     set: async (key, value, { others = [], ...options } = {}) => {
       const [oldest, ...newer] = [value, ...others].reverse()
