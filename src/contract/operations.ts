@@ -18,6 +18,7 @@ export interface Arguments {
   readonly queue: Contract.NamedQueue
   readonly topic: Contract.NamedTopic
   readonly place: Contract.Place
+  readonly places: readonly Contract.Place[]
   readonly schedule: { readonly queue: string; readonly id: string }
   readonly rule: Contract.ScheduleRule
   readonly message: Contract.OutgoingMessage
@@ -260,10 +261,11 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
   leases: { use: 'leases', data: 'locks', methods: { lease: { args: ['options'], result: 'lease' } } },
   peers: { use: 'messages between programs', methods: { join: { args: ['name', 'plain', 'plain'], isSync: true } } },
   transactions: {
-    use: 'entities',
+    use: 'transactions and entities',
     methods: {
       shards: { args: ['name', 'options'] },
       commit: { args: ['place', 'effects', 'options'], label: 'map.commit', isUncounted: true },
+      read: { args: ['places', 'options'], isOptional: true },
     },
   },
   nodes: {

@@ -69,5 +69,5 @@ test('the keys that a transaction only reads count towards its limit, and the er
       set(accounts, 'acme/sum', reads)
     })
   await scene.settled(run(1022))
-  await expect(scene.settled(run(1023))).rejects.toThrow('at most 1023 reads and changes together, got 1023 and 1')
+  await expect(scene.settled(run(1023))).rejects.toThrow('at most 1023 keys, messages and records together')
 })

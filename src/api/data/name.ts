@@ -2,7 +2,6 @@
 
 import { badArgument } from '../../base/argument.ts'
 import type { TroupeError } from '../../base/error.ts'
-import { isDirectory, isRanged } from '../../base/key/ranged-name.ts'
 
 const NAME_PATTERN = /^[A-Za-z0-9._:/-]{1,128}$/
 
@@ -40,15 +39,14 @@ export function checkStrongMap(
   definition: { readonly kind: 'map'; readonly consistency?: string; readonly name: string },
 ): void {
   checkDefinition(name, definition, 'map')
-  if (isRanged(definition.name)) throw rangedRefusal(name, definition.name)
   if (definition.consistency === 'strong') return
   const remedy = 'define it without `consistency` and `consensus`'
   throw badArgument(name, 'a strongly consistent map with leaders', definition.name, { remedy })
 }
 
 /** The error for a map whose shards have intervals of keys, where that cannot be. */
-function rangedRefusal(name: string, map: string): TroupeError {
-  const remedy = `${isDirectory(map) ? 'use `troupe.tenantTransaction`, or ' : ''}define it without \`sharding\`, because its keys lie in other shards than messages and locks`
+export function rangedRefusal(name: string, map: string): TroupeError {
+  const remedy = 'define it without `sharding`, because its keys lie in other shards than leases'
   return badArgument(name, 'a map that is sharded by hash', map, { remedy })
 }
 

@@ -6,8 +6,9 @@
 import { badArgument, checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Effect, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
-import { checkKey, checkValue } from '../data/key.ts'
+import type { Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
+import { checkKeyOf, checkValue } from '../data/key.ts'
+import { checkExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/map/expiry.ts'
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
@@ -21,31 +22,41 @@ const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 /** How long the result of a request is kept at least, so that its caller can still read it. */
 const REQUESTED_KEEP_MS: Millis = 60_000
 
-export type EntryCheck = (map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string) => void
+export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer'>
 
-const checkHashedEntry: EntryCheck = (map, key) => {
+/** Throws for a key that transactions and handlers cannot use. */
+export function checkEntry(map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string): void {
   checkStrongMap('map', map)
-  checkKey(key)
+  checkKeyOf(map.name, key)
+}
+
+/** One text for a map and a key. */
+export function entryName(map: string, key: string): string {
+  return `${map}\0${key}`
 }
 
 /** The effects of one message. `Effect` in the driver contract says what can be combined. */
 export class EffectBuffer {
-  readonly checkEntry: EntryCheck
+  readonly #parts: EffectParts
   readonly #codec: MessageParts['codec']
-  readonly #clock: MessageParts['clock']
   readonly #pending: (Effect | Promise<Effect>)[] = []
   /** The changes of maps by map and key. Only the last change of a key counts. */
   readonly #changes = new Map<string, Effect | Promise<Effect>>()
   #result: Extract<Effect, { type: 'result' }> | undefined
   #hasResult = false
+  /** The written maps that have a `limit`. */
+  #limited: Set<Lifetime & { readonly name: string }> | undefined
   /** Whether some effects wait for an asynchronous schema. */
   isAsync = false
 
-  /** @param checkEntry throws for a key that the effects must not change */
-  constructor({ codec, clock }: Pick<MessageParts, 'codec' | 'clock'>, checkEntry: EntryCheck = checkHashedEntry) {
-    this.checkEntry = checkEntry
-    this.#codec = codec
-    this.#clock = clock
+  constructor(parts: EffectParts) {
+    this.#parts = parts
+    this.#codec = parts.codec
+  }
+
+  /** The `entryName` of each changed key. */
+  get changed(): readonly string[] {
+    return [...this.#changes.keys()]
   }
 
   get isEmpty(): boolean {
@@ -55,15 +66,18 @@ export class EffectBuffer {
   send<Value, Input>(queue: QueueDefinition<Value, Input>, value: Input, options: SendOptions): void {
     refuseUnknownOptions('emit', options, SEND_OPTIONS)
     if (options.fence !== undefined) throw noFence('emit')
-    checkDueInTime(options, this.#clock)
+    checkDueInTime(options, this.#parts.clock)
     const message = outgoingMessage(queue, value, options, this.#codec)
     const { name, rules } = queue
     const effect = (sent: Awaited<typeof message>): Effect => ({ type: 'send', queue: { name, rules }, message: sent })
     this.#add(message instanceof Promise ? message.then(effect) : effect(message))
   }
 
-  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input): void {
-    this.checkEntry(map, key)
+  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options: ExpiryOptions): void {
+    checkEntry(map, key)
+    refuseUnknownOptions('set', options, EXPIRY_OPTIONS)
+    checkExpiry(options)
+    const expiry = expiryOf(map, options, this.#parts.driver)
     const { name, schema } = map
     checkValue(key, value)
     const effect = whenValid<Effect>({ schema, codec: this.#codec }, value, `the value for '${key}'`, (valid) => ({
@@ -71,15 +85,17 @@ export class EffectBuffer {
       map: name,
       key,
       value: this.#codec.encode(valid),
+      ...expiry,
     }))
     this.#watch(effect)
-    this.#changes.set(`${name}\0${key}`, effect)
+    this.#changes.set(entryName(name, key), effect)
+    if (map.limit !== undefined) this.#limited = (this.#limited ?? new Set()).add(map)
   }
 
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
-    this.checkEntry(map, key)
+    checkEntry(map, key)
     const { name } = map
-    this.#changes.set(`${name}\0${key}`, { type: 'delete', map: name, key })
+    this.#changes.set(entryName(name, key), { type: 'delete', map: name, key })
   }
 
   publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options: PublishOptions): void {
@@ -133,7 +149,7 @@ export class EffectBuffer {
 
   /** Returns the latest change of a key, if there is one. */
   changeOf(map: string, key: string): Effect | Promise<Effect> | undefined {
-    return this.#changes.get(`${map}\0${key}`)
+    return this.#changes.get(entryName(map, key))
   }
 
   /** Returns all effects. Rejects if a value does not fit its schema. */
@@ -149,6 +165,11 @@ export class EffectBuffer {
       (effect): effect is Exclude<Effect, { type: 'result' | 'arrive' }> =>
         effect.type !== 'result' && effect.type !== 'arrive',
     )
+  }
+
+  /** Lets the written maps that have a `limit` drop keys. Call it when the commit has ended, with success or not. */
+  noteWritten(): void {
+    for (const map of this.#limited ?? []) this.#parts.trimmer.written(map)
   }
 
   #add(effect: Effect | Promise<Effect>): void {

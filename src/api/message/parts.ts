@@ -9,6 +9,7 @@ import type { Log } from '../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { HotReload } from '../data/hot-reload.ts'
+import type { Trimmer } from '../data/map/trimmer.ts'
 import type { WorkerProblems } from './worker-problems.ts'
 
 /** A message that did not fit the schema of this process. */
@@ -37,6 +38,7 @@ export interface MessageParts extends TimePorts {
   /** The messages that do not fit a schema of this process, by queue and id. */
   readonly mismatches: Map<string, SchemaMismatch>
   readonly problems: WorkerProblems
+  readonly trimmer: Pick<Trimmer, 'written'>
   readonly handlers?: HandlerMeters | undefined
   /** Makes spans. Undefined if this program cannot make any. */
   readonly tracer?: Tracer | undefined

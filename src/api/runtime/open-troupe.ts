@@ -16,7 +16,7 @@ import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts
 import { GlobalNames } from '../actor/remote/names.ts'
 import { ActorPeers } from '../actor/remote/peers.ts'
 import { ActorSurvey } from '../actor/remote/survey.ts'
-import { badFence, CALL_OPTIONS, checkCall, checkFence, NO_OPTIONS } from '../data/call.ts'
+import { badFence, CALL_OPTIONS, checkCall, checkFence, type FencedCall, NO_OPTIONS } from '../data/call.ts'
 import { type HandlerName, HotReload } from '../data/hot-reload.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
 import {
@@ -39,7 +39,6 @@ import {
   readSequencer,
   useHeld,
 } from '../data/lock/lock.ts'
-import type { HandleParts } from '../data/map/map-handle.ts'
 import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
 import { Computations } from '../data/map/remember.ts'
 import { Trimmer } from '../data/map/trimmer.ts'
@@ -58,7 +57,16 @@ import type { QueueDefinition } from '../message/queue.ts'
 import { type ScheduleOptions, type ScheduleTime, setSchedule } from '../message/schedule/schedule.ts'
 import { subscribePattern, TopicHandle } from '../message/topic/topic-handle.ts'
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
-import { type TenantTransaction, type Transaction, transact, transactForTenant } from '../message/transaction.ts'
+import {
+  isPlaced,
+  type PlacedTransaction,
+  type TenantTransaction,
+  transact,
+  transactAt,
+  transactForTenant,
+  type Use,
+} from '../message/transaction.ts'
+import type { TransactionParts } from '../message/transaction-run.ts'
 import { WorkerProblems } from '../message/worker-problems.ts'
 import { actorCalls } from './actors.ts'
 import { clusterCalls } from './cluster.ts'
@@ -89,7 +97,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly actors: Troupe['actors']
   readonly schedules: Troupe['schedules']
   readonly #groups: CallGroups
-  readonly #parts: HandleParts & EntityParts
+  readonly #parts: TransactionParts & EntityParts
   readonly #ending: Ending
   readonly #actors: Program
   readonly #programs: ActorPeers
@@ -193,13 +201,14 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     return this.#entitiesOf().collection(definition)
   }
 
+  transaction<Result>(use: Use<Result>, options?: FencedCall): Promise<Result>
+  transaction<Result>(placement: string, key: string, use: Use<Result>, options?: FencedCall): Promise<Result>
   transaction<Result>(
-    placement: string,
-    key: string,
-    use: (transaction: Transaction) => Result | Promise<Result>,
-    options: CallOptions & { readonly fence?: Fence } = NO_OPTIONS,
+    ...args: [use: Use<Result>, options?: FencedCall | undefined] | PlacedTransaction<Result>
   ): Promise<Result> {
-    return transact(this.#parts, { placement, key, use }, options)
+    if (!isPlaced(args)) return transact(this.#parts, args[0], args[1] ?? NO_OPTIONS)
+    const [map, key, use, options = NO_OPTIONS] = args
+    return transactAt(this.#parts, { map, key }, use, options)
   }
 
   tenantTransaction<Result>(
@@ -207,7 +216,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     use: (transaction: TenantTransaction) => Result | Promise<Result>,
     options: CallOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return transactForTenant(this.#parts, { tenant, use }, options)
+    return transactForTenant(this.#parts, tenant, use, options)
   }
 
   subscribe(pattern: string, options: PatternSubscribeOptions = NO_OPTIONS): AsyncIterable<TopicBatch<unknown>> {

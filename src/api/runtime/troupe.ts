@@ -113,18 +113,28 @@ export interface Troupe extends DeprecatedCalls {
   entities(definition: EntityDefinition): EntityCollection
 
   /**
-   * Reads and changes keys of one shard, and sends messages, as one transaction: all happens or nothing. The function
-   * runs again if somebody changes a key that it has read, so it should have no other effects. The transaction may use
-   * the given key in all maps with this `placement`. Other keys are refused with `INVALID_ARGUMENT`, unless they happen
-   * to lie in the same shard.
+   * Reads and changes any keys of any strong maps, and sends messages, as one strictly serializable transaction: all
+   * happens or nothing. The function runs again if somebody changes a key that it has read, so it should have no other
+   * effects. If it throws, nothing changes. `timeout` covers all runs.
    *
+   * @throws TroupeError `INVALID_ARGUMENT` for more than 1,023 keys, messages and records together
+   * @throws TroupeError `TIMEOUT` if the function does not end, or others keep changing its keys
    * @example
-   * await troupe.transaction('shop', 'ann', async ({ get, set, emit }) => {
-   *   const credit = (await get(credits, 'ann')) ?? 0
+   * await troupe.transaction(async (t) => {
+   *   const credit = (await t.get(credits, 'ann')) ?? 0
    *   if (credit < 10) throw new Error('Ann has too little credit')
-   *   set(credits, 'ann', credit - 10)
-   *   emit(parcels, { to: 'ann' })
+   *   t.set(credits, 'ann', credit - 10)
+   *   t.set(credits, 'bob', ((await t.get(credits, 'bob')) ?? 0) + 10)
+   *   t.emit(parcels, { to: 'ann' })
    * })
+   */
+  transaction<Result>(
+    use: (transaction: Transaction) => Result | Promise<Result>,
+    options?: CallOptions & { readonly fence?: Fence },
+  ): Promise<Result>
+  /**
+   * The same, with a hint: the transaction commits in the shard of this key of a `placement`. A program's transactions
+   * with the same hint run one after the other.
    */
   transaction<Result>(
     placement: string,
@@ -134,8 +144,8 @@ export interface Troupe extends DeprecatedCalls {
   ): Promise<Result>
 
   /**
-   * Like `transaction`, for any keys of one tenant in the maps with `sharding: 'directory'`. If the tenant moves
-   * meanwhile, the transaction commits once, in the old shard or in the new one. It cannot send messages.
+   * Like `transaction`, with a hint: it commits in the shard of this tenant of the maps with `sharding: 'directory'`. A
+   * program's transactions for one tenant run one after the other.
    *
    * @example
    * await troupe.tenantTransaction('acme', async ({ get, set, delete: remove }) => {

@@ -154,10 +154,9 @@ export interface Delivered extends Delivery {
 }
 
 /**
- * A change that takes effect together with the acknowledgement of a message. Changes of keys in the message's own shard
- * are part of the same log entry. Messages and records for other shards follow a moment later, each exactly once. A map
- * change or condition for a key in another shard is refused with `INVALID_ARGUMENT`: give the map the placement of the
- * queue, and use the message's key.
+ * A change that takes effect together with the acknowledgement of a message. It may name any key of any strong map. An
+ * engine that changes only keys in the message's own shard refuses others with `INVALID_ARGUMENT`. Messages and records
+ * for other shards follow a moment later, each exactly once.
  */
 export type Effect =
   | (ExpiryOptions & {

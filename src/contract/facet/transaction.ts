@@ -1,10 +1,10 @@
-/** The facet of transactions: several changes in one shard, of which all happen or none. */
+/** The facet of transactions: changes of several keys, of which all happen or none. */
 
 import type { CallOptions, Fence, Revision } from './call.ts'
-import type { Written } from './map.ts'
+import type { Absent, StoredValue, Written } from './map.ts'
 import type { Effect } from './queue.ts'
 
-/** A key of a map, in whose shard a transaction runs. */
+/** A key of a map. */
 export interface Place {
   readonly map: string
   readonly key: string
@@ -57,15 +57,27 @@ export interface Transactions {
   /** Describes the shards for the keys of this map, and of all maps with the same placement. */
   shards(map: string, options: CallOptions): Promise<Shards>
   /**
-   * Commits a transaction: applies all effects or none. Keys of maps must lie in the shard of `place`. Messages and
-   * records for other shards follow a moment later, each exactly once. Resolves with the revision of the last change of
-   * a key. If all effects are of type `set`, their revisions are consecutive numbers, in the order of the effects.
+   * Commits a transaction: applies all effects or none, at one moment. The effects may name any keys of any strong
+   * maps. An engine that cannot change them together refuses with `INVALID_ARGUMENT`, but never keys that lie in the
+   * shard of `place`. Messages and records for other shards follow a moment later, each exactly once.
    *
-   * Rejects with `FENCED` if the fence's lock lies in this shard and has another holder.
+   * Resolves with the revision of the last change of a key. If all effects are of type `set` and lie in one shard,
+   * their revisions are consecutive numbers, in the order of the effects.
+   *
+   * Rejects with `CONFLICT` and a `revision` in its details if a condition fails, or if another transaction is in the
+   * way. Rejects with `FENCED` if a write of a changed key with this fence would, or if the fence's lock lies in the
+   * shard of `place` and has another holder.
+   *
+   * @param place the transaction is decided in the shard of this key. With an empty `map`, the engine chooses.
    */
   commit(
     place: Place,
     effects: readonly TransactionEffect[],
     options: CallOptions & { readonly fence?: Fence },
   ): Promise<Written>
+  /**
+   * Reads at most 1,023 keys as they all were at one moment during the call, in the order of `keys`. An engine with this
+   * method commits any keys together.
+   */
+  read?(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]>
 }

@@ -4,7 +4,7 @@
  */
 
 import { mapStream } from '../../call/map-stream.ts'
-import type { Effect, QueuedMessage, RecordBatch, TransactionEffect } from '../contract.ts'
+import type { Effect, Place, QueuedMessage, RecordBatch, TransactionEffect } from '../contract.ts'
 import { ALL_NAMESPACES, Namespace } from '../convention/namespace.ts'
 import type { Arguments, Operation, Results } from '../operations.ts'
 import type { CompleteDriver } from './complete.ts'
@@ -23,7 +23,8 @@ const INWARD: { readonly [Role in keyof Arguments]: Translation<Arguments[Role]>
   lock: (name, names) => names.fullLock(name),
   queue: fullyNamed,
   topic: ({ name, rules }, names) => ({ name: names.full(name), rules }),
-  place: ({ map, key }, names) => ({ map: names.full(map), key }),
+  place: placeIn,
+  places: (places, names) => places.map((place) => placeIn(place, names)),
   schedule: ({ queue, id }, names) => ({ queue: names.full(queue), id }),
   flow: (flow, names) => ({ ...sentIn(flow, names), children: flow.children.map((child) => sentIn(child, names)) }),
   effects: effectsIn,
@@ -142,6 +143,11 @@ function batchIn(batch: RecordBatch, names: Namespace): RecordBatch {
     },
     commit: (options) => batch.commit(options),
   }
+}
+
+/** An empty name stands for no map, and stays empty. */
+function placeIn({ map, key }: Place, names: Namespace): Place {
+  return { map: map === '' ? '' : names.full(map), key }
 }
 
 function fullyNamed<Named extends { readonly name: string }>(named: Named, names: Namespace): Named {

@@ -1,8 +1,11 @@
 /** Conformance cases of transactions. */
 
-import type { Hold, TransactionEffect, Written } from '../../contract/contract.ts'
+import { isTroupeError } from '../../base/error.ts'
+import type { Hold, Place, TransactionEffect, Written } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, relaxed, take, WHOLE } from './case.ts'
 import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './scene.ts'
+
+const ANYWHERE: Place = { map: '', key: '' }
 
 /** A map with the case's name as placement, so that a transaction can change equal keys of several such maps. */
 function mapOf({ name }: CaseContext): string {
@@ -19,6 +22,16 @@ function commit(
 
 function set(map: string, value: string, more: { readonly ifRevision?: bigint } = {}): TransactionEffect {
   return { type: 'set', map, key: 'k', value: bytes(value), ...more }
+}
+
+/** Returns keys of the case's map in different shards, if the engine has several. */
+async function spread(context: CaseContext): Promise<readonly Place[]> {
+  const { keys } = await context.driver.transactions.shards(context.name, {})
+  return [...new Set(['k', 'l', ...keys.slice(0, 4)])].map((key) => ({ map: mapOf(context), key }))
+}
+
+function setAll(places: readonly Place[], value: string): readonly TransactionEffect[] {
+  return places.map((place) => ({ type: 'set', ...place, value: bytes(value) }))
 }
 
 /** Acquires a lock in the shard of the key `k`. */
@@ -86,15 +99,54 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
     const revisions = found.map((each) => 'revision' in each && each.revision)
     checkEqual(revisions, [revision - 2n, revision - 1n, revision], 'revisions')
   },
-  async 'a transaction without effects, or with a key of another shard, is refused with INVALID_ARGUMENT'(context) {
-    const { driver, name } = context
-    const shards = await driver.transactions.shards(name, {})
+  async 'a transaction without effects is refused with INVALID_ARGUMENT'(context) {
     await checkRejects(commit(context, []), 'INVALID_ARGUMENT')
-    const key = shards.keys.find((each) => shards.shardOf(each) !== shards.shardOf('k'))
-    if (key === undefined) return
-    const away = { type: 'set', map: mapOf(context), key, value: bytes('1') } as const
-    await checkRejects(commit(context, [set(mapOf(context), '1'), away]), 'INVALID_ARGUMENT')
-    checkEqual((await driver.maps.get(mapOf(context), 'k', {})).value, undefined, 'value')
+  },
+  async 'a transaction changes keys of all shards, or a driver without `read` refuses and changes none'(context) {
+    const { maps, transactions } = context.driver
+    const places = await spread(context)
+    const isRefused = await commit(context, setAll(places, '1')).then(
+      () => false,
+      (error: unknown) => {
+        if (transactions.read === undefined && isTroupeError(error, 'INVALID_ARGUMENT')) return true
+        throw error
+      },
+    )
+    for (const { map, key } of places)
+      checkEqual((await maps.get(map, key, {})).value, isRefused ? undefined : bytes('1'), `the value of ${key}`)
+  },
+  async 'a transaction over several shards of which one condition fails changes nothing'(context) {
+    const { maps, transactions } = context.driver
+    if (transactions.read === undefined) return
+    const places = await spread(context)
+    await transactions.commit(ANYWHERE, setAll(places, '1'), {})
+    for (const { map, key } of places.slice(0, 3)) {
+      const others = places.filter((place) => place.key !== key)
+      const effects = [...setAll(others, '2'), { type: 'expect', map, key, ifRevision: 0n } as const]
+      await checkRejects(transactions.commit(ANYWHERE, effects, {}), 'CONFLICT')
+    }
+    for (const { map, key } of places)
+      checkEqual((await maps.get(map, key, {})).value, bytes('1'), `the value of ${key}`)
+  },
+  async '`read` returns values, revisions and absent keys in the order of its keys'({ driver, name }) {
+    if (driver.transactions.read === undefined) return
+    const { revision } = await driver.maps.set(name, 'b', bytes('1'), {})
+    const found = await driver.transactions.read(
+      ['c', 'b', 'a'].map((key) => ({ map: name, key })),
+      {},
+    )
+    const seen = found.map((each) => each.value && [each.value, each.revision])
+    checkEqual(seen, [undefined, [bytes('1'), revision], undefined], 'the keys')
+  },
+  async '`read` never sees a part of a transaction'(context) {
+    const { transactions } = context.driver
+    if (transactions.read === undefined) return
+    const places = await spread(context)
+    for (const value of ['1', '2', '3']) {
+      const written = transactions.commit(ANYWHERE, setAll(places, value), {})
+      const [found] = await Promise.all([transactions.read(places, {}), written])
+      checkEqual(new Set(found.map((each) => String(each.value))).size, 1, 'the number of different values')
+    }
   },
   async '`shards` names one key in each shard'({ driver, name }) {
     const shards = await driver.transactions.shards(name, {})

@@ -33,8 +33,8 @@ export interface MemoryDriverOptions {
    */
   readonly history?: number
   /**
-   * The number of shards that an engine would have. Writes can be atomic only within one shard, so this decides which
-   * may go together. Default 16, as for an engine.
+   * The number of shards that an engine would have. It decides which keys share what they know about fences.
+   * Default 16, as for an engine.
    */
   readonly shards?: number
 }

@@ -1,4 +1,4 @@
-/** Computes the shard of a key, message or lock as an engine would, because one transaction changes only one shard. */
+/** Computes the shard of a key, message or lock as an engine would, because fences and limits count in each shard. */
 
 import type { ShardId } from '../../base/identity.ts'
 import { isDirectory } from '../../base/key/ranged-name.ts'

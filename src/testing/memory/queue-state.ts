@@ -24,7 +24,7 @@ import { MemoryOrder } from './queue-order.ts'
 
 /** Executes the effects that are committed with an acknowledgement. */
 export interface EffectPort {
-  check(effects: readonly Effect[], message: MemoryMessage): void
+  check(effects: readonly Effect[]): void
   apply(effects: readonly Effect[], message: MemoryMessage): void
   /** Tells a flow how a child has ended. `parent` is written as in `troupe-parent`. */
   arrive(parent: string, end: EndOfChild): void
@@ -238,7 +238,7 @@ export class MemoryQueueState implements DeliveryOwner {
   readonly restore = (message: MemoryMessage): void => this.#wait(message, true)
 
   check(message: MemoryMessage, effects: readonly Effect[]): void {
-    this.#parts.effects.check(effects, message)
+    this.#parts.effects.check(effects)
   }
 
   #apply(message: MemoryMessage, effects: readonly Effect[]): void {

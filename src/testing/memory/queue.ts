@@ -36,7 +36,6 @@ import {
   checkUnused,
   closed,
   deadLetter,
-  otherShard,
   removedMessage,
 } from '../../contract/errors.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
@@ -338,16 +337,13 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     return this.#calls.answer(options, () => this.#schedules.list())
   }
 
-  check(effects: readonly Effect[], { shard }: Pick<MemoryMessage, 'shard'>): void {
-    const { keyValue, topic, places } = this.#services
+  check(effects: readonly Effect[]): void {
+    const { keyValue, topic } = this.#services
     checkInteger('the number of effects', effects.length, 0, PARTS_LIMIT - 1)
     for (const effect of effects) if (effect.type === 'send') this.#queue(effect.queue)
     for (const effect of effects) {
-      if (effect.type === 'set' || effect.type === 'delete') {
-        const { map, key, ifRevision } = effect
-        if (places.ofKey(map, key) !== shard) throw otherShard(map, key, 'its queue')
-        keyValue.checkRevision(map, key, ifRevision)
-      }
+      if (effect.type === 'set' || effect.type === 'delete')
+        keyValue.checkRevision(effect.map, effect.key, effect.ifRevision)
       if (effect.type === 'send' && !this.#queue(effect.queue).hasRoomFor(effect.message)) throw full(effect.queue.name)
       if (effect.type === 'publish') topic.define(effect.topic)
       if (effect.type === 'arrive') checkChildResult(effect.value)

@@ -2,16 +2,17 @@
 
 import { checkInteger } from '../../base/argument.ts'
 import type {
+  Absent,
   CallOptions,
   Fence,
   Place,
   Shards,
+  StoredValue,
   TransactionEffect,
   Transactions,
   Written,
 } from '../../contract/contract.ts'
 import { placedShards } from '../../contract/convention/placed-shards.ts'
-import { otherPlace } from '../../contract/errors.ts'
 import { PARTS_LIMIT } from '../../native/format/command/transaction.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
@@ -48,19 +49,29 @@ export class MemoryTransactions implements Transactions {
     return this.#calls.answer(options, () => {
       const { keyValue, queue, places, checkFence } = this.#stores
       checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
-      const shard = places.ofKey(place.map, place.key)
-      for (const effect of effects)
-        if ('map' in effect && places.ofKey(effect.map, effect.key) !== shard)
-          throw otherPlace(effect.map, effect.key, place)
-      if (options.fence !== undefined) checkFence(options.fence, shard)
+      const home = place.map === '' ? (effects.find((effect) => 'map' in effect) ?? place) : place
+      const shard = places.ofKey(home.map, home.key)
+      const { fence } = options
+      if (fence !== undefined) {
+        checkFence(fence, shard)
+        for (const effect of effects)
+          if (effect.type === 'set' || effect.type === 'delete') checkFence(fence, places.ofKey(effect.map, effect.key))
+      }
       this.#count++
       const origin = { shard, number: this.#count }
       for (const effect of effects)
         if (effect.type === 'expect') keyValue.checkRevision(effect.map, effect.key, effect.ifRevision)
       const changes = effects.filter((effect) => effect.type !== 'expect')
-      queue.check(changes, origin)
+      queue.check(changes)
       queue.apply(changes, origin)
       return { revision: keyValue.revision, receipt: MEMORY_RECEIPT }
     })
+  }
+
+  read(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {
+    const { keyValue } = this.#stores
+    return this.#calls.answer(options, () =>
+      keys.map(({ map, key }) => ({ ...(keyValue.find(map, key) ?? { value: undefined }), receipt: MEMORY_RECEIPT })),
+    )
   }
 }

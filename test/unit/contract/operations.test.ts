@@ -39,6 +39,7 @@ const SAMPLES: Record<keyof Arguments, unknown> = {
   queue,
   topic: { name: 'own' },
   place: { map: 'own', key: 'other' },
+  places: [{ map: 'own', key: 'other' }],
   schedule: { queue: 'own', id: 'other' },
   flow: { name: 'other', queue, children: [{ queue }] },
   effects: [{ map: 'own' }, { queue }, { topic: { name: 'own' } }],

@@ -1,6 +1,7 @@
 /** Locks, semaphores, and leases with attached keys. */
 
 import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../base/argument.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
@@ -9,7 +10,7 @@ import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
 import { checkBound, checkKey, checkValue } from '../key.ts'
 import type { MapDefinition } from '../map/map.ts'
-import { checkStrongMap } from '../name.ts'
+import { checkStrongMap, rangedRefusal } from '../name.ts'
 import { unreadable, whenValid } from '../schema.ts'
 import { afterwards } from '../waiting.ts'
 
@@ -211,6 +212,7 @@ export async function openLease(
     },
     set: async (map, key, value, setOptions = NO_OPTIONS) => {
       checkStrongMap('map', map)
+      if (isRanged(map.name)) throw rangedRefusal('map', map.name)
       checkKey(key)
       checkCall('lease.set', setOptions, CALL_OPTIONS)
       checkValue(key, value)

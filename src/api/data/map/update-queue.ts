@@ -53,6 +53,11 @@ export class UpdateQueues {
   readonly #last = new Map<string, Promise<WrittenValue | undefined>>()
   #count = 0
 
+  /** Whether an update of this key runs or waits. */
+  isBusy(line: string): boolean {
+    return this.#last.has(line)
+  }
+
   /**
    * Waits for the previous updates of the same key.
    *

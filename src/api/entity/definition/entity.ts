@@ -1,5 +1,5 @@
 import type { Millis, WallMillis } from '../../../base/time.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, ExpiryOptions } from '../../../contract/contract.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
@@ -142,11 +142,11 @@ export interface EntitySelf<State, Event = never> {
   /** Publishes a record to any topic. */
   publish<Value, Input>(topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
   /**
-   * Writes a key of a map. The key must lie in the shard of this entity: give both definitions the same `placement`,
-   * and use the id as the key. Otherwise the call fails with `INVALID_ARGUMENT`.
+   * Writes any key of any strong map. `ttl` and `keepTtl` work as in `map.set`. It is fastest if both definitions have
+   * the same `placement`, and the key is the entity's id.
    */
-  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input): void
-  /** Deletes a key of a map, with the same condition as `set`. */
+  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options?: ExpiryOptions): void
+  /** Deletes any key of any strong map. */
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void
   /**
    * Sets a timer, which survives restarts and moves. The new timer replaces an earlier one of this name.

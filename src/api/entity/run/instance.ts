@@ -269,6 +269,7 @@ export class Instance implements Before {
       return { error }
     } finally {
       run?.end()
+      run?.noteWritten()
       this.run = undefined
       this.#emitting = undefined
       if (this.#unread !== undefined) this.forget()

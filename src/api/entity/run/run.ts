@@ -11,10 +11,10 @@ import {
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
-import type { TransactionEffect } from '../../../contract/contract.ts'
+import type { ExpiryOptions, TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
-import { EffectBuffer, idempotencyKeyOf } from '../../message/effects.ts'
+import { EffectBuffer, type EffectParts, idempotencyKeyOf } from '../../message/effects.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
@@ -30,7 +30,7 @@ const TIMER_OPTIONS: ReadonlySet<string> = new Set(['delay', 'at', 'cron', 'time
 const MOST_CLEARED = 512
 const TIMER_NAME = /^[^\0]{1,128}$/
 
-export interface RunParts extends Pick<MessageParts, 'codec' | 'clock' | 'handlers' | 'tracer' | 'log'> {
+export interface RunParts extends EffectParts, Pick<MessageParts, 'handlers' | 'tracer' | 'log'> {
   readonly contexts: AsyncContexts
   readonly random: Random
   /** Returns the first time of a cron expression that is later than `after`; undefined if it has none. */
@@ -190,8 +190,13 @@ export class EntityRun implements EntitySelf<unknown> {
     this.#buffer('publish').publish(topic, value, options)
   }
 
-  set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input): void {
-    this.#buffer('set').set(map, key, value)
+  set<Value, Input>(
+    map: MapDefinition<Value, Input>,
+    key: string,
+    value: Input,
+    options: ExpiryOptions = NO_OPTIONS,
+  ): void {
+    this.#buffer('set').set(map, key, value, options)
   }
 
   delete<Value, Input>(map: MapDefinition<Value, Input>, key: string): void {
@@ -297,6 +302,11 @@ export class EntityRun implements EntitySelf<unknown> {
   /** Returns the messages, records and changes of maps that the handler has emitted. */
   async effects(): Promise<readonly TransactionEffect[]> {
     return (await this.#effects?.withoutResult()) ?? []
+  }
+
+  /** Lets the written maps that have a `limit` drop keys. */
+  noteWritten(): void {
+    this.#effects?.noteWritten()
   }
 
   get hasEffects(): boolean {

@@ -133,7 +133,7 @@ export class HandlerRun implements HandlerContext {
   }
 
   get set(): HandlerContext['set'] {
-    return (map, key, value) => this.#open().set(map, key, value)
+    return (map, key, value, options = NO_OPTIONS) => this.#open().set(map, key, value, options)
   }
 
   get delete(): HandlerContext['delete'] {
@@ -245,6 +245,8 @@ export class HandlerRun implements HandlerContext {
       // takes its place.
       if (!isTroupeError(error, 'TOO_LARGE') || !effects.replaceResult(error)) throw error
       await send()
+    } finally {
+      effects.noteWritten()
     }
   }
 

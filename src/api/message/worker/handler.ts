@@ -1,6 +1,7 @@
 /** Declares the handlers of messages, and the context that they get. */
 
 import type { Millis } from '../../../base/time.ts'
+import type { ExpiryOptions } from '../../../contract/contract.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import type { FailureRecord } from '../failure-record.ts'
 import type { ChildOutcome } from '../flow.ts'
@@ -38,11 +39,17 @@ export interface HandlerContext {
   /** Sends a message to any queue. A message for another shard arrives a moment later, exactly once. */
   emit<Value, Input>(this: void, queue: QueueDefinition<Value, Input>, value: Input, options?: SendOptions): void
   /**
-   * Writes a key of a map. The key must lie in the message's shard: give the map the placement of the queue, and use
-   * the message's key. Otherwise the attempt fails.
+   * Writes any key of any strong map. `ttl` and `keepTtl` work as in `map.set`. It is fastest if the map has the
+   * `placement` of the queue, and the key is the message's key.
    */
-  set<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string, value: Input): void
-  /** Deletes a key of a map, with the same condition as `set`. */
+  set<Value, Input>(
+    this: void,
+    map: MapDefinition<Value, Input>,
+    key: string,
+    value: Input,
+    options?: ExpiryOptions,
+  ): void
+  /** Deletes any key of any strong map. */
   delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void
   /** Publishes a record to any topic. A record for another shard arrives a moment later, exactly once. */
   publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void

@@ -125,12 +125,8 @@ describe('a transaction', () => {
     expect(await troupe.map(credits).get('ann')).toBeUndefined()
   })
 
-  test('a transaction refuses a key of another shard, an eventually consistent or Paxos map, and a wrong argument', async () => {
-    const { troupe, driver } = openWorld()
-    const shards = await driver.transactions?.shards(credits.name, {})
-    const other = shards?.keys.find((key) => shards.shardOf(key) !== shards.shardOf('ann')) ?? ''
-    const away = troupe.transaction('shop', 'ann', ({ set }) => set(credits, other, 1))
-    await expect(away).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  test('a transaction refuses an eventually consistent or Paxos map, and a wrong argument', async () => {
+    const { troupe } = openWorld()
     const flags = defineMap('flags', { consensus: 'paxos' })
     const weak = troupe.transaction('shop', 'ann', ({ set }) => set(flags as never, 'ann', 1))
     await expect(weak).rejects.toThrow('define it without `consistency` and `consensus`')

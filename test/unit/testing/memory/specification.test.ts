@@ -148,7 +148,7 @@ test('a schedule counts a time as missed when its queue is full', async () => {
   expect(await troupe.schedules.list()).toMatchObject([{ missedCount: 1, lastFiring: undefined }])
 })
 
-test("a handler can change a map with the placement of the handler's queue, but no other map", async () => {
+test("a handler can change a map with the placement of the handler's queue, and any other map", async () => {
   const [totals, near] = [defineMap('totals'), defineMap('near', { placement: 'home' })]
   const orders = troupe.queue(defineQueue('orders', { placement: 'home', maxAttempts: 1 }))
   for (const map of [totals, near]) {
@@ -157,8 +157,8 @@ test("a handler can change a map with the placement of the handler's queue, but 
     await pass(100)
     await worker.close()
   }
-  expect((await orders.stats()).dead).toBe(1)
-  expect(await troupe.map(near).get('ann')).toMatchObject({ value: 1 })
+  expect((await orders.stats()).dead).toBe(0)
+  for (const map of [totals, near]) expect(await troupe.map(map).get('ann')).toMatchObject({ value: 1 })
 })
 
 test('sending to a new queue with an outdated fencing token is refused, and the queue does not exist afterwards', async () => {

@@ -1,0 +1,271 @@
+/** One run of a transaction's function: it remembers the reads, collects the changes, and commits them. */
+
+import { invalidArgument } from '../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { TRANSACTION_LIMIT } from '../../base/limit.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Absent, CallOptions, Fence, Place, StoredValue, TransactionEffect } from '../../contract/contract.ts'
+import { NO_OPTIONS, plainFence } from '../data/call.ts'
+import type { MapDefinition } from '../data/map/map.ts'
+import type { HandleParts } from '../data/map/map-handle.ts'
+import type { UpdateQueues } from '../data/map/update-queue.ts'
+import { validate } from '../data/schema.ts'
+import { type CallEnd, within } from '../data/waiting.ts'
+import { checkEntry, EffectBuffer, entryName } from './effects.ts'
+import type { MessageParts } from './parts.ts'
+import { tracedEffects } from './settlement.ts'
+import type { Transaction } from './transaction.ts'
+
+export type TransactionParts = HandleParts &
+  Pick<MessageParts, 'tracer' | 'random'> & { readonly updates: UpdateQueues }
+
+/** The parts of a transaction that all its runs share. */
+export interface TransactionCall {
+  readonly parts: TransactionParts
+  readonly end: CallEnd & { readonly deadline: Millis }
+  /** The key in whose shard the transaction commits, if the caller has chosen one. */
+  readonly place: Place | undefined
+  readonly fence: Fence | undefined
+}
+
+interface Read extends Place {
+  readonly found: StoredValue | Absent
+}
+
+/** Keys as they were at one moment of the call, by their `entryName`. */
+export type Snapshot = ReadonlyMap<string, Read>
+
+const ANYWHERE: Place = { map: '', key: '' }
+/** After these errors of `transactions.read`, single reads and a commit can still succeed. */
+const NO_SNAPSHOT = ['VERSION_SKEW', 'UNSUPPORTED', 'TOO_LARGE', 'CONFLICT'] as const
+
+/** The methods of `Transaction` are bound, because functions destructure their argument. */
+export class TransactionRun implements Transaction {
+  /** Whether the function must run again, because a key that it has read has changed or is about to. */
+  hasConflict = false
+  /** The snapshot that has shown the conflict, if one has. */
+  newer: Snapshot | undefined
+  readonly #call: TransactionCall
+  readonly #snapshot: Snapshot | undefined
+  readonly #effects: EffectBuffer
+  readonly #reads = new Map<string, Read>()
+  /** The keys that the function has read or changed. */
+  readonly #keys = new Set<string>()
+  #messages = 0
+  #isOver = false
+
+  constructor(call: TransactionCall, snapshot: Snapshot | undefined) {
+    this.#call = call
+    this.#snapshot = snapshot
+    this.#effects = new EffectBuffer(call.parts)
+  }
+
+  get get(): Transaction['get'] {
+    return (map, key) => this.#get(map, key)
+  }
+
+  get set(): Transaction['set'] {
+    return (map, key, value, options = NO_OPTIONS) => this.#forKey(map, key).set(map, key, value, options)
+  }
+
+  get delete(): Transaction['delete'] {
+    return (map, key) => this.#forKey(map, key).delete(map, key)
+  }
+
+  get emit(): Transaction['emit'] {
+    return (queue, value, options = NO_OPTIONS) => this.#forMessage().send(queue, value, options)
+  }
+
+  get publish(): Transaction['publish'] {
+    return (topic, value, options = NO_OPTIONS) => this.#forMessage().publish(topic, value, options)
+  }
+
+  /** The names of the keys that the function has read or changed. */
+  get keys(): readonly string[] {
+    return [...this.#keys]
+  }
+
+  /** The names of the keys that the function has changed. */
+  get changed(): readonly string[] {
+    return this.#effects.changed
+  }
+
+  /**
+   * Runs the function, and commits its changes.
+   *
+   * @param isReserved says whether another transaction of this program has its turn for a key
+   */
+  async run<Result>(
+    use: (transaction: Transaction) => Result | Promise<Result>,
+    isReserved: (name: string) => boolean,
+  ): Promise<Result> {
+    const { parts, end } = this.#call
+    let result: Result
+    let effects: readonly TransactionEffect[]
+    try {
+      result = await within(Promise.resolve(use(this)), 'the function of the transaction', end, parts)
+      this.#isOver = true
+      const all = this.#effects.withoutResult()
+      effects = await (this.#effects.isAsync ? within(all, 'the schema of a value', end, parts) : all)
+    } catch (error) {
+      this.#isOver = true
+      // The function may have thrown because another client changed two keys between its reads of them.
+      if (end.signal?.aborted !== true && parts.clock.now() < end.deadline) await this.#checkReads()
+      throw error
+    }
+    if (effects.length === 0) await this.#checkReads()
+    else if (this.#reads.size > 0 && this.changed.some(isReserved)) throw this.#conflict()
+    else await this.#commit(tracedEffects(parts.tracer, effects))
+    return result
+  }
+
+  /** Reads the keys of this run again, all at one moment. Resolves with undefined if the driver cannot. */
+  async readAgain(): Promise<Snapshot | undefined> {
+    if (this.#reads.size < 2) return undefined
+    const places = Array.from(this.#reads.values(), ({ map, key }) => ({ map, key }))
+    try {
+      const all = await this.#call.parts.driver.transactions.read?.(places, this.#left())
+      if (all === undefined) return undefined
+      const reads = places.flatMap((place, at) => (all[at] === undefined ? [] : { ...place, found: all[at] }))
+      return new Map(reads.map((read) => [entryName(read.map, read.key), read]))
+    } catch (error) {
+      if (isTroupeError(error, ...NO_SNAPSHOT)) return undefined
+      throw error
+    }
+  }
+
+  /** Throws unless all keys had the values that the function has read at one moment. One read alone is always valid. */
+  async #checkReads(): Promise<void> {
+    if (this.#reads.size < 2) return
+    const isFenced = this.#call.fence !== undefined
+    if (!isFenced && this.#agreesWith(this.#snapshot)) return
+    const newer = isFenced ? undefined : await this.readAgain()
+    if (newer === undefined) return this.#commit([])
+    if (this.#agreesWith(newer)) return
+    this.newer = newer
+    throw this.#conflict()
+  }
+
+  #agreesWith(snapshot: Snapshot | undefined): boolean {
+    return [...this.#reads].every(([name, read]) => {
+      const other = snapshot?.get(name)
+      return other !== undefined && revisionOf(other) === revisionOf(read)
+    })
+  }
+
+  /** Commits the effects if nobody has changed the keys that the function has read. */
+  async #commit(effects: readonly TransactionEffect[]): Promise<void> {
+    const { parts, fence } = this.#call
+    const all: TransactionEffect[] = []
+    for (const read of this.#reads.values()) {
+      const { map, key } = read
+      if (this.#effects.changeOf(map, key) === undefined)
+        all.push({ type: 'expect', map, key, ifRevision: revisionOf(read) })
+    }
+    for (const effect of effects) {
+      all.push(this.#conditional(effect))
+      if ('map' in effect && !parts.writes.isFree(effect.map, effect.key)) await this.#afterEarlierWrites(effect)
+    }
+    try {
+      await parts.driver.transactions.commit(this.#placeOf(all), all, { ...this.#left(), ...plainFence(fence) })
+    } catch (error) {
+      this.hasConflict = isKeyConflict(error)
+      throw error
+    } finally {
+      this.#effects.noteWritten()
+    }
+  }
+
+  /** A driver without `read` may know only transactions in one shard, and needs a key of it. */
+  #placeOf(effects: readonly TransactionEffect[]): Place {
+    const { place, parts } = this.#call
+    if (place !== undefined || parts.driver.transactions.read !== undefined) return place ?? ANYWHERE
+    const { map, key } = effects.find((effect) => 'map' in effect) ?? ANYWHERE
+    return { map, key }
+  }
+
+  async #get<Value, Input>(map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined> {
+    const { parts, end } = this.#call
+    const change = this.#forKey(map, key).changeOf(map.name, key)
+    if (change !== undefined) {
+      const changed = await change
+      return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
+    }
+    const { found } = await this.#read(map.name, key)
+    if (found.value === undefined) return undefined
+    const value = parts.codec.decode(found.value)
+    if (map.schema === undefined) return value as Value
+    const valid = validate(map.schema, value, `the stored value of '${key}'`)
+    return valid instanceof Promise ? within(valid, `the schema of '${map.name}'`, end, parts) : valid
+  }
+
+  /** The first answer for a key counts, so that the function always sees the same value. */
+  async #read(map: string, key: string): Promise<Read> {
+    const { driver, writes } = this.#call.parts
+    const name = entryName(map, key)
+    let read = this.#reads.get(name) ?? this.#snapshot?.get(name)
+    if (read === undefined) {
+      if (!writes.isFree(map, key)) await this.#afterEarlierWrites({ map, key })
+      const found = await driver.maps.get(map, key, { ...this.#left(), read: 'linearizable' })
+      read = this.#reads.get(name) ?? { map, key, found }
+    }
+    if (!this.#isOver) this.#reads.set(name, read)
+    return read
+  }
+
+  /** Waits until this program's earlier writes of a key have reached the driver. */
+  #afterEarlierWrites({ map, key }: Place): Promise<void> {
+    const { parts } = this.#call
+    return parts.writes.enter({ map, key, value: undefined, options: this.#left() }, parts, () => Promise.resolve())
+  }
+
+  /** Adds the revision that the function has read to the change of a key. */
+  #conditional(effect: TransactionEffect): TransactionEffect {
+    if (effect.type !== 'set' && effect.type !== 'delete') return effect
+    const read = this.#reads.get(entryName(effect.map, effect.key))
+    return read === undefined ? effect : { ...effect, ifRevision: revisionOf(read) }
+  }
+
+  #conflict(): TroupeError {
+    this.hasConflict = true
+    return new TroupeError('CONFLICT', 'another call changes the keys of this transaction: run it again')
+  }
+
+  #left(): CallOptions {
+    const { signal, deadline } = this.#call.end
+    const timeout = Math.max(1, deadline - this.#call.parts.clock.now())
+    return signal === undefined ? { timeout } : { timeout, signal }
+  }
+
+  #forKey<Value, Input>(map: MapDefinition<Value, Input>, key: string): EffectBuffer {
+    checkEntry(map, key)
+    const name = entryName(map.name, key)
+    this.#checkRoom(this.#keys.has(name) ? 0 : 1)
+    this.#keys.add(name)
+    return this.#effects
+  }
+
+  #forMessage(): EffectBuffer {
+    this.#checkRoom(1)
+    this.#messages++
+    return this.#effects
+  }
+
+  #checkRoom(more: number): void {
+    if (this.#isOver)
+      throw new TroupeError('CLOSED', 'this transaction is over: await all its calls before the function returns')
+    if (this.#keys.size + this.#messages + more <= TRANSACTION_LIMIT) return
+    throw invalidArgument(
+      `a transaction may have at most ${TRANSACTION_LIMIT} keys, messages and records together, got more: divide it, or read some keys outside it`,
+    )
+  }
+}
+
+/** A conflict without a revision is not about a key, and would come again, such as a wrong number of partitions. */
+export function isKeyConflict(error: unknown): boolean {
+  return isTroupeError(error, 'CONFLICT') && error.details.revision !== undefined
+}
+
+function revisionOf({ found }: Read): bigint {
+  return found.value === undefined ? 0n : found.revision
+}
