@@ -6,7 +6,7 @@ import { TRANSACTION_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Absent, CallOptions, Fence, Place, StoredValue, TransactionEffect } from '../../contract/contract.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
-import type { MapDefinition } from '../data/map/map.ts'
+import type { MapDefinition, Versioned } from '../data/map/map.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import type { UpdateQueues } from '../data/map/update-queue.ts'
 import { validate } from '../data/schema.ts'
@@ -117,6 +117,13 @@ export class TransactionRun implements Transaction {
     else if (this.#reads.size > 0 && this.changed.some(isReserved)) throw this.#conflict()
     else await this.#commit(tracedEffects(parts.tracer, effects))
     return result
+  }
+
+  /** Reads a key with its revision, without the changes of this run. Tools need this, and programs do not. */
+  async entry(map: MapDefinition<unknown>, key: string): Promise<Versioned<unknown> | undefined> {
+    this.#forKey(map, key)
+    const { found } = await this.#read(map.name, key)
+    return found.value === undefined ? undefined : { ...found, value: this.#call.parts.codec.decode(found.value) }
   }
 
   /** Reads the keys of this run again, all at one moment. Resolves with undefined if the driver cannot. */
