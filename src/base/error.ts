@@ -22,6 +22,7 @@ export type ErrorCode =
   | 'TOO_LARGE'
   | 'CONFLICT'
   | 'COMPACTED'
+  | 'CONVERTED'
   | 'FENCED'
   | 'LEASE_LOST'
   | 'LOCKED'
@@ -76,6 +77,10 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   COMPACTED: failed(
     false,
     'The changes after the given revision are no longer kept. Read the present state with `scan`, and watch from there.',
+  ),
+  CONVERTED: failed(
+    false,
+    'The keys of the map have another definition now: `troupe map convert` moves them or has moved them, or the `placement` of an entity has changed. Define the map as `troupe maps` lists it, or convert it to your definition.',
   ),
   FENCED: failed(
     false,

@@ -39,12 +39,26 @@ test.each(['export map MAP', 'map scan MAP', 'map get MAP a --json', 'where a --
   },
 )
 
-test.each(['map set events b 2', 'map delete events a', 'map clear events --yes', 'import map events'])(
-  '`troupe %s` refuses the short name of a sharded map, and gives its full name',
-  async (line) => {
-    terminal.stdin = '{"key":"b","value":2}\n'
-    expect(await refusal(line)).toContain('events@+range')
-    expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ name: 'events@+range', keys: 1 }])
+test.each([
+  ['map set events b 2', [{ name: 'events@+range', keys: 2 }]],
+  ['import map events', [{ name: 'events@+range', keys: 2 }]],
+  ['map delete events a', []],
+  ['map clear events --yes', []],
+])('`troupe %s` changes the sharded map that has this short name', async (line, maps) => {
+  terminal.stdin = '{"key":"b","value":2}\n'
+  await printed(line)
+  expect(await scene.settled(troupe.cluster.maps())).toMatchObject(maps)
+})
+
+test.each([{ consistency: 'eventual', merge: 'last-writer-wins' }, { consensus: 'paxos' }, { placement: 'shop' }])(
+  'commands find a map with %j by its plain name',
+  async (options) => {
+    await scene.settled(troupe.map(defineMap('carts', options as object)).set('a', 'old'))
+    await scene.pass(1000)
+    await printed('map set carts a new')
+    await scene.pass(1000)
+    expect(await printed('export map carts')).toBe('{"key":"a","value":"new"}')
+    expect(await scene.settled(troupe.cluster.maps())).toHaveLength(2)
   },
 )
 
@@ -56,14 +70,16 @@ test('a command refuses the short name of two sharded maps, and a misspelt shard
 
 test('`@+hash` creates a map beside a sharded one, and the short name then means the new map', async () => {
   await printed('map set events@+hash b 2')
-  await printed('map set events c 3')
-  expect(await printed('map scan events')).toBe('b\t2\nc\t3')
+  expect(await scene.settled(terminal.run('map scan events'))).toBe(0)
+  expect([terminal.out, terminal.errors]).toEqual([['b\t2'], [expect.stringContaining('write events@+range')]])
 })
 
-test('a command takes a name as it is, and warns, while the cluster cannot list its maps', async () => {
+test('while the cluster cannot list its maps, only a full name or a plain map with keys is found', async () => {
   terminal.replaced.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
-  expect(await scene.settled(terminal.run('map set users ann 1'))).toBe(0)
-  expect(terminal.errors).toEqual([expect.stringContaining('cannot list the maps')])
+  expect(await refusal('export map events')).toMatch(/NO_QUORUM.*events@\+hash/s)
+  await printed('map set users@+hash ann 1')
+  await scene.pass(1000)
+  expect(await printed('map get users ann')).toBe('1')
 })
 
 test.each(['hash', 'range'] as const)(

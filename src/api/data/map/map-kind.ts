@@ -1,18 +1,15 @@
-/** Finds, opens and repairs maps of any kind, for tools that do not have their definitions. */
+/** Opens and repairs maps of any kind, for tools that do not have their definitions. */
 
 import { badArgument, defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, ExpiryOptions, Revision } from '../../../contract/contract.ts'
 import { type RegisterDraft, registerAt } from '../crdt/crdt.ts'
 import { placeOf } from '../name.ts'
 import { unreadable } from '../schema.ts'
+import type { KnownMap, MapOpener } from './catalogue.ts'
 import type { CrdtMap, EventualMap, KeepBothMap, MapConflict } from './eventual-map.ts'
 import { defineMap, type MapDefinition, type TroupeMap } from './map.ts'
-
-/** How a map was defined: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
-export type MapKind = 'strong' | 'eventual' | 'paxos'
 
 export const MAP_KINDS: readonly ['strong', 'eventual', 'paxos'] = ['strong', 'eventual', 'paxos']
 
@@ -50,37 +47,38 @@ export interface KindMap {
   scan(options?: KindScanOptions): AsyncIterable<KindEntry>
 }
 
-export interface MapOpener {
-  map(definition: MapDefinition<unknown>): object
+/** Marks the definition of a tool, which says nothing about the definitions of programs. */
+export interface ToolDefinition extends MapDefinition<unknown> {
+  readonly isOfTool: true
 }
 
-interface Place {
-  readonly name: string
-  readonly placement?: string
+/** Returns the handle of a map. It shows all values of a key whose values are in conflict. */
+export function mapOfKind(opener: MapOpener, map: KnownMap): KindMap {
+  return map.kind === 'eventual' ? withAllValues(opener, map) : (opener.map(toolDefinition(map)) as KindMap)
 }
 
-/** Returns the handle of a map. */
-export function mapOfKind(opener: MapOpener, kind: MapKind, place: Place): KindMap {
-  const { name, ...options } = place
-  if (kind === 'strong') return open(opener, defineMap(name, options))
-  if (kind === 'paxos') return open(opener, defineMap(unplaced(place), { consensus: 'paxos' }))
-  return withAllValues(opener, place)
+/**
+ * Returns the library's handle of a map. It shows the newest of the values in conflict, and refuses the calls and options
+ * that its kind does not have, with a coded error.
+ */
+export function handleOf(opener: MapOpener, map: KnownMap): TroupeMap<unknown> {
+  return opener.map(toolDefinition(map)) as TroupeMap<unknown>
 }
 
 /** Returns a map whose conflicts can be listed and settled, whichever `merge` programs have chosen. */
-export function eventualMap(opener: MapOpener, place: Place): EventualMap<unknown> {
-  return open(opener, defineMap(unplaced(place), { consistency: 'eventual', merge: 'last-writer-wins' }))
+export function eventualMap(opener: MapOpener, name: string): EventualMap<unknown> {
+  return opener.map(toolDefinition({ name, kind: 'eventual' })) as EventualMap<unknown>
 }
 
-function open<Handle>(opener: MapOpener, definition: object): Handle {
-  return opener.map(definition as MapDefinition<unknown>) as Handle
-}
-
-/** Returns the name of a map that cannot have a placement. Ignoring one would reach another map. */
-function unplaced({ name, placement }: Place): string {
-  if (placement === undefined) return name
-  const remedy = 'only strong maps have one'
-  throw badArgument('the name of the map', 'without a placement', `${name}@${placement}`, { remedy })
+/** @param merge counts only for an eventually consistent map */
+export function toolDefinition(map: KnownMap, merge: unknown = 'last-writer-wins'): ToolDefinition {
+  const { name, ...place } = placeOf(map.name)
+  // Ignoring a placement would reach another map.
+  if (map.kind !== 'strong' && place.placement !== undefined)
+    throw badArgument('the name of the map', 'without a placement', map.name, { remedy: 'only strong maps have one' })
+  const kinds = { strong: place, eventual: { consistency: 'eventual', merge }, paxos: { consensus: 'paxos' } }
+  const options: object = { ...kinds[map.kind], ...defined({ ttl: map.ttl, limit: map.limit }) }
+  return { ...defineMap(name, options), isOfTool: true }
 }
 
 /** Whether a scan has yielded a `crdt` value, which tools cannot read because they do not know its type. */
@@ -99,9 +97,9 @@ interface AllValues {
 }
 
 /** Tools do not know the `merge` of a map. So they read all values of a key, of which programs make one. */
-function withAllValues(opener: MapOpener, place: Place): KindMap {
-  const newest = eventualMap(opener, place)
-  const all = open<KeepBothMap<unknown>>(opener, defineMap(place.name, { consistency: 'eventual', merge: 'keep-both' }))
+function withAllValues(opener: MapOpener, map: KnownMap): KindMap {
+  const newest = opener.map(toolDefinition(map)) as EventualMap<unknown>
+  const all = opener.map(toolDefinition(map, 'keep-both')) as KeepBothMap<unknown>
   const revision = 0n
   const entryOf = ({ values: [value, ...others], ttl }: AllValues): Omit<KindEntry, 'key'> => ({
     value,
@@ -133,31 +131,6 @@ function withAllValues(opener: MapOpener, place: Place): KindMap {
   }
 }
 
-/** Marks the name of a map that is sharded by hash, so that it is not taken for a short name. */
-export const HASH_PLACEMENT = '+hash'
-/** How long to wait for the list of maps. The list needs all shards, but a call may need only one. */
-const PATIENCE_MS: Millis = 2000
-
-/** A map with keys, by its full name. */
-export interface ListedMap {
-  readonly name: string
-  readonly kind: MapKind
-}
-
-export interface MapLister extends MapOpener {
-  maps(options: CallOptions): Promise<readonly ListedMap[]>
-}
-
-/** Returns the maps with keys that have this name and a placement or another kind; none if the plain map has keys. */
-export async function mapsNamed(lister: MapLister, name: string, given: CallOptions): Promise<readonly ListedMap[]> {
-  const options = { ...given, timeout: Math.min(PATIENCE_MS, given.timeout ?? PATIENCE_MS) }
-  const plain = lister.map(defineMap(name)) as TroupeMap<unknown>
-  for await (const _ of plain.scan({ ...options, limit: 1, read: 'local', onMissing: () => {} })) return []
-  const all = (await lister.maps(options)).filter((map) => placeOf(map.name).name === name)
-  if (all.some((map) => map.name === name && map.kind === 'strong')) return []
-  return all.toSorted((one, other) => (one.name < other.name ? -1 : 1))
-}
-
 export interface Resolution {
   readonly map: string
   readonly key: string
@@ -171,7 +144,7 @@ export interface Resolution {
 /** Replaces the values that are in conflict. Returns their number: 0 if the key has no conflict, and stays as it is. */
 export async function settleConflict(opener: MapOpener, resolution: Resolution, options: CallOptions): Promise<number> {
   const { map: name, key, value } = resolution
-  const map = eventualMap(opener, { name })
+  const map = eventualMap(opener, name)
   for await (const conflict of map.conflicts({ ...options, from: key, limit: 1 })) {
     if (conflict.key !== key) break
     if ((resolution.context ?? conflict.context) !== conflict.context)
@@ -194,6 +167,8 @@ function pathIn({ key, values }: MapConflict<unknown>, given: string | undefined
 }
 
 function registerMap(opener: MapOpener, name: string, path: string): CrdtMap<unknown, RegisterDraft<unknown>> {
-  const definition: unknown = defineMap(name, { consistency: 'eventual', merge: registerAt(path) })
-  return opener.map(definition as MapDefinition<unknown>) as CrdtMap<unknown, RegisterDraft<unknown>>
+  return opener.map(toolDefinition({ name, kind: 'eventual' }, registerAt(path))) as CrdtMap<
+    unknown,
+    RegisterDraft<unknown>
+  >
 }

@@ -1,25 +1,16 @@
 /** Finds the queue or topic that a command names; for a misspelt name the error suggests the nearest one. */
 
-import { type KindMap, MAP_KINDS, mapOfKind } from '../../../api/data/map/map-kind.ts'
-import { placeOf } from '../../../api/data/name.ts'
+import { MAP_KINDS } from '../../../api/data/map/map-kind.ts'
 import type { TroupeTopic } from '../../../api/message/topic.ts'
 import { invalidArgument, nearestName } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { definitionOf } from '../../server/service/dataset.ts'
 import type { Client } from '../line/command.ts'
-import type { CommandLine, Flags } from '../line/command-line.ts'
+import type { Flags } from '../line/command-line.ts'
 
 /** The flag that says how a map was defined. */
 export const KIND_FLAG: Flags = {
-  kind: { value: 'KIND', help: `how programs define the map: ${MAP_KINDS.join(', ')}; default: strong` },
-}
-
-/** Opens the map with this full name, of the kind that `--kind` names. */
-export function mapNamed(client: Client, line: CommandLine, name: string): KindMap {
-  const given = line.text('kind') ?? 'strong'
-  const kind = MAP_KINDS.find((name) => name === given)
-  if (kind === undefined) throw line.wrong(`--kind must be ${MAP_KINDS.join(', ')}, got ${given}`)
-  return mapOfKind(client, kind, placeOf(name))
+  kind: { value: 'KIND', help: `the kind of the map, if several have its name: ${MAP_KINDS.join(', ')}` },
 }
 
 export async function checkQueue(client: Client, name: string, options: CallOptions): Promise<void> {

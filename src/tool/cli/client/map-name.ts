@@ -1,68 +1,66 @@
 /** Finds the map that a name on the command line means: `events` can be short for `events@+range`. */
 
-import { HASH_PLACEMENT, type ListedMap, type MapLister, mapsNamed } from '../../../api/data/map/map-kind.ts'
-import { placeOf } from '../../../api/data/name.ts'
-import { unknownName } from '../../../base/argument.ts'
-import { isTroupeError } from '../../../base/error.ts'
-import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, isRanged, RANGE_PLACEMENT } from '../../../base/key/ranged-name.ts'
+import { isSameMap, type KnownMap, type MapKind, mapWords, shortName } from '../../../api/data/map/catalogue.ts'
+import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
+import { MAP_KINDS } from '../../../api/data/map/map-kind.ts'
+import type { Millis } from '../../../base/time.ts'
 import { ALL_NAMESPACES, Namespace } from '../../../contract/convention/namespace.ts'
 import type { Client, Terminal } from '../line/command.ts'
 import type { CommandLine } from '../line/command-line.ts'
 import { callOptions, clientOptions } from './client-command.ts'
 
-const SHARDINGS = [HASH_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT, DIRECTORY_PLACEMENT]
+/** How long a command waits for the list of maps, if it needs it only for a note. */
+const NOTE_MS: Millis = 500
 
 /** A map's name as a command has received it. */
-export interface GivenMap {
+export interface NameOnLine {
   readonly name: string
-  /** Whether the command writes or deletes keys. Such a command refuses a short name. */
+  /** Whether the command writes keys, and so needs the `ttl` and `limit` of the map. */
   readonly isChanged: boolean
 }
 
-/** Returns the full name of a map. A name is short only if no map with keys has it, and another map begins with it. */
-export async function fullMapName(
+/** Returns the map that a name and `--kind` mean. Refuses a name that is ambiguous. */
+export async function meantMap(
   client: Client,
   line: CommandLine,
   terminal: Terminal,
-  { name: given, isChanged }: GivenMap,
-): Promise<string> {
-  const { name, placement } = placeOf(given)
-  if (placement === HASH_PLACEMENT) return name
-  if (placement?.startsWith('+') === true && !isRanged(given))
-    throw line.wrong(unknownName('there is no sharding', placement, SHARDINGS))
-  if (placement !== undefined || (line.text('kind') ?? 'strong') !== 'strong') return given
-  const namesakes = (await namesakesOf(client, line, terminal, name)).filter(
-    ({ kind }) => kind === 'strong' || !line.has('kind'),
-  )
-  const [first, second] = namesakes
-  if (first === undefined) return name
-  if (second === undefined && first.kind === 'strong' && !isChanged) return first.name
-  const meant = namesakes.map((map) => (map.kind === 'strong' ? map.name : `${map.name} --kind ${map.kind}`))
+  { name, isChanged }: NameOnLine,
+): Promise<KnownMap> {
+  // The full name of a map in another namespace is no name that programs could define.
+  if (name.includes('~')) return { name, kind: kindOf(line) ?? 'strong' }
+  const options = callOptions(line)
+  const meant = await mapsMeant(client, { name, kind: kindOf(line) }, options)
+  const [map] = meant
+  if (map !== undefined && meant.length === 1) {
+    if (map.name === name && map.kind === 'strong' && !line.has('kind')) await noteNamesakes(client, terminal, name)
+    return isChanged ? withLifetime(client, map, options) : map
+  }
+  const choices = meant.map(mapWords).join(' or ')
   throw line.wrong(
-    `the map ${name} has no keys: write ${meant.join(' or ')} if you mean that map, or ${name}@${HASH_PLACEMENT} for the empty one`,
+    `several maps have the name ${name}: write ${choices}, or ${shortName(name)}@${HASH_PLACEMENT} for the plain one, which is empty`,
   )
+}
+
+/** Scripts rely on a short name for the plain map, so other maps of this name cause a note, and no refusal. */
+async function noteNamesakes(client: Client, terminal: Terminal, name: string): Promise<void> {
+  const all = await client.cluster.maps({ timeout: NOTE_MS }).catch(() => [])
+  const others = all.filter((map) => shortName(map.name) === name && !isSameMap(map, { name, kind: 'strong' }))
+  if (others.length === 0) return
+  terminal.printError(
+    `troupe: ${name} means the plain map here; for the other one write ${others.map(mapWords).join(' or ')}`,
+  )
+}
+
+export function kindOf(line: CommandLine, flag = 'kind'): MapKind | undefined {
+  const given = line.text(flag)
+  const kind = MAP_KINDS.find((name) => name === given)
+  if (kind === undefined && given !== undefined)
+    throw line.wrong(`--${flag} must be ${MAP_KINDS.join(', ')}, got ${given}`)
+  return kind
 }
 
 /** Returns the name that the cluster stores for a map, which begins with the namespace. */
 export function storedMapName(map: string, line: CommandLine, terminal: Terminal): string {
   const { namespace = '' } = clientOptions(line, terminal)
   return namespace === ALL_NAMESPACES ? map : new Namespace(namespace).full(map)
-}
-
-/** Returns none if the cluster cannot list its maps now. */
-async function namesakesOf(
-  client: Client,
-  line: CommandLine,
-  terminal: Terminal,
-  name: string,
-): Promise<readonly ListedMap[]> {
-  try {
-    const lister: MapLister = { map: (definition) => client.map(definition), maps: (call) => client.cluster.maps(call) }
-    return await mapsNamed(lister, name, callOptions(line))
-  } catch (error) {
-    if (!isTroupeError(error)) throw error
-    if (isTroupeError(error, 'NO_QUORUM', 'TIMEOUT'))
-      terminal.printError(`troupe: cannot list the maps (${error.code}), so ${name} means the plain map of this name`)
-    return []
-  }
 }

@@ -1,7 +1,8 @@
 /** Opens the map of a command, and reads the options that commands on maps share. */
 
+import type { KnownMap } from '../../../api/data/map/catalogue.ts'
 import type { TroupeMap } from '../../../api/data/map/map.ts'
-import { eventualMap } from '../../../api/data/map/map-kind.ts'
+import { handleOf, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import { checkName, placeOf } from '../../../api/data/name.ts'
 import { defined } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -10,8 +11,7 @@ import type { Client, Command, Terminal } from '../line/command.ts'
 import type { CommandLine, Flags } from '../line/command-line.ts'
 import type { Results } from '../line/result.ts'
 import { callOptions, withClient } from './client-command.ts'
-import { mapNamed } from './dataset.ts'
-import { fullMapName } from './map-name.ts'
+import { meantMap } from './map-name.ts'
 
 export const READ_FLAG: Flags = {
   read: { value: 'LEVEL', help: 'linearizable (default), local, or the greatest age allowed, such as 500ms' },
@@ -25,7 +25,10 @@ export const IF_REVISION_FLAG: Flags = {
 }
 
 export const EXPIRY_FLAGS: Flags = {
-  ttl: { value: 'DURATION', help: 'let the key expire after this long, such as 30s or 7d; default: never' },
+  ttl: {
+    value: 'DURATION',
+    help: 'let the key expire after this long, such as 30s or 7d; default: as programs define the map',
+  },
   'keep-ttl': { help: 'a present key keeps its own end; --ttl then counts only for a new key' },
 }
 
@@ -36,27 +39,21 @@ type Use = (map: AnyMap, line: CommandLine, terminal: Terminal) => Results
 
 /** Runs a command that gets, sets, deletes or scans keys of the map in its first parameter. It sees values in conflict. */
 export function withMap(access: 'read' | 'change', use: Use): Command['run'] {
-  return running(access, use, mapNamed)
+  return running(access, use, mapOfKind)
 }
 
 /** Runs any other command on the map in its first parameter. Of values in conflict, it sees the newest. */
 export function withHandle(access: 'read' | 'change', use: Use): Command['run'] {
-  return running(access, use, (client, line, name) =>
-    line.text('kind') === 'eventual' ? eventualMap(client, placeOf(name)) : mapNamed(client, line, name),
-  )
+  return running(access, use, handleOf)
 }
 
-function running(
-  access: 'read' | 'change',
-  use: Use,
-  open: (client: Client, line: CommandLine, name: string) => object,
-): Command['run'] {
+function running(access: 'read' | 'change', use: Use, open: (client: Client, map: KnownMap) => object): Command['run'] {
   return (line, terminal) => {
     const given = { name: line.parameter(0), isChanged: access === 'change' }
     checkName('the name of a map', placeOf(given.name).name)
     return withClient(line, terminal, async (client) => {
-      const name = await fullMapName(client, line, terminal, given)
-      return use(Object.assign(open(client, line, name), { name }) as AnyMap, line, terminal)
+      const map = await meantMap(client, line, terminal, given)
+      return use(Object.assign(open(client, map), { name: map.name }) as AnyMap, line, terminal)
     })
   }
 }

@@ -19,6 +19,7 @@ const STATUS: Partial<Readonly<Record<ErrorCode, number>>> = {
   DEAD_LETTER: 409,
   ABORTED: 409,
   COMPACTED: 410,
+  CONVERTED: 410,
   TOO_LARGE: 413,
   FULL: 429,
   UNSUPPORTED: 501,

@@ -2,15 +2,16 @@
 
 import { endOfPrefix } from '../../../api/data/key.ts'
 import type { MapConflict } from '../../../api/data/map/eventual-map.ts'
+import { withLifetime } from '../../../api/data/map/find-map.ts'
 import type { MapChange } from '../../../api/data/map/map.ts'
-import { settleConflict } from '../../../api/data/map/map-kind.ts'
+import { eventualMap, mapOfKind, settleConflict } from '../../../api/data/map/map-kind.ts'
 import { defined } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { ConflictItem, EntryChange, JsonValue } from '../schema/answer.ts'
 import { integer, optionalText, textOrEmpty } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
-import { eventualNamed, KIND, MAP, mapOf, notFound, PAYLOADS, refuseShortName } from '../service/dataset.ts'
-import { requestedMap } from '../service/map-handle.ts'
+import { KIND, MAP, notFound, PAYLOADS } from '../service/dataset.ts'
+import { meantMap, readKey, requestedMap } from '../service/map-handle.ts'
 import { EXPIRY, entryItem, IF_REVISION, KEY } from './key.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { type Call, type Routes, route } from './route.ts'
@@ -31,11 +32,20 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'read', kind: 'map' },
     query: listFields('map', 'keys'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = (await troupe.cluster.maps(options)).map(({ name, keys, kind }) => ({ map: name, keys, kind }))
+      const all = (await troupe.cluster.maps(options)).map(({ name, ...facts }) => ({ map: name, ...facts }))
       return pageOf(
         all.filter(({ map }) => isListed(map, query.filter) && may('read', 'map', map)),
         query,
       )
+    },
+  }),
+  'GET /api/map': route({
+    summary: 'Tells which map a name means, and how programs define it.',
+    access: { right: 'read', kind: 'map', name: 'map' },
+    query: { map: MAP, kind: KIND },
+    answer: async ({ troupe }, call) => {
+      const { name, ...facts } = await withLifetime(troupe, await meantMap(troupe, call, 'read'), call.options)
+      return { map: name, ...facts }
     },
   }),
   'GET /api/entries': route({
@@ -44,13 +54,12 @@ export const MAP_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS },
     answer: async ({ troupe }, call) => {
       const { query, options } = call
-      const page = await keysOf(
+      const map = mapOfKind(troupe, await meantMap(troupe, call, 'read'))
+      return keysOf(
         query,
-        (range) => mapOf(troupe, query).scan({ ...options, ...range }),
+        (range) => map.scan({ ...options, ...range }),
         (entry) => entryItem(entry, query.payloads),
       )
-      if (page.items.length === 0) await refuseShortName(troupe, call)
-      return page
     },
   }),
   'GET /api/conflicts': route({
@@ -60,7 +69,7 @@ export const MAP_ROUTES: Routes = {
     answer: ({ troupe }, { query, options }) =>
       keysOf(
         query,
-        (range) => eventualNamed(troupe, query.map).conflicts({ ...options, ...range }),
+        (range) => eventualMap(troupe, query.map).conflicts({ ...options, ...range }),
         (conflict) => conflictItem(conflict, query.payloads),
       ),
   }),
@@ -88,9 +97,8 @@ export const MAP_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, key: KEY },
     answer: async ({ troupe }, call) => {
       const { key } = call.query
-      const found = await mapOf(troupe, call.query).get(key, call.options)
+      const found = await readKey(troupe, call, key)
       if (found !== undefined) return entryItem({ key, ...found }, true)
-      await refuseShortName(troupe, call)
       throw notFound('the map has no such key')
     },
   }),
@@ -102,8 +110,11 @@ export const MAP_ROUTES: Routes = {
     isAction: true,
     answer: async ({ troupe }, call) => {
       const { query, body } = call
-      await refuseShortName(troupe, call)
-      const { revision } = await mapOf(troupe, query).set(query.key, body, writeOptions(call))
+      const { revision } = await mapOfKind(troupe, await meantMap(troupe, call, 'write')).set(
+        query.key,
+        body,
+        writeOptions(call),
+      )
       return { revision: `${revision}` }
     },
   }),
@@ -114,8 +125,10 @@ export const MAP_ROUTES: Routes = {
     isAction: true,
     answer: async ({ troupe }, call) => {
       const { query } = call
-      await refuseShortName(troupe, call)
-      const { existed } = await mapOf(troupe, query).delete(query.key, writeOptions(call))
+      const { existed } = await mapOfKind(troupe, await meantMap(troupe, call, 'write')).delete(
+        query.key,
+        writeOptions(call),
+      )
       return { changed: existed ? 1 : 0 }
     },
   }),
@@ -124,16 +137,17 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'admin', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND },
     isAction: true,
-    answer: async ({ troupe }, call) => ({ changed: await (await requestedMap(troupe, call)).clear(call.options) }),
+    answer: async ({ troupe }, call) => ({
+      changed: await (await requestedMap(troupe, call, 'admin')).clear(call.options),
+    }),
   }),
   'GET /api/watch': route({
     summary: 'Streams the changes of a map from now on.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, prefix: PREFIX, payloads: PAYLOADS },
     answer: async ({ troupe }, call) => {
-      const { kind = 'strong', prefix, payloads } = call.query
-      // A watch may begin before its map has keys.
-      const map = await requestedMap(troupe, { ...call, query: { ...call.query, kind } })
+      const { prefix, payloads } = call.query
+      const map = await requestedMap(troupe, call, 'read')
       return changes(map.watch({ prefix, signal: call.lasting }), payloads)
     },
   }),

@@ -88,7 +88,7 @@ export const VALUE_ROUTES: Routes = {
     query: { map: MAP, kind: KIND },
     body: (json) => listOf('keys', members<'POST /api/values/get'>('keys')(json).keys),
     answer: async ({ troupe }, call) => ({
-      items: await itemsWithinLimit(readMany(await requestedMap(troupe, call), call.body, call.options)),
+      items: await itemsWithinLimit(readMany(await requestedMap(troupe, call, 'read'), call.body, call.options)),
     }),
   }),
   'POST /api/values/set': route({

@@ -32,6 +32,7 @@ export interface Answers {
   'GET /status': StatusAnswer
   'GET /api/cluster': ClusterAnswer
   'GET /api/maps': Page<MapItem>
+  'GET /api/map': MapAnswer
   'GET /api/entries': EntriesAnswer
   'GET /api/conflicts': ConflictsAnswer
   'PUT /api/conflict': Changed
@@ -233,13 +234,21 @@ export interface TracesAnswer extends Gathered {
 }
 
 /** An item of `GET /api/maps`, whose answer is a `Page`. */
-export interface MapItem {
+export interface MapItem extends MapAnswer {
+  readonly keys: number
+}
+
+/** `GET /api/map?map=…`: the map that a name means. */
+export interface MapAnswer {
   /**
    * The name of the map, with `@` and its placement if it has one. Names that begin with `troupe/` belong to Troupe
    * itself.
    */
   readonly map: string
-  readonly keys: number
+  /** The time to live in milliseconds that programs give its keys. */
+  readonly ttl?: number
+  /** The size above which the map drops keys. */
+  readonly limit?: { readonly keys?: number; readonly bytes?: number }
   /** How programs define the map: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
   readonly kind: 'strong' | 'eventual' | 'paxos'
 }

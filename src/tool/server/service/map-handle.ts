@@ -1,19 +1,61 @@
-/** Gives tools all calls of a map, whatever its kind. */
+/** Finds the map that a request names, and opens it, whatever its kind. */
 
+import type { KnownMap, MapIdentity, MapKind } from '../../../api/data/map/catalogue.ts'
+import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
 import type { TroupeMap } from '../../../api/data/map/map.ts'
+import { handleOf, type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { eventualNamed, mapOf, refuseShortName } from './dataset.ts'
+import { invalidArgument } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import type { Right } from '../access/grant.ts'
+
+interface MapCall {
+  readonly query: { readonly map: string; readonly kind?: MapKind | undefined }
+  readonly options: CallOptions
+  readonly may: (right: Right, kind: 'map', name: string) => boolean
+}
 
 /**
- * Returns the library's handle of the map that a request names. The handle refuses the calls and options that its kind
- * does not have, with a coded error.
+ * Returns the map that a request means. Refuses a name that is ambiguous.
+ *
+ * @param right the right that the request needs. The server has checked it only for the name as it was given.
  */
-export async function requestedMap(
-  troupe: Troupe,
-  call: Parameters<typeof refuseShortName>[1],
-): Promise<TroupeMap<unknown>> {
-  await refuseShortName(troupe, call)
-  const { query } = call
-  const handle: object = query.kind === 'eventual' ? eventualNamed(troupe, query.map) : mapOf(troupe, query)
-  return handle as TroupeMap<unknown>
+export async function meantMap(troupe: Troupe, { query, options, may }: MapCall, right: Right): Promise<KnownMap> {
+  const { map: name, kind } = query
+  const isOpen = (map: MapIdentity, needed: Right): boolean => name.startsWith(map.name) || may(needed, 'map', map.name)
+  // A token learns nothing about the maps on which it has no right.
+  const known = (await mapsMeant(troupe, { name, kind }, options)).filter(
+    (one) => isOpen(one, 'read') || isOpen(one, right),
+  )
+  const [map = { name, kind: kind ?? 'strong' }, another] = known
+  if (another !== undefined) {
+    const choices = known.map((one) => (one.kind === 'strong' ? `map=${one.name}` : `kind=${one.kind}`))
+    const all = `${choices.join(' or ')}, or map=${name}@${HASH_PLACEMENT}`.replaceAll('+', '%2B')
+    throw invalidArgument(`several maps have the name '${name}': pass ${all} for the plain one, which is empty`)
+  }
+  if (!isOpen(map, right))
+    throw new TroupeError(
+      'FORBIDDEN',
+      `'${name}' means '${map.name}', so the token needs --grant ${right}:map:${map.name}`,
+    )
+  return right === 'write' ? withLifetime(troupe, map, options) : map
+}
+
+/** Returns the library's handle of the map that a request means; see `handleOf`. */
+export async function requestedMap(troupe: Troupe, call: MapCall, right: Right = 'write'): Promise<TroupeMap<unknown>> {
+  return handleOf(troupe, await meantMap(troupe, call, right))
+}
+
+/** Reads a key. Tries the plain map first: if that has the key, the name means it, and no other shard is asked. */
+export async function readKey(troupe: Troupe, call: MapCall, key: string): ReturnType<KindMap['get']> {
+  const { map: name, kind = 'strong' } = call.query
+  const isPlain = kind === 'strong' && !name.includes('@')
+  const read = (map: MapIdentity): ReturnType<KindMap['get']> => mapOfKind(troupe, map).get(key, call.options)
+  const found = isPlain ? await read({ name, kind }).catch(ignoreConverted) : undefined
+  return found ?? read(await meantMap(troupe, call, 'read'))
+}
+
+function ignoreConverted(error: unknown): undefined {
+  if (!isTroupeError(error, 'CONVERTED')) throw error
 }

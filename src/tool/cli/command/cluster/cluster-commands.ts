@@ -8,7 +8,7 @@ import { tenantOf } from '../../../../base/key/tenant.ts'
 import type { ClusterStatus, GroupStatus } from '../../../../contract/contract.ts'
 import { HashSharding } from '../../../../native/format/sharding/hash.ts'
 import { CLIENT_FLAGS, callOptions, clientOptions, onCluster, withClient } from '../../client/client-command.ts'
-import { fullMapName, storedMapName } from '../../client/map-name.ts'
+import { meantMap, storedMapName } from '../../client/map-name.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import type { Result } from '../../line/result.ts'
@@ -171,7 +171,8 @@ const where: Command = {
     const name = line.text('map')
     if (name === undefined) throw line.wrong("'where' needs --map MAP: the shard of a key depends on its map")
     return withClient(line, terminal, async (client) => {
-      const map = await fullMapName(client, line, terminal, { name, isChanged: false })
+      const { name: map, kind } = await meantMap(client, line, terminal, { name, isChanged: false })
+      if (kind !== 'strong') throw line.wrong(`the keys of the ${kind} map ${map} lie in no shard`)
       return placeOfKey(await client.cluster.status(callOptions(line)), map, line, terminal)
     })
   },

@@ -27,7 +27,7 @@ const list: Command = {
     'In a `crdt` value, each line ends with the path of its register.',
   ],
   run: onCluster(async function* (client, line) {
-    const map = eventualMap(client, { name: line.parameter(0) })
+    const map = eventualMap(client, line.parameter(0))
     const options = defined({ prefix: line.text('prefix'), limit: line.count('limit') })
     let keys = 0
     for await (const conflict of map.conflicts({ ...callOptions(line), ...options })) {

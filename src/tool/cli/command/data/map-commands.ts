@@ -33,10 +33,9 @@ const list: Command = {
   examples: [['troupe maps', 'one line per map']],
   notes: [
     'A map exists while it has keys.',
-    `The full name of a map with \`sharding\` or a placement has a suffix, as in events@+range or credits@shop. Commands
-that only read also accept the short name events, unless a map with keys has that name. Commands that write or delete
-refuse a short name, and all refuse the name of an eventual or Paxos map without --kind. To reach an empty map that is
-sharded by hash beside these, call it events@+hash.`,
+    `The full name of a map with \`sharding\` or a placement has a suffix, as in events@+range or credits@shop. All commands
+also take the short name events, and find the map of any kind. If several maps have the name, it means the plain one,
+which has no options; if that is empty, give the full name or --kind. The full name of a plain map is events@+hash.`,
   ],
   run: onCluster(async (client, line) => {
     const found = await client.cluster.maps(callOptions(line))

@@ -1,12 +1,13 @@
 /** `troupe export …`: prints a map, a queue or a topic as JSON Lines. */
 
+import { mapOfKind } from '../../../../api/data/map/map-kind.ts'
 import type { InspectedQueueMessage } from '../../../../api/message/queue/inspected-message.ts'
 import { defined, LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
-import { KIND_FLAG, knownTopic, mapNamed } from '../../client/dataset.ts'
-import { fullMapName } from '../../client/map-name.ts'
+import { KIND_FLAG, knownTopic } from '../../client/dataset.ts'
+import { meantMap } from '../../client/map-name.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import type { Result } from '../../line/result.ts'
@@ -48,8 +49,8 @@ const exportMap: Command = {
   run: (line, terminal) => {
     const options = { ...callOptions(line), ...defined({ prefix: line.text('prefix') }) }
     return withClient(line, terminal, async function* (client) {
-      const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: false })
-      for await (const [entry, end] of timedScan(mapNamed(client, line, name), options)) {
+      const map = await meantMap(client, line, terminal, { name: line.parameter(0), isChanged: false })
+      for await (const [entry, end] of timedScan(mapOfKind(client, map), options)) {
         const { key, others } = entry
         const expiresAt = end === undefined ? undefined : new Date(end).toISOString()
         yield exported(line, `the key '${key}'`, () => recordLine({ key, value: entry.value, others, expiresAt }))

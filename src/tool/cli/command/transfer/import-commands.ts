@@ -1,11 +1,12 @@
 /** `troupe import …`: writes JSON Lines from standard input to a map, a queue or a topic. */
 
+import { mapOfKind } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import { queueNamed, topicNamed } from '../../../server/service/dataset.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
-import { KIND_FLAG, mapNamed } from '../../client/dataset.ts'
-import { fullMapName } from '../../client/map-name.ts'
+import { KIND_FLAG } from '../../client/dataset.ts'
+import { meantMap } from '../../client/map-name.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { ENCODING_FLAG } from '../../line/input.ts'
@@ -31,15 +32,16 @@ const importMap: Command = {
     'A key that exists gets the new value. The other keys of the map stay.',
     `A line with "expiresAt", such as "2031-12-24T18:00Z", writes a key that expires then. If this time has passed on the
 clock of this machine, the line is left out.`,
-    'With --kind eventual, a line can also have "others": the values that are in conflict with its value.',
+    'For an eventually consistent map, a line can also have "others": the values that are in conflict with its value.',
     LINES_NOTE,
     VALUES_NOTE,
   ],
   run: (line, terminal) => {
-    const others = line.text('kind') === 'eventual' ? (['others'] as const) : []
-    return importLines(line, terminal, ['key', 'value', 'expiresAt', ...others], async (client) => {
-      const name = await fullMapName(client, line, terminal, { name: line.parameter(0), isChanged: true })
-      const map = mapNamed(client, line, name)
+    const fields: Field[] = ['key', 'value', 'expiresAt']
+    return importLines(line, terminal, fields, async (client) => {
+      const meant = await meantMap(client, line, terminal, { name: line.parameter(0), isChanged: true })
+      if (meant.kind === 'eventual') fields.push('others')
+      const map = mapOfKind(client, meant)
       return ({ value, others, expiresAt, options }) => {
         const ttl = expiresAt === undefined ? undefined : expiresAt - Date.now()
         if (ttl !== undefined && ttl < 1) return undefined
@@ -98,9 +100,10 @@ function importLines(
   fields: readonly Field[],
   writer: (client: Client) => Promise<Write>,
 ): Results {
-  const known = new Set(fields)
   return withClient(line, terminal, async (client) => {
     const write = await writer(client)
+    // The writer may have added fields, which depend on the dataset.
+    const known = new Set(fields)
     let expired = 0
     const writeOrCount = async (record: RecordLine): Promise<unknown> => write(record) ?? expired++
     const read = await sendLines(line, terminal, {

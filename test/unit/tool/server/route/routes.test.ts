@@ -79,11 +79,11 @@ describe('maps', () => {
     const all = { value: 'unread', others: ['read'] }
     expect(await api.get('GET /api/value', '?map=notes&kind=eventual&key=a')).toMatchObject(all)
     expect((await api.get('GET /api/entries', '?map=notes&kind=eventual&payloads=true')).items).toMatchObject([all])
-    for (const place of ['notes', 'notes@shop&kind=eventual', 'notes&kind=eventual&ifRevision=0']) {
+    for (const place of ['notes@shop&kind=eventual', 'notes&kind=eventual&ifRevision=0']) {
       expect(await api.ask(`PUT /api/value?key=a&map=${place}`, { body: 2 })).toMatchObject({ status: 400 })
       expect(await api.ask(`DELETE /api/value?key=a&map=${place}`)).toMatchObject({ status: 400 })
     }
-    expect(await api.ask('GET /api/entries?map=notes')).toMatchObject({ status: 400 })
+    expect((await api.get('GET /api/entries', '?map=notes&payloads=true')).items).toMatchObject([all])
     await api.get('PUT /api/value', `?map=notes&kind=eventual&key=a&context=${context}`, '"new"')
     expect((await notes.get('a'))?.values).toEqual(['new', 'unread'])
   })

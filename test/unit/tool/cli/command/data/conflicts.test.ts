@@ -62,20 +62,20 @@ test('an export and an import keep all values of a key, and `troupe map get` say
   expect(terminal.errors).toEqual([expect.stringContaining('3 values in conflict')])
 })
 
-test.each([
-  [{ consistency: 'eventual', merge: 'keep-both' }, 'carts --kind eventual'],
-  [{ consensus: 'paxos' }, 'carts --kind paxos'],
-  [{ placement: 'shop' }, 'carts@shop'],
-])('no command takes a map with %j for an empty one of the same name', async (options, meant) => {
-  const terminal = new FakeTerminal()
-  await terminal.troupe.map(defineMap('carts', options as object)).set('a', 1)
-  for (const line of ['map set carts a 2', 'map delete carts a', 'map clear carts --yes', 'import map carts']) {
-    expect(await terminal.run(line)).not.toBe(0)
-    expect(terminal.errors.join()).toContain(meant)
-  }
-  await terminal.run('export map carts')
-  expect([...terminal.out, ...terminal.errors].join()).toContain('placement' in options ? '"value":1' : meant)
-})
+test.each([{ consistency: 'eventual', merge: 'keep-both' }, { consensus: 'paxos' }, { placement: 'shop' }])(
+  'no command takes a map with %j for an empty one of the same name',
+  async (options) => {
+    const terminal = new FakeTerminal()
+    await terminal.troupe.map(defineMap('carts', options as object)).set('a', 1)
+    const maps = await terminal.troupe.cluster.maps()
+    terminal.stdin = '{"key":"c","value":3}\n'
+    for (const line of ['map set carts b 2', 'import map carts', 'map delete carts a', 'map delete carts b'])
+      expect(await terminal.run(line)).toBe(0)
+    await terminal.run('export map carts')
+    expect(terminal.out).toEqual(['{"key":"c","value":3}'])
+    expect(await terminal.troupe.cluster.maps()).toEqual(maps)
+  },
+)
 
 test('`--kind strong` keeps the placement of a map, and an eventually consistent write prints no revision', async () => {
   const terminal = new FakeTerminal()

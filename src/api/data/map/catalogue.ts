@@ -1,0 +1,73 @@
+/**
+ * The catalogue has the facts about maps that their keys do not tell. The list of maps already shows the kind, sharding
+ * and placement of each map with keys. See docs/decisions/0065-the-data-is-the-catalogue.md.
+ */
+
+import type { CallOptions } from '../../../contract/contract.ts'
+import { placeOf } from '../name.ts'
+import type { Lifetime } from './expiry.ts'
+import { defineMap, type MapDefinition, type TroupeMap } from './map.ts'
+
+/** How a map was defined: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
+export type MapKind = 'strong' | 'eventual' | 'paxos'
+
+/** Identifies the keys of a map. Maps that differ in one of these members have different keys. */
+export interface MapIdentity {
+  /** The full name, with the placement or sharding: `credits@shop`, `events@+range`. */
+  readonly name: string
+  readonly kind: MapKind
+}
+
+/** A map with the `ttl` and `limit` that programs give it. */
+export interface KnownMap extends MapIdentity, Lifetime {}
+
+export interface MapOpener {
+  map(definition: MapDefinition<unknown>): object
+}
+
+/** The name of the map that stores the catalogue. Lists of maps leave it out. */
+export const CATALOGUE = 'troupe/catalogue'
+
+/**
+ * The topic of an entry in the catalogue. Each entry has a list of maps with the same short name.
+ * - `defined`: the maps that have a `ttl` or a `limit`, or that a conversion has filled.
+ * - `used`: empty maps that running programs use, although another map of the name has keys. The entry expires.
+ * - `accepted`: the maps that share the name on purpose.
+ * - `converting`: the source and the target of a conversion that has not ended.
+ */
+export type Topic = 'defined' | 'used' | 'accepted' | 'converting'
+
+export function catalogueOf<Value = readonly KnownMap[]>(opener: MapOpener): TroupeMap<Value> {
+  return opener.map(defineMap(CATALOGUE)) as TroupeMap<Value>
+}
+
+export function entryKey(topic: Topic, name: string): string {
+  return `${topic} ${shortName(name)}`
+}
+
+/** Reads all entries of a topic, by the short names of their maps. */
+export async function readTopic<Value = readonly KnownMap[]>(
+  opener: MapOpener,
+  topic: Topic,
+  options: CallOptions,
+): Promise<ReadonlyMap<string, Value>> {
+  const prefix = entryKey(topic, '')
+  const found = new Map<string, Value>()
+  for await (const { key, value } of catalogueOf<Value>(opener).scan({ ...options, prefix }))
+    found.set(key.slice(prefix.length), value)
+  return found
+}
+
+/** The name of a map without its placement or sharding. */
+export function shortName(name: string): string {
+  return placeOf(name).name
+}
+
+export function isSameMap(one: MapIdentity, other: MapIdentity): boolean {
+  return one.name === other.name && one.kind === other.kind
+}
+
+/** Names a map as the command line does, such as `credits@shop` or `carts --kind eventual`. */
+export function mapWords({ name, kind }: MapIdentity): string {
+  return kind === 'strong' ? name : `${name} --kind ${kind}`
+}
