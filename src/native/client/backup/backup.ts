@@ -9,11 +9,13 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, EventualOptions } from '../../../contract/contract.ts'
+import { decodeCommandReply } from '../../format/command/command.ts'
+import { DRAIN_MS, INTENT_COMMAND } from '../../format/command/intent.ts'
 import { readRecord } from '../../format/command/interval.ts'
 import { NO_END } from '../../format/command/key.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { requestVerb } from '../route/body.ts'
+import { encodeValue, idempotentVerb, requestVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
@@ -34,6 +36,11 @@ const COPY = requestVerb<CopyAnswer>(OPERATION.copy, (bytes) => {
   const reader = new ByteReader(bytes)
   return { state: reader.u8(), part: reader.raw(reader.remaining) }
 })
+
+/** How often, and at which distance, a backup asks whether the transactions in range shards have ended. */
+const [DRAIN_POLLS, DRAIN_POLL_MS] = [50, 10]
+/** Resolves with the number of intents and waiting writes. Nodes that do not know the command have none, and answer 0. */
+const DRAIN = idempotentVerb(INTENT_COMMAND.drain, encodeValue, (bytes) => decodeCommandReply(bytes).revision)
 
 export interface BackupOptions extends CallOptions {
   /** The members that need not answer. Writes to eventually consistent maps that only they have are left out. */
@@ -126,9 +133,13 @@ export class Backup {
       const { length: shards } = await this.#router.whenReady(options)
       const ranged = this.#router.routes.rangeShards
       const all = [...this.#router.shards, ...ranged]
+      // A range shard with intents confirms no copy.
+      const drained = attempt > 1 ? ranged : []
+      if (drained.length > 0) await this.#drain(drained, options)
       const begun = await this.#inAll(all, { step: 'begin', backup, part: 0 }, options)
       const savedAt = dateAt(clock.wallTime()).toISOString()
       const confirmed = await this.#inAll(all, { step: 'confirm', backup, part: 0 }, options)
+      if (drained.length > 0) await this.#refuseIntents(drained, 0, options)
       const ranges = begun
         .slice(shards)
         .map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readIntervals(new ByteReader(part)) }))
@@ -141,6 +152,19 @@ export class Backup {
       await pause(this.#router, backoff.next())
     }
     throw unsettled()
+  }
+
+  /** Lets the transactions in these shards end, while new ones wait. */
+  async #drain(shards: readonly number[], options: CallOptions): Promise<void> {
+    for (let poll = 0; poll < DRAIN_POLLS && (await this.#refuseIntents(shards, DRAIN_MS, options)); poll++)
+      await pause(this.#router, DRAIN_POLL_MS)
+  }
+
+  /** Resolves with whether one of the shards still has intents. */
+  async #refuseIntents(shards: readonly number[], length: Millis, options: CallOptions): Promise<boolean> {
+    const ask = (shard: number): Promise<number> =>
+      this.#router.ask(DRAIN, shard, options, (writer) => writer.u32(length))
+    return (await Promise.all(shards.map(ask))).some((intents) => intents > 0)
   }
 
   #inAll(shards: readonly number[], request: CopyRequest, options: CallOptions): Promise<readonly CopyAnswer[]> {

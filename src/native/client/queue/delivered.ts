@@ -252,8 +252,13 @@ export class DeliveredMessage implements Delivered, Starting, Begun {
     // Check the lease before the effects are prepared, because the preparation tells the shards the rules of their
     // queues and topics.
     this.#checkHeld()
-    const parts = await this.#holder.effects.partsOf(effects, this.#name, this.#holder.shard, options)
-    return this.#settle(COMMIT, this.#holder.router.bodies.transaction(parts), options)
+    const { router, shard, effects: encoder } = this.#holder
+    const parts = await encoder.partsOf(effects, this.#name, shard, options)
+    const across = encoder.across(effects, shard)
+    if (across === undefined) return this.#settle(COMMIT, router.bodies.transaction(parts), options)
+    return encoder.commits.commit({ ...across, settles: true }, options, (decision, call) =>
+      this.#settle(COMMIT, router.bodies.transaction([decision, ...parts]), call),
+    )
   }
 
   lose(): void {

@@ -1,11 +1,11 @@
-/** Turns a handler's effects into a transaction with its acknowledgement. Those for other shards go to the outbox. */
+/** Turns a handler's effects into a transaction with its acknowledgement. Messages for other shards use the outbox. */
 
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { CallOptions, Effect, NamedQueue, NamedTopic, OutgoingMessage, Place } from '../../../contract/contract.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
-import { checkChildResult, otherShard } from '../../../contract/errors.ts'
+import { checkChildResult } from '../../../contract/errors.ts'
 import {
   encodeArrive,
   encodeMessageId,
@@ -16,6 +16,8 @@ import {
 } from '../../format/command/queue.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
+import { type Commit, Commits } from '../commit/commits.ts'
+import { isKeyEffect, type KeyEffect, stored } from '../commit/keys.ts'
 import { changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import type { QueueRuleBook } from './rules.ts'
@@ -30,15 +32,29 @@ export interface EffectPorts {
 }
 
 export class EffectParts {
+  readonly commits: Commits
   readonly #ports: EffectPorts
 
   constructor(ports: EffectPorts) {
     this.#ports = ports
+    this.commits = new Commits(ports.router)
+  }
+
+  /** Divides the effects on keys between this hash shard and all others. Undefined if the shard has all keys. */
+  across(effects: readonly (Effect | KeyEffect)[], home: number): Commit | undefined {
+    if (!effects.some((effect) => this.#isForeign(effect, home))) return undefined
+    const keyed = effects.filter(isKeyEffect)
+    const own = keyed.filter((effect) => !this.#isForeign(effect, home))
+    return { home, own, foreign: keyed.filter((effect) => this.#isForeign(effect, home)).map(stored) }
+  }
+
+  #isForeign(effect: Effect | KeyEffect, home: number): boolean {
+    return isKeyEffect(effect) && this.#ports.router.shardOf(effect.map, effect.key) !== home
   }
 
   /**
-   * Returns the parts of the transaction. The acknowledgement is the last one, so the transaction returns its status
-   * and number.
+   * Returns the parts of the transaction in the message's shard. The acknowledgement is the last one, so the
+   * transaction returns its status and number.
    */
   async partsOf(
     effects: readonly Effect[],
@@ -48,7 +64,8 @@ export class EffectParts {
   ): Promise<readonly Part[]> {
     checkInteger('the number of effects', effects.length, 0, PARTS_LIMIT - 1)
     const parts: Part[] = []
-    for (const effect of effects) parts.push(await this.#partOf(effect, name, shard, options))
+    for (const effect of effects)
+      if (!this.#isForeign(effect, shard)) parts.push(await this.#partOf(effect, name, shard, options))
     const acknowledge = (writer: ByteWriter): void => encodeMessageId(writer, name.queue, name.id)
     return [...parts, { kind: QUEUE_COMMAND.acknowledge, encode: acknowledge }]
   }
@@ -78,11 +95,9 @@ export class EffectParts {
   }
 
   async #partOf(effect: Effect, name: MessageName, shard: number, options: CallOptions): Promise<Part> {
-    const { router } = this.#ports
     switch (effect.type) {
       case 'set':
       case 'delete':
-        if (router.shardOf(effect.map, effect.key) !== shard) throw otherShard(effect.map, effect.key, name.queue)
         return changePart(effect)
       case 'result':
         return {

@@ -3,49 +3,57 @@
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { isDirectory } from '../../../base/key/ranged-name.ts'
-import { tenantOf } from '../../../base/key/tenant.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
 import type {
+  Absent,
   CallOptions,
   Expectation,
   Fence,
   Place,
   Shards,
+  StoredValue,
   TransactionEffect,
   Transactions,
   Written,
 } from '../../../contract/contract.ts'
 import { placedShards } from '../../../contract/convention/placed-shards.ts'
-import { otherPlace } from '../../../contract/errors.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
 import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
-import { RangedMaps } from '../map/ranged.ts'
-import { answeringVerb, TRANSACTION } from '../route/body.ts'
+import { isKeyEffect, stored, WRITE } from '../commit/keys.ts'
+import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
+import { Snapshots } from '../commit/reads.ts'
 import { Operation } from '../route/operation.ts'
-import { changePart, expectPart, fenceOf, revisionNumber, splicePart, tokenNumber } from '../route/parts.ts'
+import {
+  type ChangeEffect,
+  changePart,
+  expectPart,
+  fenceOf,
+  revisionNumber,
+  splicePart,
+  tokenNumber,
+} from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import { orderedKey } from '../route/write-order.ts'
 import type { EffectParts } from './effects.ts'
 import type { FencedOptions } from './key-order.ts'
 
 type SetEffect = Extract<TransactionEffect, { type: 'set' }>
 
-const WRITE = answeringVerb(TRANSACTION, ({ revision, receipt }): Written => ({ revision: BigInt(revision), receipt }))
-
 export class NativeTransactions implements Transactions {
   readonly #router: Router
   readonly #effects: EffectParts
-  readonly #ranged: RangedMaps
+  readonly #ranged: RangedCommits
+  readonly #snapshots: Snapshots
   /** The shards of the locks that are the fences of transactions. */
   readonly #homes = new WeakMap<Fence, number>()
   #count = 0
 
   constructor(router: Router, effects: EffectParts) {
-    this.#ranged = new RangedMaps(router)
+    this.#ranged = new RangedCommits(router)
+    this.#snapshots = new Snapshots(router)
     this.#router = router
     this.#effects = effects
   }
@@ -60,49 +68,57 @@ export class NativeTransactions implements Transactions {
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
-    if (isDirectory(place.map)) return this.#commitForTenant(place, effects, options)
     const isReady = this.#router.shards.length > 0 && effects.length > 0 && effects.length < PARTS_LIMIT
     if (!isReady || !effects.every(isSet)) return this.#commitAll(place, effects, options)
-    const shard = this.#router.shardOf(place.map, place.key)
+    const home = homeOf(place, effects, options.fence)
+    const shard = this.#router.shardOf(home.map, home.key)
     for (const { map, key } of effects)
-      if ((key !== place.key || map !== place.map) && this.#router.shardOf(map, key) !== shard)
-        return Promise.reject(otherPlace(map, key, place))
+      if ((key !== home.key || map !== home.map) && this.#router.shardOf(map, key) !== shard)
+        return this.#commitAll(place, effects, options)
     const value = this.#encodeSets(effects, options.fence, shard)
     return this.#router.submit(new Operation(WRITE, { shard, value }), options)
   }
 
-  /** Names the tenant's key instead of its shard, so that the operation follows a tenant that moves. */
-  async #commitForTenant(place: Place, effects: readonly TransactionEffect[], options: CallOptions): Promise<Written> {
-    checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
-    const written = new Set<string>()
-    const parts = effects.map((effect) => {
-      if (effect.type === 'send' || effect.type === 'publish')
-        throw new TroupeError('UNSUPPORTED', 'the transaction of a tenant changes only maps: send the message after it')
-      const { map, key } = effect
-      if (!isDirectory(map) || tenantOf(key) !== tenantOf(place.key)) throw otherPlace(map, key, place)
-      if (effect.type === 'expect') return expectPart(effect)
-      written.add(orderedKey(map, key))
-      return changePart(effect)
-    })
-    const operation = new Operation(WRITE, { ...place, value: this.#router.bodies.transaction(parts) })
-    return await this.#ranged.submit(operation, options, [...written])
+  async read(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {
+    checkInteger('the number of keys', keys.length, 0, PARTS_LIMIT - 1)
+    await this.#effects.commits.whenReady(keys, options)
+    return this.#snapshots.read(keys.map(stored), options)
   }
 
   async #commitAll(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
     checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
-    await this.#router.whenReady(options)
-    const shard = this.#router.shardOf(place.map, place.key)
-    const parts: Part[] = options.fence === undefined ? [] : [fenceOf(this.#router, options.fence, shard)]
+    const keyed = effects.filter(isKeyEffect)
+    const hasOnlyKeys = options.fence === undefined && keyed.length === effects.length
+    const isReadOnly = hasOnlyKeys && keyed.every(isExpectation)
+    // The write of a tenant takes its place among the writes of its keys at once.
+    if (hasOnlyKeys && !isReadOnly && isOfOneTenant(keyed)) return this.#ranged.commitForTenant(keyed, options)
+    await this.#effects.commits.whenReady(keyed, options)
+    if (isReadOnly) return this.#snapshots.validate(keyed.map(stored), options)
+    const mayShareRange = hasOnlyKeys && keyed.every(({ map }) => isRanged(map))
+    const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options) : undefined
+    return written ?? this.#commitInHome(homeOf(place, effects, options.fence), effects, options)
+  }
+
+  async #commitInHome(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
+    const router = this.#router
+    const { fence } = options
+    const shard = router.shardOf(place.map, place.key)
+    const across = this.#effects.across(effects, shard)
+    const own = across?.own ?? effects.filter(isKeyEffect)
+    const parts: Part[] = fence === undefined ? [] : [fenceOf(router, fence, shard)]
     this.#count++
-    for (const effect of effects) if (effect.type === 'expect') parts.push(this.#expectPart(effect, place, shard))
+    for (const effect of own) if (effect.type === 'expect') parts.push(this.#expectPart(effect))
     for (const effect of effects)
       if (effect.type === 'send' || effect.type === 'publish')
         parts.push(await this.#effects.sentPart(effect, { place, number: this.#count }, options))
     // The transaction returns the number of its last part: the revision of the last change.
-    for (const effect of effects)
-      if (effect.type === 'set' || effect.type === 'delete') parts.push(this.#changePart(effect, place, shard))
-    const value = this.#router.bodies.transaction(parts)
-    return this.#router.submit(new Operation(WRITE, { shard, value }), options)
+    for (const effect of own) if (effect.type !== 'expect') parts.push(this.#changePart(effect))
+    const submit = (all: readonly Part[], call: CallOptions): Promise<Written> =>
+      router.submit(new Operation(WRITE, { shard, value: router.bodies.transaction(all) }), call)
+    if (across === undefined) return submit(parts, options)
+    return this.#effects.commits.commit({ ...across, fence }, options, (decision, call) =>
+      submit([decision, ...parts], call),
+    )
   }
 
   /**
@@ -145,20 +161,30 @@ export class NativeTransactions implements Transactions {
     return home
   }
 
-  #expectPart(expected: Expectation, place: Place, shard: number): Part {
-    const { map, key } = expected
-    if (this.#router.shardOf(map, key) !== shard) throw otherPlace(map, key, place)
+  #expectPart(expected: Expectation): Part {
     if (this.#knowsSplices) return expectPart(expected)
     throw new TroupeError(
       'VERSION_SKEW',
-      `a transaction can read ${key} in ${map} only once all nodes run this version: upgrade them`,
+      `a transaction can read ${expected.key} in ${expected.map} only once all nodes run this version: upgrade them`,
     )
   }
 
-  #changePart(change: Extract<TransactionEffect, { type: 'set' | 'delete' }>, place: Place, shard: number): Part {
-    if (this.#router.shardOf(change.map, change.key) !== shard) throw otherPlace(change.map, change.key, place)
+  #changePart(change: ChangeEffect): Part {
     return change.type === 'set' && this.#knowsSplices ? splicePart(change) : changePart(change)
   }
+}
+
+/** Returns a key of the hash shard that decides a transaction. A shard with a changed key saves the most work. */
+function homeOf(place: Place, effects: readonly TransactionEffect[], fence: Fence | undefined): Place {
+  if (place.map !== '' && !isRanged(place.map)) return place
+  if (fence !== undefined) return placeOfLock(fence.name)
+  const keyed = effects.filter(isKeyEffect)
+  const hashed = keyed.filter(({ map }) => !isRanged(map))
+  return hashed.findLast(({ type }) => type !== 'expect') ?? hashed[0] ?? { map: '', key: keyed[0]?.key ?? place.key }
+}
+
+function isExpectation(effect: TransactionEffect): effect is Expectation {
+  return effect.type === 'expect'
 }
 
 /** Whether an effect sets a key that does not expire. */

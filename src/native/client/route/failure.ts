@@ -7,7 +7,7 @@ import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome
 import { closed } from '../../../contract/errors.ts'
 import type { Status } from '../../format/command/command.ts'
 import { FORGOTTEN } from '../../format/command/lease.ts'
-import { Moved, type Operation, RANGES_READY, SendAgain } from './operation.ts'
+import { Busy, Moved, type Operation, RANGES_READY, SendAgain } from './operation.ts'
 
 export interface Reach {
   readonly isConnected: boolean
@@ -150,6 +150,8 @@ export function refusal(status: Status, revision: number): unknown {
       return revision === FORGOTTEN ? new TroupeError('OVERLOADED', FORGOTTEN_MESSAGE) : new SendAgain(false)
     case 'moved':
       return new Moved()
+    case 'busy':
+      return new Busy()
     case 'cancelled':
       return new TroupeError(
         'ABORTED',

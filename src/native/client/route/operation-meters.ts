@@ -6,7 +6,7 @@ import { CallMeters } from '../../../telemetry/metric/call-meters.ts'
 import type { Family, Meters } from '../../../telemetry/metric/meters.ts'
 import { SLOW_MS } from '../../../telemetry/trace/slow.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { type Operation, Unbundled } from './operation.ts'
+import { Busy, type Operation, Unbundled } from './operation.ts'
 
 export class OperationMeters extends CallMeters {
   readonly #meters: Meters
@@ -47,7 +47,7 @@ export class OperationMeters extends CallMeters {
 
   failed(operation: Operation<unknown>, error: unknown): void {
     const { measured } = operation.verb
-    if (measured === undefined || error instanceof Unbundled) return
+    if (measured === undefined || error instanceof Unbundled || error instanceof Busy) return
     const duration = this.#clock.now() - operation.startedAt
     for (let left = operation.calls; left > 0; left--) this.fail(measured, operation.map, duration, error)
     if (operation.shard >= 0 && isTroupeError(error))

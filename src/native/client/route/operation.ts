@@ -77,6 +77,9 @@ export class Moved extends SendAgain {
 /** Thrown by {@link Verb.decode} if the shard has refused a bundle, so that its calls must be sent one by one. */
 export class Unbundled {}
 
+/** Thrown by {@link Verb.decode} if another transaction is in the way, so that this one must begin again. */
+export class Busy {}
+
 /** TypeScript compares methods bivariantly, so operations with different types of answers can share a table. */
 interface Settler<Answer> {
   resolve(answer: Answer): void

@@ -18,6 +18,8 @@ export interface Machine {
    * executed.
    */
   apply(entry: Uint8Array, reply: ReplySink): void
+  /** Receives the final reply to each command that has got the status `held`, under the ticket of that reply. */
+  resumed: ReplySink
   /**
    * Answers a query about the current state, without changing it. A malformed query gets a reply and does not throw.
    *

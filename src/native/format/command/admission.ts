@@ -3,6 +3,7 @@
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
+import { INTENT_COMMAND, readPreparation } from './intent.ts'
 import { INTERVAL_COMMAND } from './interval.ts'
 import { KEY_COMMAND } from './key.ts'
 import { LEASE_COMMAND } from './lease.ts'
@@ -25,6 +26,9 @@ const ENGINES: ReadonlySet<number> = new Set([
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
   SCHEDULE_COMMAND.schedulePlan,
+  INTENT_COMMAND.finish,
+  INTENT_COMMAND.giveUp,
+  INTENT_COMMAND.sweep,
   ...Object.values(INTERVAL_COMMAND),
 ])
 
@@ -55,11 +59,12 @@ const GROWING: ReadonlySet<number> = new Set([
 export function needsMemory(command: Uint8Array): boolean {
   const kind = command[0] ?? 0
   if (kind === COMMAND.restore) return command[COMMAND_HEAD_BYTES] === RESTORE_STEP.load
-  if (kind !== COMMAND.transaction) return GROWING.has(kind)
+  if (kind !== COMMAND.transaction && kind !== INTENT_COMMAND.prepare) return GROWING.has(kind)
   let isGrowing = false
   let isDeletion = false
   const reader = new ByteReader(command, COMMAND_HEAD_BYTES)
   try {
+    if (kind === INTENT_COMMAND.prepare && readPreparation(reader).settles) return false
     forEachPart(reader, command.length, (part) => {
       isGrowing ||= GROWING.has(part)
       isDeletion ||= part === QUEUE_COMMAND.send && isCleanup(reader)

@@ -11,7 +11,7 @@ import { type Level, LOSSLESS_LEVEL } from './level.ts'
  * The kinds of commands. Command: `[kind u8, session u53, sequence u53, acknowledged u53, body]`. The body of a kind
  * never changes: a new body gets a new kind, and a machine that does not know it answers `unsupported`. `level.ts`
  * explains levels. Kinds by type of table: 1–31 the machine itself · 32–63 map · 64–95 queue · 96–127 topic · 128–159
- * lease · 160–191 interval · 192–223 entity · 224–255 schedule. The kinds of the tables are in their own files
+ * lease · 160–191 interval · 192–223 intent · 224–255 schedule. The kinds of the tables are in their own files
  * (`key.ts`, `queue.ts` and so on).
  *
  * - `transaction` has several parts, all or none: see `transaction.ts`.
@@ -68,6 +68,9 @@ export const QUERY = { get: 32, scan: 33, maps: 34, usage: 35 } as const
  * - `elsewhere` not done: all messages of this queue belong in one shard, and the sender did not know. From level 3 on.
  * - `moved` not done: another shard has the interval of this key. From level 3 on.
  * - `expiring` like `ok`, and the answer has remaining times. Only a query that asks for these gets it.
+ * - `held` not done yet: the command waits for a key that a transaction holds. The reply has its ticket. No client gets
+ *   this status, because the leader answers once the command has run.
+ * - `busy` not done: another transaction is in the way. Only the commands of `intent.ts` get it.
  */
 export const STATUS = {
   ok: 1,
@@ -86,11 +89,14 @@ export const STATUS = {
   elsewhere: 14,
   moved: 15,
   expiring: 16,
+  held: 17,
+  busy: 18,
 } as const
 
 /** Whether the status is final: the session keeps the reply, and sending the command again changes nothing. */
 export function isSettled(status: number): boolean {
-  return (status >= STATUS.ok && status <= STATUS.conflict) || (status >= STATUS.fenced && status <= STATUS.elsewhere)
+  if (status <= STATUS.conflict) return status >= STATUS.ok
+  return (status >= STATUS.fenced && status <= STATUS.elsewhere) || status === STATUS.busy
 }
 
 /** Whether a command with this status has taken effect, now or before. */

@@ -25,7 +25,7 @@ import { type End, NO_END } from './key.ts'
  *   complete. `sealed` and `newest` are the revisions of the old shard when it sealed the interval, and at present.
  *   `conflict`: the copy has other keys than the old shard.
  * - `seal` `[handover u53, shard u32, interval]` ends the ownership of an interval, which the other shard is to take.
- *   `conflict`: the shard does not own all of it.
+ *   `conflict`: the shard does not own all of it. `waiting`: it has intents, and takes no new ones for a moment.
  * - `reopen` `[handover u53]` undoes `seal`.
  * - `release` `[handover u53]` deletes some of the sealed keys, which the other shard has taken. Number: 1 if there are
  *   more.

@@ -137,7 +137,9 @@ export class Copies {
     }
     const hasStayedPaused = backup === this.#present && this.#ports.isPaused() && this.#copies.has(backup)
     if (backup === this.#present) this.#ports.release()
-    return hasStayedPaused ? DONE : GONE
+    // A backup has only the keys of a range shard, so it would lose the part of a transaction that an intent holds.
+    const { intervals, intents } = this.#ports.machine.view
+    return hasStayedPaused && (intervals.version === 0 || intents.size === 0) ? DONE : GONE
   }
 
   #read(backup: number, part: number): Uint8Array {

@@ -252,7 +252,11 @@ export class Execution {
   }
 
   /** Executes an entry. Returns false if it cannot be executed. */
-  #execute({ machine, proposals, time, shard, watches }: ShardReplica, entry: Entry, batch: Uint8Array): boolean {
+  #execute(
+    { machine, proposals, time, shard, watches, tasks }: ShardReplica,
+    entry: Entry,
+    batch: Uint8Array,
+  ): boolean {
     const waiters = proposals.applied(entry)
     const { clock, meters } = this.#ports
     waiters?.stages?.committed(clock.now())
@@ -262,7 +266,7 @@ export class Execution {
       meters?.replicated(shard, duration, waiters.ids.length)
     }
     try {
-      machine.apply(batch, replyTo(waiters, watches))
+      machine.apply(batch, replyTo(waiters, watches, tasks.intents))
       waiters?.stages?.executed(clock.now())
     } catch (error) {
       if (isTroupeError(error)) throw error

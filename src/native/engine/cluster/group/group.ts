@@ -328,13 +328,14 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       return
     }
     this.execute()
-    const age = this.ageMs
+    const shard = this.shard(request.shard)
+    const age = Math.max(this.ageMs, shard?.heldMs(request.query) ?? 0)
     if (age > request.ageLimit) {
       const message = staleMessage(age, request.ageLimit)
       source.reply(request.id, REPLY.refused, refusal('NO_QUORUM', message))
       return
     }
-    this.shard(request.shard)?.answerLocally(source, request, age)
+    shard?.answerLocally(source, request, age)
   }
 
   /** Deletes the copies for backups that can hold old values, because the node needs the memory. */

@@ -13,6 +13,7 @@ import { type TracedKey, writeStageTimes } from '../../../format/wire/trace.ts'
 import type { ReplySink } from '../../machine/machine.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
+import type { IntentKeeper } from '../leader/intents.ts'
 import { leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { Watches } from '../stream/watches.ts'
@@ -132,13 +133,20 @@ export class Proposals {
 }
 
 /** Passes each command's reply to its client, and the traces of written keys to the watches. */
-export function replyTo(waiters: Waiters | undefined, watches: Pick<Watches, 'trace'>): ReplySink {
+export function replyTo(
+  waiters: Waiters | undefined,
+  watches: Pick<Watches, 'trace'>,
+  intents: Pick<IntentKeeper, 'keep'>,
+): ReplySink {
   if (waiters === undefined) return ignoreReply
   const { sources, ids, stages } = waiters
   return (position, reply) => {
     const written = stages?.keys.get(position)
     if (written !== undefined && reply[0] === STATUS.ok) watches.trace(decodeCommandReply(reply).revision, written)
-    sources[position]?.reply(ids[position] ?? 0, REPLY.answered, reply)
+    const source = sources[position]
+    if (source === undefined) return
+    if (reply[0] === STATUS.held) intents.keep(source, ids[position] ?? 0, reply)
+    else source.reply(ids[position] ?? 0, REPLY.answered, reply)
   }
 }
 

@@ -175,6 +175,23 @@ export class ShardReplica {
 
   /** Answers a read, once the entries that it must see are applied. */
   answer(read: Read): void {
+    if (this.machine.view.intents.size === 0 || !this.#awaitsIntents(read)) this.#answerNow(read)
+  }
+
+  #awaitsIntents(read: Read): boolean {
+    const { source: target, id, operation, bytes } = read
+    if (operation !== OPERATION.query || this.machine.isClosed) return false
+    return this.tasks.intents.delays({ target, id }, bytes, () => this.#answerNow(read))
+  }
+
+  /** For how long a transaction may have committed a change that a local answer to this query lacks. */
+  heldMs(query: Uint8Array): Millis {
+    const { intents } = this.machine.view
+    const ticket = intents.size === 0 ? undefined : intents.awaitedBy(query)[0]
+    return ticket === undefined ? 0 : (this.time.now() - ticket) / 1000
+  }
+
+  #answerNow(read: Read): void {
     try {
       this.#answer(read)
     } catch (error) {

@@ -216,6 +216,7 @@ export class Division {
     if (sealed === undefined && attempt.changed.size <= attempt.fewKeys) {
       this.#propose(sealCommand(this.#handover), (status) => {
         if (status === STATUS.conflict) this.stepDown()
+        else if (status === STATUS.waiting) this.#later(() => this.#catchUp())
         else this.#catchUp()
       })
       return

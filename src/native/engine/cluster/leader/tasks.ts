@@ -1,4 +1,4 @@
-/** The tasks of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules and the outbox. */
+/** The tasks of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules, intents, the outbox. */
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
@@ -11,6 +11,7 @@ import type { Source } from '../stream/source.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
 import { Division } from './division.ts'
+import { IntentKeeper } from './intents.ts'
 import type { LeaderPorts } from './leader-time.ts'
 import { LeaseKeeper } from './leases.ts'
 import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
@@ -35,6 +36,7 @@ export class LeaderTasks {
   readonly #planner: Planner
   readonly #outboxRelay: OutboxRelay
   readonly division: Division
+  readonly intents: IntentKeeper
   /** A timer that runs while a handover of the leadership keeps this replica from proposing. */
   #retry: Timer | undefined
 
@@ -48,6 +50,7 @@ export class LeaderTasks {
     this.#planner = new Planner({ schedules: () => machine.view.schedules, ...ports })
     this.#outboxRelay = new OutboxRelay({ outbox: () => machine.view.outbox, ...ports })
     this.division = new Division(ports)
+    this.intents = new IntentKeeper(ports)
   }
 
   /** Handles a request that only a leader answers. Throws `malformed` if its bytes are not such a request. */
@@ -86,6 +89,7 @@ export class LeaderTasks {
     this.#planner.advance()
     this.#outboxRelay.advance()
     this.division.advance()
+    this.intents.advance()
   }
 
   /** Calls `lead` a little later: during a handover the replica cannot propose, and the handover may fail. */
@@ -107,5 +111,6 @@ export class LeaderTasks {
     this.#planner.stepDown()
     this.#outboxRelay.stepDown()
     this.division.stepDown()
+    this.intents.stepDown()
   }
 }

@@ -344,6 +344,14 @@ export class KeyValue {
     this.#isChecked = false
   }
 
+  /** Returns the revision and the end of a key; 0 for both if it is absent at this time. */
+  peek(map: string, key: string, time: LeaderMicros): { readonly revision: number; readonly end: End } {
+    const named = this.#named(map)
+    const record = findIn(named, keyOf(ENCODER.encode(key), this.#hash), time)
+    if (named.table === undefined || record === NONE) return { revision: 0, end: NO_END }
+    return { revision: named.table.revisionOf(record), end: named.table.endOf(record) }
+  }
+
   reportNextChange(map: string, key: string, since: number): void {
     const table = this.#maps.get(map)?.table
     const record = table?.find(keyOf(ENCODER.encode(key), this.#hash)) ?? NONE

@@ -18,6 +18,7 @@ import {
   writeInterval,
 } from '../../../../base/key/key-interval.ts'
 import { COMMAND, expectEnd, type Outcome, QUERY, readCondition, STATUS } from '../../../format/command/command.ts'
+import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
 import {
   type CopyStep,
   type Handover,
@@ -166,7 +167,8 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
       if (!isKeyed(part)) status = STATUS.unsupported
       else if (status === STATUS.ok && !this.#ownsNextKey(reader)) status = STATUS.moved
     }
-    if (kind === COMMAND.transaction) forEachPart(reader, end, check)
+    if (kind === INTENT_COMMAND.prepare) readPreparation(reader)
+    if (kind === COMMAND.transaction || kind === INTENT_COMMAND.prepare) forEachPart(reader, end, check)
     else if (!KEYLESS.has(kind) && !OF_SESSIONS.has(kind)) check(kind)
     reader.at = start
     return status

@@ -5,12 +5,13 @@ import { Ring } from '../../../../base/collection/ring.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
+import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import type { Lane, OutboxView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
-import { expectVersion, type FrozenTable, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
+import { expectVersion, type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 
 /** Which part of the outbox a blocked lane may fill: a sixteenth, so that the others have room. */
 const LANE_SHARE = 16
@@ -27,7 +28,11 @@ const RECORD = { lane: 1, pending: 2, source: 3, emitted: 4, settled: 5, receive
  * of its own, which never reaches it.
  */
 const FIRST_SHARED: number = 2 ** 40
+/** The latest time that becomes a sequence, so that sequences stay safe integers. */
+const LATEST_SHARED: number = 2 ** 52
 
+/** The lane that ends intents in a range shard. A restored cluster has other range shards, so it drops this lane. */
+const RANGE_LANE = '\0range'
 const NO_LANE: Lane = { shard: 0, name: '' }
 /** The number that stands for all shards for which nothing is pending. */
 const EVERY_OTHER = -1
@@ -194,12 +199,16 @@ export class OutboxTable implements Table, OutboxView {
     outcome.revision = this.#emit(shard, reader.raw(end - reader.at), level)
   }
 
-  /** Emits a command of a table even if there is no room, because the table has already changed its state. */
-  emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL): void {
+  /**
+   * Emits a command of a table even if there is no room, because the table has already changed its state.
+   *
+   * @param time the sequence is above it. So it is new to the target, even after `troupe recover` has lost earlier ones.
+   */
+  emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL, time: LeaderMicros = 0): void {
     const writer = new ByteWriter()
     writer.u8(kind)
     encode(writer)
-    this.#emit(shard, writer.take(0), level)
+    this.#emit(shard, writer.take(0), level, Math.min(time, LATEST_SHARED))
   }
 
   /**
@@ -207,14 +216,14 @@ export class OutboxTable implements Table, OutboxView {
    *
    * @param command `[kind u8, body]`
    */
-  #emit(shard: number, command: Uint8Array, level: Level): number {
+  #emit(shard: number, command: Uint8Array, level: Level, above = 0): number {
     // Log entries below level 3 kept empty lanes because each counted its own sequences. Now all lanes share one count.
     if (level >= CORRECTED_LEVEL && this.#emitted === 0) {
       for (const each of this.#lanes.values()) if (each.pending.length === 0) this.#forget(each)
     }
     const lane = this.#laneOf({ shard, name: laneNameOf(command[0] ?? 0, new ByteReader(command, 1)) })
     const isShared = level >= CORRECTED_LEVEL
-    const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED) + 1 : lane.next++
+    const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
     const writer = new ByteWriter(16 + command.length)
     writer.u53(sequence)
     if (isShared) {
@@ -252,13 +261,14 @@ export class OutboxTable implements Table, OutboxView {
     return { sections: () => encodeSections(lanes, sources, [...shared, ...received]), release(): void {} }
   }
 
-  load(section: ByteReader): void {
+  load(section: ByteReader, renewal?: Renewal): void {
     const version = section.u8()
     if (version !== SHARED_VERSION) expectVersion('outboxes', version, VERSION)
     while (section.remaining > 0) {
       const record = section.u8()
       const lane = { shard: section.u32(), name: section.text(KEY_LIMIT_BYTES) }
-      if (record === RECORD.lane) this.#laneOf(lane).next = section.u53()
+      if (renewal !== undefined && lane.name === RANGE_LANE) skipRecord(record, section)
+      else if (record === RECORD.lane) this.#laneOf(lane).next = section.u53()
       else if (record === RECORD.pending) this.#load(this.#laneOf(lane), section.blob().slice())
       else if (record === RECORD.source) this.#sources.set(keyOf(lane), section.u53())
       else if (record === RECORD.emitted) this.#emitted = section.u53()
@@ -327,6 +337,11 @@ export class OutboxTable implements Table, OutboxView {
   }
 }
 
+function skipRecord(record: number, section: ByteReader): void {
+  if (record === RECORD.pending) section.skipBlob()
+  else section.u53()
+}
+
 function isShared({ sequence }: Pending): boolean {
   return sequence > FIRST_SHARED
 }
@@ -341,6 +356,8 @@ function keyOf({ shard, name }: Lane): string {
  * not wait for a full one. Does not move the reader.
  */
 export function laneNameOf(kind: number, reader: ByteReader): string {
+  if (kind === INTENT_COMMAND.finish || kind === INTENT_COMMAND.sweep)
+    return reader.bytes[reader.at] === 1 ? RANGE_LANE : ''
   const table = tableOf(kind)
   const isOfChild = kind === QUEUE_COMMAND.arrive || kind === QUEUE_COMMAND.childLost
   if ((table !== TABLE.queue && table !== TABLE.topic) || isOfChild) return ''

@@ -18,6 +18,7 @@ import {
   readHead,
   STATUS,
 } from '../../../format/command/command.ts'
+import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { hasLifetime, KEY_COMMAND } from '../../../format/command/key.ts'
 import {
@@ -33,6 +34,7 @@ import { readRestore } from '../../../format/command/restore.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import type { ColdStore, KeepBlock } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
+import type { Claim } from '../intent/claims.ts'
 import { ChangeLog } from '../key-value/changes.ts'
 import { ImageWriter } from '../key-value/image.ts'
 import { KeyValue } from '../key-value/key-value.ts'
@@ -66,11 +68,15 @@ export interface ShardLimits extends MachineLimits {
 
 /** How many expired keys an entry removes: a few, and for each of its commands two more, so that no writer outruns it. */
 const [EXPIRED_OF_ENTRY, EXPIRED_OF_COMMAND] = [256, 2]
+/** The commands that end intents, which a range shard takes whichever keys it owns. */
+const ENDING_INTENTS: ReadonlySet<number> = new Set([COMMAND.carry, INTENT_COMMAND.abort, INTENT_COMMAND.drain])
+const ANONYMOUS_HEAD: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
 const NO_SECRET: KeyHash = new KeyHash({ low: 0, high: 0 })
 export const SHARD_LIMITS: ShardLimits = { ...MACHINE_LIMITS, level: LEVEL }
 
 export class Shard implements Machine {
   readonly changes: ChangeLog
+  resumed: ReplySink = () => {}
   readonly #limits: ShardLimits
   readonly #hash: KeyHash
   readonly #pieces: PinnedPieces
@@ -168,6 +174,7 @@ export class Shard implements Machine {
       this.#execute(batch)
       reply(batch.position, this.#encodeReply())
     }
+    if (this.#tables.intents.size > 0) this.#resumeAll()
     this.changes.end()
     // Replace the old reader, because it would keep the received frame in memory.
     this.#task.reader = this.#nothing
@@ -219,6 +226,7 @@ export class Shard implements Machine {
   }
 
   willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
+    if (this.#tables.intents.size > 0) return false
     // The keys of an interval may move to another shard at any time.
     return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), level)
   }
@@ -375,16 +383,47 @@ export class Shard implements Machine {
       const session = isAnonymous ? undefined : this.#sessions.admit(head, this.#task)
       if (!isAnonymous && session === undefined) return
       if (this.#limits.hasInterval === true && !this.#admits(head.kind, batch)) return
-      this.#run(head.kind, batch.reader, batch.end)
+      if (this.#tables.intents.size === 0 || !this.#defers(head, batch)) this.#run(head.kind, batch.reader, batch.end)
       if (isSettled(this.#outcome.status)) session?.settle(head.sequence, this.#outcome)
     } catch (error) {
       this.#failWith(error)
     }
   }
 
+  #defers(head: CommandHead, { reader, end }: Pick<BatchReader, 'reader' | 'end'>): boolean {
+    return this.#tables.intents.defers(head, this.#taskOf(head.kind, reader, end))
+  }
+
+  /** Runs the commands that have waited for keys, and whose turn has come. */
+  #resumeAll(): void {
+    const { intents } = this.#tables
+    for (let claim = intents.takeReady(); claim !== undefined; claim = intents.takeReady()) {
+      this.#outcome.extra = undefined
+      try {
+        this.#resume(claim)
+      } catch (error) {
+        this.#failWith(error)
+      }
+      this.resumed(claim.ticket, this.#encodeReply())
+    }
+  }
+
+  #resume(claim: Claim): void {
+    const { head, body } = claim
+    const command = { reader: new ByteReader(body), end: body.length }
+    if (!this.#tables.intents.resume(claim, this.#taskOf(head.kind, command.reader, command.end))) return
+    // The session has admitted the command before. It may have forgotten it since, after an `ack: 'leader'`.
+    const session = head.session === 0 ? undefined : this.#sessions.admit(head, this.#task)
+    if (this.#limits.hasInterval === true && !this.#admits(head.kind, command)) return
+    this.changes.begin(body)
+    this.#run(head.kind, command.reader, command.end)
+    if (isSettled(this.#outcome.status)) session?.settle(head.sequence, this.#outcome)
+  }
+
   /** Refuses a command for keys that another shard owns. The session has already told whether it ran here before. */
-  #admits(kind: number, { reader, end }: BatchReader): boolean {
+  #admits(kind: number, { reader, end }: Pick<BatchReader, 'reader' | 'end'>): boolean {
     if (tableOf(kind) === TABLE.interval) return true
+    if (ENDING_INTENTS.has(kind) && this.#task.level >= LOSSLESS_LEVEL) return true
     this.#fail(this.#tables.intervals.admission(kind, reader, end))
     return this.#outcome.status === STATUS.ok
   }
@@ -400,6 +439,7 @@ export class Shard implements Machine {
       this.#keyValue.operate(this.#taskOf(kind, reader, end))
     else if (kind === KEY_COMMAND.evict && this.#task.level >= LOSSLESS_LEVEL)
       this.#keyValue.dropKeys(this.#taskOf(kind, reader, end))
+    else if (kind === INTERVAL_COMMAND.seal && this.#tables.intents.drains(this.#time)) this.#fail(STATUS.waiting)
     else if (kind === INTERVAL_COMMAND.take) this.#take(reader, end)
     else if (kind === INTERVAL_COMMAND.sessions)
       this.#tables.intervals.adopt(this.#taskOf(kind, reader, end), this.#sessions.dated)
@@ -454,7 +494,8 @@ export class Shard implements Machine {
   readonly #runForeign = (kind: number, reader: ByteReader, end: number): void => {
     try {
       if (tableOf(kind) === TABLE.machine) this.#fail(STATUS.unsupported)
-      else this.#run(kind, reader, end)
+      else if (this.#tables.intents.size === 0 || !this.#defers({ ...ANONYMOUS_HEAD, kind }, { reader, end }))
+        this.#run(kind, reader, end)
     } catch (error) {
       this.#failWith(error)
     }
@@ -476,6 +517,7 @@ export class Shard implements Machine {
     const session = reader.u53()
     const sequence = reader.u53()
     expectEnd(reader, end)
+    this.#tables.intents.cancel(session, sequence)
     const resolution = this.#sessions.resolve(session, sequence, this.#task)
     this.#outcome.status = STATUS.ok
     this.#outcome.revision = RESOLUTIONS.indexOf(resolution)

@@ -3,13 +3,15 @@
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { STATUS } from '../../../format/command/command.ts'
+import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { IntentTable } from '../intent/intent.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { LeaseTable } from '../lease/lease.ts'
 import { QueueTable } from '../queue/queue.ts'
@@ -47,10 +49,13 @@ const LEVEL_3_KINDS: ReadonlySet<number> = new Set([
   SCHEDULE_COMMAND.schedulePut,
   ...Object.values(INTERVAL_COMMAND),
 ])
+/** The kinds of commands that came with level 4. */
+const LEVEL_4_KINDS: ReadonlySet<number> = new Set(Object.values(INTENT_COMMAND))
 /** The level that introduced each kind of command, indexed by kind. */
-const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_, kind) =>
-  LEVEL_3_KINDS.has(kind) ? CORRECTED_LEVEL : LEVEL_2_KINDS.has(kind) ? 2 : FIRST_LEVEL,
-)
+const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_, kind) => {
+  if (LEVEL_4_KINDS.has(kind)) return LOSSLESS_LEVEL
+  return LEVEL_3_KINDS.has(kind) ? CORRECTED_LEVEL : LEVEL_2_KINDS.has(kind) ? 2 : FIRST_LEVEL
+})
 
 export class Tables implements LeaderView {
   /** The level of the log entry that is being executed. */
@@ -61,6 +66,7 @@ export class Tables implements LeaderView {
   readonly leases: LeaseTable
   readonly schedules: ScheduleTable
   readonly intervals: IntervalTable
+  readonly intents: IntentTable
   /**
    * The tables, in the order in which `advance` runs them: leases end before the entries that depend on them, and
    * schedules send before queues.
@@ -78,7 +84,9 @@ export class Tables implements LeaderView {
       revise: (time) => keyValue.revise(time),
       announce: (change) => keyValue.announce(change),
       emit: (shard, part) => this.outbox.emit(shard, part, this.level),
-      deleteKey: (map, key, since, time) => keyValue.deleteKey(map, key, since, time),
+      deleteKey: (map, key, since, time) => {
+        if (!this.intents.defersDeletion(map, key, since, time)) keyValue.deleteKey(map, key, since, time)
+      },
       reportNextChange: (map, key, since) => keyValue.reportNextChange(map, key, since),
       enqueue: (message, time, level) => this.queues.enqueue(message, time, level),
       isLive: (queue, deduplicationId) => this.queues.isLive(queue, deduplicationId),
@@ -92,7 +100,8 @@ export class Tables implements LeaderView {
     this.leases = new LeaseTable(services, limits)
     this.schedules = new ScheduleTable(services, limits)
     this.intervals = new IntervalTable(keyValue)
-    this.all = [this.outbox, this.leases, this.schedules, this.queues, this.topics, this.intervals]
+    this.intents = new IntentTable({ keyValue, leases: this.leases, outbox: this.outbox }, limits)
+    this.all = [this.outbox, this.leases, this.schedules, this.queues, this.topics, this.intervals, this.intents]
     keyValue.keyChanged = (map, key) => {
       if (this.level >= CORRECTED_LEVEL) this.leases.keyChanged(map, key)
     }

@@ -183,7 +183,22 @@ export interface OutboxView {
   takeFilled(): readonly Lane[]
 }
 
+/** The intents of transactions over several shards, and the commands that wait for their keys. */
+export interface IntentView {
+  /** How many intents and waiting commands there are. */
+  readonly size: number
+  /** Whether the intent or the waiting command with this ticket is still there. */
+  has(ticket: number): boolean
+  /** When the oldest intent has held its keys for too long; Infinity if there is none. */
+  readonly overdueAt: LeaderMicros
+  /** Returns the highest ticket of the intents that have held their keys for too long, by the home of each. */
+  overdue(now: LeaderMicros): ReadonlyMap<number, number>
+  /** Returns the tickets of the intents that will change the answer to a query, the oldest first. */
+  awaitedBy(query: Uint8Array): readonly number[]
+}
+
 export interface LeaderView {
+  readonly intents: IntentView
   readonly queues: QueueView
   readonly leases: LeaseView
   readonly topics: TopicView

@@ -61,6 +61,10 @@ export interface MachineLimits {
   readonly attachedKeys: number
   /** Locks of other shards whose newest fencing token is remembered. A further lock replaces the least recently used. */
   readonly fences: number
+  /** Transactions over several shards that hold keys, together with the writes that wait for such keys. */
+  readonly intents: number
+  /** Bytes of the transactions that hold keys, and of the writes that wait for them. */
+  readonly intentBytes: number
 }
 
 export const MACHINE_LIMITS: MachineLimits = {
@@ -90,6 +94,8 @@ export const MACHINE_LIMITS: MachineLimits = {
   waiters: 10_000,
   attachedKeys: 262_144,
   fences: 65_536,
+  intents: 65_536,
+  intentBytes: 32 * MIB,
 }
 
 /** The limit of queues, topics and groups for entries of levels 1 and 2. */

@@ -130,7 +130,7 @@ export interface Enqueued {
   readonly replaces?: string
 }
 
-export const TABLE = { machine: 0, map: 1, queue: 2, topic: 3, lease: 4, interval: 5, schedule: 7 } as const
+export const TABLE = { machine: 0, map: 1, queue: 2, topic: 3, lease: 4, interval: 5, intent: 6, schedule: 7 } as const
 
 export function tableOf(kind: number): number {
   return kind >>> 5

@@ -1,0 +1,46 @@
+/** Finds the shards of the keys of a transaction, and encodes its effects on keys. */
+
+import { storedKey } from '../../../base/key/hash-range.ts'
+import { isHashRanged } from '../../../base/key/ranged-name.ts'
+import type { Effect, Expectation, Place, Written } from '../../../contract/contract.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { answeringVerb, TRANSACTION } from '../route/body.ts'
+import type { Verb } from '../route/operation.ts'
+import { type ChangeEffect, changePart, expectPart } from '../route/parts.ts'
+import type { Router } from '../route/router.ts'
+
+export type KeyEffect = ChangeEffect | Expectation
+
+export const WRITE: Verb<Written> = answeringVerb(TRANSACTION, ({ revision, receipt }) => ({
+  revision: BigInt(revision),
+  receipt,
+}))
+
+export function isKeyEffect(effect: Effect | Expectation): effect is KeyEffect {
+  return effect.type === 'set' || effect.type === 'delete' || effect.type === 'expect'
+}
+
+/** Returns an effect or a place with the key that its map stores. */
+export function stored<Keyed extends Place>(keyed: Keyed): Keyed {
+  return isHashRanged(keyed.map) ? { ...keyed, key: storedKey(keyed.key) } : keyed
+}
+
+export function keyPart(effect: KeyEffect): Part {
+  return effect.type === 'expect' ? expectPart(effect) : changePart(effect)
+}
+
+/** Encodes something for each stored key, and groups these parts by the shards that have the keys now. */
+export function partsByShard<Keyed extends Place>(
+  router: Router,
+  keys: readonly Keyed[],
+  partOf: (keyed: Keyed) => Part,
+): Map<number, Part[]> {
+  const shards = new Map<number, Part[]>()
+  for (const keyed of keys) {
+    const shard = router.shardOf(keyed.map, keyed.key)
+    const parts = shards.get(shard) ?? []
+    parts.push(partOf(keyed))
+    shards.set(shard, parts)
+  }
+  return shards
+}

@@ -1,0 +1,91 @@
+/** Reads keys of several shards as they were at one moment. */
+
+import type { Absent, CallOptions, Expectation, Place, StoredValue, Written } from '../../../contract/contract.ts'
+import { COMMAND, decodeCommandReply, encodeDelete } from '../../format/command/command.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { GET } from '../map/record.ts'
+import { refusal } from '../route/failure.ts'
+import { Operation, type Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+import { Deadline, inAttempts } from './attempt.ts'
+import { partsByShard } from './keys.ts'
+
+interface Found {
+  readonly entry: StoredValue | Absent
+  /** The revision of the key. For an absent key it is that of the shard, because the key may have come and gone. */
+  readonly version: number
+}
+
+const FIND: Verb<Found> = {
+  operation: GET.operation,
+  isWrite: false,
+  encode: (writer, operation) => GET.encode(writer, operation as Operation<never>),
+  decode: (bytes, operation) => ({
+    entry: GET.decode(bytes, operation as Operation<never>),
+    version: decodeCommandReply(bytes).revision,
+  }),
+}
+
+/** All methods take the keys as they are stored, and need their shards to be known. */
+export class Snapshots {
+  readonly #router: Router
+
+  constructor(router: Router) {
+    this.#router = router
+  }
+
+  async read(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {
+    return (await this.#atOneMoment(keys, options)).map(({ entry }) => entry)
+  }
+
+  /**
+   * Commits a transaction that only has conditions. The caller knew the revisions of present keys before this call, so
+   * one round of reads proves that they all held when it began. Resolves with the highest revision that it has seen.
+   */
+  async validate(expected: readonly Expectation[], options: CallOptions): Promise<Written> {
+    const arePresent = expected.every(({ ifRevision }) => ifRevision !== 0n)
+    const found = await (arePresent ? this.#find(expected, options) : this.#atOneMoment(expected, options))
+    for (const [at, { entry }] of found.entries()) {
+      const revision = entry.value === undefined ? 0n : entry.revision
+      if (revision !== expected[at]?.ifRevision) throw refusal('conflict', Number(revision))
+    }
+    const newest = found.reduce((one, other) => (other.version > one.version ? other : one))
+    return { revision: BigInt(newest.version), receipt: newest.entry.receipt }
+  }
+
+  /** Two rounds of reads with equal results prove the moment between them, and write nothing to any log. */
+  async #atOneMoment(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
+    const deadline = new Deadline(this.#router, options)
+    const first = await this.#find(keys, deadline.options())
+    if (keys.length <= 1) return first
+    const second = await this.#find(keys, deadline.options())
+    return first.every((found, at) => isSame(found, second[at])) ? second : this.#whileHeld(keys, deadline)
+  }
+
+  /** Holds the keys during the reads, and waits in line for them, so that no number of writers can starve it. */
+  #whileHeld(keys: readonly Place[], deadline: Deadline): Promise<readonly Found[]> {
+    const router = this.#router
+    // The home only ends the intents of a client that has died. The lowest shard is a hash shard, if any of them is.
+    const lowest = Math.min(...keys.map(({ map, key }) => router.shardOf(map, key)))
+    const home = lowest % router.shards.length
+    return inAttempts(router, { home, settles: false, deadline, waits: true }, async (attempt) => {
+      const tickets = await attempt.prepare(partsByShard(router, keys, holdPart))
+      const found = await this.#find(keys, deadline.options())
+      await attempt.release(tickets)
+      return found
+    })
+  }
+
+  #find(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
+    return Promise.all(keys.map(({ map, key }) => this.#router.submit(new Operation(FIND, { map, key }), options)))
+  }
+}
+
+function isSame(one: Found, other: Found | undefined): boolean {
+  return one.version === other?.version && (one.entry.value === undefined) === (other.entry.value === undefined)
+}
+
+/** An `expect` without a condition only keeps others from writing the key. */
+function holdPart({ map, key }: Place): Part {
+  return { kind: COMMAND.expect, encode: (writer) => encodeDelete(writer, { map, key }) }
+}

@@ -1,0 +1,369 @@
+/** The part of a shard in transactions over several shards, as participant and as home: see `INTENT_COMMAND`. */
+
+import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../../base/error.ts'
+import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import {
+  COMMAND,
+  type CommandHead,
+  encodeDelete,
+  expectEnd,
+  isCommitted,
+  type Outcome,
+  QUERY,
+  readCondition,
+  STATUS,
+} from '../../../format/command/command.ts'
+import {
+  DRAIN_MS,
+  INTENT_COMMAND,
+  INTENT_MS,
+  PREPARATION_BYTES,
+  readPreparation,
+  readTicket,
+  type Ticket,
+  verdictPart,
+} from '../../../format/command/intent.ts'
+import { KEY_COMMAND, NO_END } from '../../../format/command/key.ts'
+import { LEASE_COMMAND } from '../../../format/command/lease.ts'
+import type { Level } from '../../../format/command/level.ts'
+import { forEachPart, type Part } from '../../../format/command/transaction.ts'
+import type { KeyValue } from '../key-value/key-value.ts'
+import type { IntentView } from '../table/leader-view.ts'
+import type { MachineLimits } from '../table/limits.ts'
+import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
+import { Claim, type Claims } from './claims.ts'
+import { type Locks, lockOf, locksOf, writesIn } from './locks.ts'
+import { IntentState } from './snapshot.ts'
+
+const INTENT_MICROS: LeaderMicros = INTENT_MS * 1000
+const NO_TICKETS: readonly number[] = []
+const PREPARE: CommandHead = { kind: INTENT_COMMAND.prepare, session: 0, sequence: 0, acknowledged: 0 }
+const DELETE: CommandHead = { ...PREPARE, kind: COMMAND.delete }
+/** The parts of a `prepare` that name keys. None of them can fail when it is applied later. */
+const PREPARED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMMAND.expect, KEY_COMMAND.put])
+/** The size of `[count u16, length u32]`, after which the first part of a transaction begins. */
+const FIRST_PART_AT = 6
+
+export interface IntentPorts {
+  readonly outbox: { emit(shard: number, part: Part, level: Level, time: LeaderMicros): void }
+  readonly keyValue: KeyValue
+  /** Checks the fences of transactions. */
+  readonly leases: Table
+}
+
+export class IntentTable implements Table, IntentView {
+  readonly type: number = TABLE.intent
+  readonly dueAt: LeaderMicros = Number.POSITIVE_INFINITY
+  readonly #ports: IntentPorts
+  readonly #limits: MachineLimits
+  readonly #state: IntentState = new IntentState()
+  readonly #claims: Claims = this.#state.claims
+
+  constructor(ports: IntentPorts, limits: MachineLimits) {
+    this.#ports = ports
+    this.#limits = limits
+  }
+
+  get size(): number {
+    return this.#claims.all.size
+  }
+
+  has(ticket: number): boolean {
+    return this.#claims.all.has(ticket)
+  }
+
+  get overdueAt(): LeaderMicros {
+    const [oldest = Number.POSITIVE_INFINITY] = this.#claims.all.keys()
+    return oldest + INTENT_MICROS
+  }
+
+  overdue(now: LeaderMicros): ReadonlyMap<number, number> {
+    const tickets = new Map<number, number>()
+    for (const { ticket, state, preparation } of this.#claims.all.values()) {
+      if (ticket + INTENT_MICROS > now) break
+      if (state === 'holding' && preparation !== undefined) tickets.set(preparation.home, ticket)
+    }
+    return tickets
+  }
+
+  awaitedBy(query: Uint8Array): readonly number[] {
+    try {
+      return this.#awaitedBy(new ByteReader(query))
+    } catch (error) {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+      return NO_TICKETS
+    }
+  }
+
+  #awaitedBy(query: ByteReader): readonly number[] {
+    const kind = query.u8()
+    if (tableOf(kind) !== TABLE.map || kind === QUERY.usage) return NO_TICKETS
+    if (kind === QUERY.get) {
+      const holder = this.#claims.holderOf(lockOf(query.text(), query.text()))
+      return holder === undefined ? NO_TICKETS : [holder.ticket]
+    }
+    const selection = kind === QUERY.scan ? { map: query.text(), from: query.text(), until: query.text() } : undefined
+    return [...this.#claims.all.values()]
+      .filter(({ state, locks }) => state === 'holding' && writesIn(locks, selection))
+      .map(({ ticket }) => ticket)
+  }
+
+  /**
+   * Lets a command wait if its keys are held, or if earlier commands wait for them. Returns false if the command can run
+   * now. Otherwise the task has its outcome.
+   */
+  defers(head: CommandHead, task: Task): boolean {
+    const { kind, reader, end, outcome } = task
+    const copy = this.#claims.withSequence(head.session, head.sequence)
+    if (copy !== undefined) return answer(outcome, STATUS.held, copy.ticket)
+    if (tableOf(kind) !== TABLE.map && kind !== COMMAND.transaction) return false
+    const decided = decidedId(task)
+    // A transaction that has waited in line for the keys of its home holds them already.
+    if (decided !== undefined && this.#drop(this.#claims.withId(decided))) return false
+    const locks = locksOf(kind, reader, end)
+    if (!this.#claims.blocks(locks)) return false
+    // A transaction that holds keys of other shards must not wait out of turn.
+    if (decided !== undefined) return answer(outcome, STATUS.busy)
+    if (this.#isFull) return answer(outcome, STATUS.full)
+    return answer(outcome, STATUS.held, this.#add(head, task, locks).ticket)
+  }
+
+  /** Lets the deletion of a key whose lease has ended wait, if the key is held. Returns whether it waits. */
+  defersDeletion(map: string, key: string, since: number, time: LeaderMicros): boolean {
+    if (this.size === 0 || !this.#claims.blocks(new Map([[lockOf(map, key), true]]))) return false
+    const { revision } = this.#ports.keyValue.peek(map, key, time)
+    if (revision === 0 || revision > since) return false
+    const body = new ByteWriter()
+    encodeDelete(body, { map, key, ifRevision: revision })
+    this.#claims.add(new Claim(this.#nextTicket(time), DELETE, body.copy()))
+    return true
+  }
+
+  /** Makes sure that a command does not run, if it still waits. */
+  cancel(session: number, sequence: number): void {
+    const claim = this.#claims.withSequence(session, sequence)
+    if (claim !== undefined) claim.state = 'cancelled'
+  }
+
+  /** Returns the next claim whose turn has come. Pass it to `resume`. */
+  takeReady(): Claim | undefined {
+    return this.#claims.takeReady()
+  }
+
+  /** Ends the waiting of a claim. Returns true if the shard must run its command. Otherwise the task has its outcome. */
+  resume(claim: Claim, task: Task): boolean {
+    const isWanted = claim.state === 'waiting'
+    if (claim.preparation === undefined) answer(task.outcome, STATUS.cancelled)
+    // The clients of several waiting transactions may have died. Together they must not hold a key longer than one.
+    else if (!isWanted || task.time >= claim.ticket + INTENT_MICROS) answer(task.outcome, STATUS.busy)
+    else if (this.#passes(task, PREPARATION_BYTES)) this.#hold(claim, task)
+    if (claim.state !== 'holding') this.#claims.remove(claim)
+    return isWanted && claim.preparation === undefined
+  }
+
+  /** Refuses new intents for a moment, unless the shard has none. Returns whether it has any. */
+  drains(time: LeaderMicros): boolean {
+    this.#state.drainsUntil = this.size > 0 ? time + DRAIN_MS * 1000 : 0
+    return this.size > 0
+  }
+
+  run(task: Task): void {
+    const { kind, outcome } = task
+    answer(outcome, STATUS.ok)
+    if (kind === INTENT_COMMAND.prepare) this.#prepare(task)
+    else if (kind === INTENT_COMMAND.finish) this.#finish(task)
+    else if (kind === INTENT_COMMAND.abort) this.#abort(task)
+    else if (kind === INTENT_COMMAND.giveUp) this.#giveUp(task)
+    else if (kind === INTENT_COMMAND.sweep) this.#sweep(task)
+    else if (kind === INTENT_COMMAND.drain) this.#drain(task)
+    else answer(outcome, STATUS.unsupported)
+  }
+
+  check(task: Task): void {
+    const { refused } = this.#state
+    const isRefused = ({ shard, number }: Ticket): boolean => number <= (refused.get(shard) ?? 0)
+    if (task.kind !== INTENT_COMMAND.decide) answer(task.outcome, STATUS.unsupported)
+    else answer(task.outcome, readDecision(task).tickets.some(isRefused) ? STATUS.busy : STATUS.ok)
+  }
+
+  /** Ignores the limits of the outbox, because those of the participants bound the unfinished transactions. */
+  apply(task: Task): void {
+    const { id, tickets } = readDecision(task)
+    for (const ticket of tickets)
+      this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.finish, ticket, id), task.level, task.time)
+    answer(task.outcome, STATUS.ok, this.#ports.keyValue.revision)
+  }
+
+  query(): boolean {
+    return false
+  }
+
+  advance(): void {}
+
+  freeze(): FrozenTable {
+    return this.#state.freeze()
+  }
+
+  load(section: ByteReader, renewal?: Renewal): void {
+    this.#state.load(section, renewal)
+  }
+
+  #prepare(task: Task): void {
+    const { kind, reader, end, time, outcome } = task
+    const locks = locksOf(kind, reader, end)
+    const { id, waits } = readPreparation(new ByteReader(reader.bytes, reader.at, end))
+    const copy = this.#claims.withId(id)
+    if (copy !== undefined) answer(outcome, copy.state === 'holding' ? STATUS.ok : STATUS.held, copy.ticket)
+    else if (time < this.#state.drainsUntil) answer(outcome, STATUS.moved)
+    else if (this.#isFull) answer(outcome, STATUS.full)
+    else if (!this.#claims.blocks(locks)) {
+      if (this.#passes(task, reader.at + PREPARATION_BYTES)) this.#hold(this.#add(PREPARE, task, locks), task)
+    } else if (waits) answer(outcome, STATUS.held, this.#add(PREPARE, task, locks).ticket)
+    else answer(outcome, STATUS.busy)
+  }
+
+  /** Checks the parts of a `prepare`, which begin at `start`. */
+  #passes({ reader: { bytes }, end, time, level, outcome }: Task, start: number): boolean {
+    const reader = new ByteReader(bytes, start, end)
+    answer(outcome, STATUS.ok)
+    try {
+      forEachPart(reader, end, (kind, partEnd) => {
+        if (!isCommitted(outcome.status)) return
+        const part = { kind, reader, end: partEnd, time, outcome, level, source: 0 }
+        if (PREPARED.has(kind)) this.#ports.keyValue.check(part)
+        else if (kind === LEASE_COMMAND.fence) this.#ports.leases.check(part)
+        else answer(outcome, STATUS.unsupported)
+      })
+    } catch (error) {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+      answer(outcome, STATUS.malformed)
+    }
+    return isCommitted(outcome.status)
+  }
+
+  /** Stores an intent. The token of its fence counts from now on, even if the transaction fails. */
+  #hold(claim: Claim, task: Task): void {
+    forEachStored(claim, task, (part) => {
+      if (part.kind === LEASE_COMMAND.fence) this.#ports.leases.apply(part)
+      else if (part.kind === KEY_COMMAND.put) this.#keepLifetime(claim, part)
+    })
+    this.#claims.hold(claim)
+    answer(task.outcome, STATUS.ok, claim.ticket)
+  }
+
+  /** Gives a `put` with `keepTtl` the remaining time of its key, which may expire before the intent is applied. */
+  #keepLifetime(claim: Claim, { reader, end, time }: Task): void {
+    readCondition(reader)
+    const present = this.#ports.keyValue.peek(reader.text(KEY_LIMIT_BYTES), reader.text(KEY_LIMIT_BYTES), time)
+    reader.skipBlob()
+    if (reader.u53() % 2 === 0 || present.end === NO_END) return
+    const lifetime = new ByteWriter(8)
+    lifetime.u53(2 * (present.end - time) + 1)
+    // A frozen copy of the table may share the body of a claim that has waited.
+    if (claim.body.buffer === reader.bytes.buffer) claim.body = new Uint8Array(claim.body)
+    claim.body.set(lifetime.bytes, reader.bytes.byteOffset + end - lifetime.length)
+  }
+
+  #finish(task: Task): void {
+    const claim = this.#claims.withId(readVerdict(task))
+    if (claim?.state !== 'holding') return
+    forEachStored(claim, task, (part) => {
+      if (PREPARED.has(part.kind)) this.#ports.keyValue.apply(part)
+    })
+    this.#claims.remove(claim)
+  }
+
+  #abort({ reader, end, outcome }: Task): void {
+    const claim = this.#claims.withId(reader.u53())
+    expectEnd(reader, end)
+    if (claim?.state === 'waiting') claim.state = 'cancelled'
+    if (this.#drop(claim)) answer(outcome, STATUS.ok, claim?.ticket)
+    else answer(outcome, STATUS.absent)
+  }
+
+  #giveUp({ reader, end, level, time }: Task): void {
+    const ticket = readTicket(reader)
+    expectEnd(reader, end)
+    const { refused } = this.#state
+    refused.set(ticket.shard, Math.max(ticket.number, refused.get(ticket.shard) ?? 0))
+    this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.sweep, ticket, ticket.number), level, time)
+  }
+
+  #sweep(task: Task): void {
+    const through = readVerdict(task)
+    for (const claim of this.#claims.all.values()) {
+      if (claim.ticket > through) return
+      if (claim.preparation?.home === task.source) this.#drop(claim)
+    }
+  }
+
+  #drain({ reader, end, time, outcome }: Task): void {
+    const length = Math.min(reader.u32(), DRAIN_MS)
+    expectEnd(reader, end)
+    this.#state.drainsUntil = time + length * 1000
+    outcome.revision = this.size
+  }
+
+  /** Removes an intent without applying it. Returns false if the claim is none. */
+  #drop(claim: Claim | undefined): boolean {
+    if (claim?.state !== 'holding') return false
+    this.#claims.remove(claim)
+    return true
+  }
+
+  get #isFull(): boolean {
+    return this.size >= this.#limits.intents || this.#claims.bytes >= this.#limits.intentBytes
+  }
+
+  #add(head: CommandHead, { reader, end, time }: Task, locks: Locks): Claim {
+    const claim = new Claim(this.#nextTicket(time), head, new Uint8Array(reader.bytes.subarray(reader.at, end)), locks)
+    this.#claims.add(claim)
+    return claim
+  }
+
+  /** A ticket is also the time at which its command has arrived. */
+  #nextTicket(time: LeaderMicros): number {
+    this.#state.lastTicket = Math.max(this.#state.lastTicket + 1, time)
+    return this.#state.lastTicket
+  }
+}
+
+function answer(outcome: Outcome, status: number, revision = 0): true {
+  outcome.status = status
+  outcome.revision = revision
+  return true
+}
+
+/** Visits the parts of an intent. Each has a view of its own, because the log of changes copies all that a reader has. */
+function forEachStored({ body }: Claim, { time, outcome, level }: Task, visit: (part: Task) => void): void {
+  const parts = new ByteReader(body, PREPARATION_BYTES)
+  forEachPart(parts, body.length, (kind, end) => {
+    const reader = new ByteReader(body.subarray(parts.at, end))
+    visit({ kind, reader, end: end - parts.at, time, outcome, level, source: 0 })
+  })
+}
+
+/** Returns the id in the `decide` with which a transaction begins; undefined for any other command. */
+function decidedId({ kind, reader: { bytes, at }, end }: Task): number | undefined {
+  const first = at + FIRST_PART_AT
+  const isDecision = kind === COMMAND.transaction && first < end && bytes[first] === INTENT_COMMAND.decide
+  return isDecision ? new ByteReader(bytes, first + 1, end).u53() : undefined
+}
+
+function readDecision({ reader, end }: Task): { readonly id: number; readonly tickets: readonly Ticket[] } {
+  const id = reader.u53()
+  const tickets: Ticket[] = []
+  while (reader.at < end) tickets.push(readTicket(reader))
+  expectEnd(reader, end)
+  return { id, tickets }
+}
+
+/** Reads the number of a `finish` or a `sweep`. */
+function readVerdict({ reader, end }: Task): number {
+  reader.u8()
+  const number = reader.u53()
+  expectEnd(reader, end)
+  return number
+}
