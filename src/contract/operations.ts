@@ -108,6 +108,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       clear: { args: ['name', 'options'], isOptional: true },
       scan: { args: ['name', 'plain', 'options'], needs: ['maps.linearizable'], isSync: true },
       list: { ...LIST, isOptional: true },
+      changedKeys: { args: ['name', 'plain', 'options'], isOptional: true },
     },
   },
   watches: {
@@ -281,9 +282,10 @@ export const FACET_NAMES = Object.keys(FACETS) as readonly FacetName[]
 
 /** A row of the table with the name of its method, for code that treats all operations alike. */
 export interface Operation extends Row<readonly unknown[], readonly (keyof Arguments)[], keyof Results> {
+  readonly facet: FacetName
   readonly method: string
 }
 
 export function operationsOf(facet: FacetName): readonly Operation[] {
-  return Object.entries(FACETS[facet].methods).map(([method, row]) => ({ ...row, method }))
+  return Object.entries(FACETS[facet].methods).map(([method, row]) => ({ ...row, facet, method }))
 }

@@ -8,6 +8,7 @@ import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
+import type { Caches } from '../data/cache/caches.ts'
 import type { HotReload } from '../data/hot-reload.ts'
 import type { Trimmer } from '../data/map/trimmer.ts'
 import type { WorkerProblems } from './worker-problems.ts'
@@ -39,6 +40,8 @@ export interface MessageParts extends TimePorts {
   readonly mismatches: Map<string, SchemaMismatch>
   readonly problems: WorkerProblems
   readonly trimmer: Pick<Trimmer, 'written'>
+  /** The caches of maps, which must learn what handlers write. */
+  readonly caches?: Caches | undefined
   readonly handlers?: HandlerMeters | undefined
   /** Makes spans. Undefined if this program cannot make any. */
   readonly tracer?: Tracer | undefined

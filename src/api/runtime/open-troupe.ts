@@ -16,6 +16,8 @@ import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts
 import { GlobalNames } from '../actor/remote/names.ts'
 import { ActorPeers } from '../actor/remote/peers.ts'
 import { ActorSurvey } from '../actor/remote/survey.ts'
+import { Caches } from '../data/cache/caches.ts'
+import { followedDriver } from '../data/cache/followed-driver.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, type FencedCall, NO_OPTIONS } from '../data/call.ts'
 import { type HandlerName, HotReload } from '../data/hot-reload.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
@@ -39,6 +41,7 @@ import {
   readSequencer,
   useHeld,
 } from '../data/lock/lock.ts'
+import type { CachedParts } from '../data/map/cached-handle.ts'
 import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
 import { Computations } from '../data/map/remember.ts'
 import { Trimmer } from '../data/map/trimmer.ts'
@@ -97,7 +100,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly actors: Troupe['actors']
   readonly schedules: Troupe['schedules']
   readonly #groups: CallGroups
-  readonly #parts: TransactionParts & EntityParts
+  readonly #parts: TransactionParts & CachedParts & EntityParts
   readonly #ending: Ending
   readonly #actors: Program
   readonly #programs: ActorPeers
@@ -109,7 +112,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   #entities: Entities | undefined
 
   constructor(parts: TroupeParts) {
-    const { driver, untraced, tracer } = driverLayers(parts)
+    const { driver: traced, untraced, tracer } = driverLayers(parts)
     const counting = parts.metrics?.counting
     this.#ending = new Ending({ ...parts, closing: () => tracer?.flush() }, () => ({
       driver: untraced,
@@ -117,12 +120,14 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       programs: this.#programs,
     }))
     const { clock, scheduler, random } = parts
-    const ports = { clock, scheduler, random, driver, closed: this.#ending.closed }
+    const basics = { clock, scheduler, random, codec: new ValueCodec(), closed: this.#ending.closed }
+    const caches = new Caches({ ...basics, driver: untraced, meters: counting?.meters, namespace: parts.namespace })
+    const driver = followedDriver(traced, caches)
+    const ports = { ...basics, driver, caches }
     this.#parts = {
       handlers: counting && new HandlerMeters(counting.meters),
       tracer,
       ...ports,
-      codec: new ValueCodec(),
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       trimmer: new Trimmer({ ...ports, driver: untraced }),
       computations: new Computations(ports),

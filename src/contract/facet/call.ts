@@ -41,13 +41,14 @@ export interface Receipt {
    * `'linearizable'`: the answer includes every write that was acknowledged before the call. `'local'`: it comes from a
    * replica that may be behind, and whose state was the newest one `ageMs` ago. `'eventual'`: it comes from one node of
    * an eventually consistent map. `'leader'`: only the leader is known to have the write, which can still be lost.
+   * `'cached'`: it comes from the memory of this program, and was the newest one `ageMs` ago or later.
    */
-  readonly guarantee: 'linearizable' | 'local' | 'eventual' | 'leader'
+  readonly guarantee: 'linearizable' | 'local' | 'eventual' | 'leader' | 'cached'
   /** The shard that answered; -1 for maps without shards. */
   readonly shard: number
   /**
-   * The age of the answer: how many milliseconds ago the replica last had every acknowledged write. 0 for writes and for
-   * `'linearizable'`; Infinity if the replica does not know.
+   * The age of the answer: how many milliseconds ago the replica or cache last had every acknowledged write. 0 for
+   * writes and for `'linearizable'`; Infinity if the replica does not know.
    */
   readonly ageMs: Millis
   /** Where the nodes that count as `copies` have the data: on disk, in the operating system's cache, or in memory. */

@@ -168,6 +168,31 @@ export interface Maps {
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry>
   /** Lists the maps that have keys, in the order of their names. Omit this method if the engine cannot tell. */
   list?(options: CallOptions): Promise<readonly MapSize[]>
+  /**
+   * Tells a cache which keys of a map have changed in a shard. The answer covers every write that was acknowledged
+   * before the call. `shard` is the one in the receipt of `get`. If this method is omitted, maps with `cache` read as
+   * others do.
+   */
+  changedKeys?(map: string, shard: number, options: ChangedKeysOptions): Promise<ChangedKeys>
+}
+
+/** Options of {@link Maps.changedKeys}. */
+export interface ChangedKeysOptions extends CallOptions {
+  /** The `position` of an earlier answer for this map and shard; undefined for the first call. */
+  readonly since: string | undefined
+  /** While no key has changed, the engine may delay its answer for this many whole milliseconds. */
+  readonly wait: Millis
+}
+
+/** The result of {@link Maps.changedKeys}. */
+export interface ChangedKeys {
+  /**
+   * The keys that have changed after `since`, each with its newest revision, or 0n if it is absent. Undefined if any key
+   * may have changed, and for the first call.
+   */
+  readonly changes: readonly { readonly key: string; readonly revision: Revision }[] | undefined
+  /** The state that the answer describes. Each later linearizable read sees this state or a newer one. */
+  readonly position: string
 }
 
 /** One change in a watched map. `cursor` lets a later watch resume right after it. */

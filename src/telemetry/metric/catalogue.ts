@@ -29,6 +29,11 @@ export const METRICS = {
     help: 'Calls that failed, by the code of the error.',
     labels: ['kind', 'name', 'operation', 'code'],
   },
+  troupe_cache_reads_total: {
+    type: 'counter',
+    help: 'Reads of a map with a cache, by result: hit or miss. Only a miss also counts as an operation.',
+    labels: ['result', 'name'],
+  },
   troupe_handler_duration_seconds: {
     type: 'histogram',
     unit: 'seconds',

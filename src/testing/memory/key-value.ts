@@ -4,13 +4,17 @@ import { Heap, type HeapEntry } from '../../base/collection/heap.ts'
 import { TroupeError } from '../../base/error.ts'
 import { isInRange, positionOf } from '../../base/key/key-order.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
+import { JoinedSignal } from '../../call/aborts.ts'
 import { Feed, type FeedSource } from '../../call/feed.ts'
+import { pauseUnlessAborted } from '../../call/pause.ts'
 import type {
   Absent,
   Accepted,
   AckOptions,
   CallOptions,
   Change,
+  ChangedKeys,
+  ChangedKeysOptions,
   Expiry,
   ExpiryOptions,
   Fence,
@@ -239,6 +243,25 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     return { [Symbol.asyncIterator]: () => watchOf(this.#history, { map, ...range }, from, options) }
   }
 
+  /** Waits for the next change of the map, if none has happened and there is a timer. */
+  async changedKeys(map: string, _shard: number, options: ChangedKeysOptions): Promise<ChangedKeys> {
+    const { since, wait, signal } = options
+    const answer = (): ChangedKeys => {
+      this.#calls.check(options)
+      this.#expire()
+      const changes = since === undefined ? undefined : this.#history.changedKeys(map, BigInt(since))
+      return { changes, position: `${this.#revision}` }
+    }
+    const first = answer()
+    if (first.changes?.length !== 0 || wait === 0 || this.#ports === undefined) return first
+    const over = new JoinedSignal([signal])
+    const changes = watchOf(this.#history, { map, from: '', until: '' }, this.#revision, { signal: over.signal })
+    await Promise.race([changes.next().catch(() => {}), pauseUnlessAborted(this.#ports, wait, over.signal)])
+    over.abort(undefined)
+    over.release()
+    return answer()
+  }
+
   #entryOf({ value, revision, end }: Stored): Omit<StoredValue, 'receipt'> {
     const entry = { value: value.slice(), revision }
     return end === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(end.priority - this.#now)) }
@@ -333,6 +356,16 @@ class History {
       if (entry?.map === map && isInRange(entry.change.key, from, until)) return entry.change
     }
     return revision > this.revision ? revision : this.revision
+  }
+
+  /** Returns the keys of a map that have changed after `revision`; undefined if some changes are forgotten. */
+  changedKeys(map: string, revision: Revision): ChangedKeys['changes'] {
+    if (revision < this.#forgotten) return undefined
+    const newest = new Map<string, Revision>()
+    for (const { map: changed, change } of this.#changes.slice(Number(revision - this.#forgotten))) {
+      if (changed === map) newest.set(change.key, change.type === 'set' ? change.revision : 0n)
+    }
+    return Array.from(newest, ([key, last]) => ({ key, revision: last }))
   }
 
   close(): void {

@@ -25,6 +25,7 @@ import type {
   Written,
 } from '../../../contract/contract.ts'
 import type { MissingShard } from '../../../contract/facet/map.ts'
+import { type CacheOptions, cacheOf } from '../cache/cache-options.ts'
 import { type Crdt, checkCrdt } from '../crdt/crdt.ts'
 import { checkName, checkSchema, placedName } from '../name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../schema.ts'
@@ -51,6 +52,8 @@ export interface MapDefinition<Value, Input = Value> extends Lifetime {
   readonly consistency: 'strong'
   /** See {@link MapOptions}. */
   readonly onPartition: OnPartition
+  /** The limits of each program's cache, if the map has one. */
+  readonly cache?: Required<CacheOptions>
   /** Checks the values of the map; undefined if any value is allowed. */
   readonly schema: StandardSchema<Input, Value> | undefined
 }
@@ -89,6 +92,11 @@ export interface MapOptions {
    * written to the map does so a moment later, so the map can exceed its limit briefly. Watches get `'expired'`.
    */
   readonly limit?: MapLimit
+  /**
+   * Lets `get` answer from the memory of this program. Such an answer has the guarantee `'cached'`, and is at most
+   * `maxStalenessMs` old, by default a second. The program reads its own writes. Default false.
+   */
+  readonly cache?: boolean | CacheOptions
 }
 
 /** Options of a map whose values have a schema. */
@@ -114,6 +122,7 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'sharding',
   'ttl',
   'limit',
+  'cache',
 ])
 
 /**
@@ -184,6 +193,8 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
       throw invalidArgument("`sharding` needs `consistency: 'strong'`: leave it out, because every node has the map")
     if (options.limit !== undefined)
       throw invalidArgument("`limit` needs `consistency: 'strong'`: leave it out, or let the keys expire with `ttl`")
+    if (options.cache !== undefined)
+      throw invalidArgument("`cache` needs `consistency: 'strong'`: leave it out, because every node answers alone")
     checkMerge(merge, schema)
     return { kind: 'map', name, consistency, schema, merge, ...lifetimeOf(options) }
   }
@@ -197,6 +208,7 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
     onPartition: onPartition ?? 'refuse',
     schema,
     ...lifetimeOf(options),
+    ...cacheOf(options.cache),
   }
 }
 
@@ -223,6 +235,7 @@ interface AnyOptions extends Lifetime {
   readonly merge?: unknown
   readonly consensus?: 'paxos'
   readonly sharding?: Sharding
+  readonly cache?: boolean | CacheOptions
 }
 
 function paxosDefinition(name: string, { consensus, schema, ...others }: AnyOptions): PaxosMapDefinition<unknown> {
@@ -394,7 +407,7 @@ export interface TroupeMap<Value, Input = Value> {
    * Reads a key, and resolves with undefined if it is absent. By default the read is linearizable: it sees every write
    * that was acknowledged before the call. With `read: 'local'` or `{ maxStalenessMs }` the nearest replica answers,
    * and the value may be older; `receipt.ageMs` says how old. With `receipt: true`, an absent key has the value undefined
-   * and the revision 0n.
+   * and the revision 0n. In a map with `cache`, a call without `read` may get its answer from this program's memory.
    *
    * @example
    * const ann = await map.get('ann', { read: 'local' })

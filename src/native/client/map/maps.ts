@@ -13,6 +13,8 @@ import type {
   Atomics,
   CallOptions,
   Change,
+  ChangedKeys,
+  ChangedKeysOptions,
   Counted,
   CountOptions,
   Demand,
@@ -42,6 +44,7 @@ import { orderedKey } from '../route/write-order.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
 import { INCREMENT, type KeyVerb, SWAP, SWAP_OUT, THROTTLE, TOUCH } from './atomic.ts'
+import { askChangedKeys } from './changed-keys.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
 import { CLEAR, RangedMaps } from './ranged.ts'
@@ -216,6 +219,10 @@ export class NativeMaps implements Maps, Watches, Expiry, Atomics {
 
   list(options: CallOptions): Promise<readonly MapSize[]> {
     return listMaps(this.#router, options)
+  }
+
+  changedKeys(map: string, shard: number, options: ChangedKeysOptions): Promise<ChangedKeys> {
+    return askChangedKeys(this.#router, map, shard, options)
   }
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {

@@ -171,6 +171,8 @@ export interface VisitedChange {
   readonly map: string
   readonly key: string
   readonly revision: number
+  /** Whether the key is absent after the change. */
+  readonly isRemoval: boolean
   /** The change, encoded as by {@link Changes.after} when this is first read. */
   readonly encoded: Uint8Array
 }

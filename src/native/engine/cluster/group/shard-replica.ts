@@ -5,6 +5,7 @@ import { isTroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { type LeaderMicros, nameShard } from '../../../format/command/batch.ts'
+import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
@@ -19,6 +20,7 @@ import { DueTimer, LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
 import type { ShardSender } from '../leader/outbox-relay.ts'
 import { LeaderTasks } from '../leader/tasks.ts'
+import { Invalidations } from '../stream/invalidations.ts'
 import { CLOSED_SHARD, leaderHint, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Watches } from '../stream/watches.ts'
@@ -77,6 +79,7 @@ export class ShardReplica {
   /** Undefined unless this replica leads a range shard that the cluster may split. */
   traffic: Traffic | undefined = undefined
   readonly #ports: ShardPorts
+  readonly #invalidations: Invalidations
   readonly #pieceRepair: PieceRepair
   readonly #dueTimer: DueTimer
   #isDue = false
@@ -95,6 +98,7 @@ export class ShardReplica {
     this.machine = machine
     this.#ports = ports
     this.watches = new Watches(machine)
+    this.#invalidations = new Invalidations(machine, ports)
     this.time = new LeaderTime(ports.clock, machine.time)
     // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
     const parts = { time: this.time, machine, ...ports }
@@ -242,6 +246,10 @@ export class ShardReplica {
       this.copies.answer(source, id, bytes)
       return
     }
+    if (bytes[0] === CHANGED_KEYS_QUERY) {
+      this.#invalidations.answer(source, id, bytes)
+      return
+    }
     this.traffic?.query(bytes)
     const answer = machine.query(bytes, source.scratch, this.#now)
     if (machine.isAheadOfLog) {
@@ -307,6 +315,7 @@ export class ShardReplica {
   lead(applied: LogIndex): void {
     this.acks?.review()
     this.copies.advance()
+    this.#invalidations.advance()
     if (this.machine.isClosed) {
       this.#rest()
       return
@@ -343,6 +352,7 @@ export class ShardReplica {
     this.proposals.abandon()
     this.acks?.abandon()
     this.watches.stepDown()
+    this.#invalidations.stepDown()
     this.tasks.stepDown()
   }
 }

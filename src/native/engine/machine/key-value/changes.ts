@@ -4,6 +4,7 @@ import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.
 import { longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { CHANGE_HEAD_BYTES, encodeChange } from '../../../format/command/change.ts'
+import { COMMAND } from '../../../format/command/command.ts'
 import type { Changes, VisitedChange } from '../machine.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 
@@ -321,6 +322,10 @@ class Visited implements VisitedChange {
 
   get key(): string {
     return new ByteReader(this.#change).text()
+  }
+
+  get isRemoval(): boolean {
+    return this.#kind !== COMMAND.set
   }
 
   get encoded(): Uint8Array {
