@@ -6,16 +6,13 @@ import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
 import { checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
 import type { Statement } from './database.ts'
-import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { parametersAfter, prepareEffects } from './effects.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
-import { columnsOf, full, storable, wholeOf } from './sending.ts'
+import { full, wholeOf } from './sending.ts'
 import { type Lease, surely } from './settling.ts'
 
-const COMMIT: Statement = {
-  text: `SELECT @.commit(${Array.from({ length: 21 }, (_, at) => `$${at + 1}`).join(', ')})`,
-  isWrite: true,
-}
+const COMMIT: Statement = { text: `SELECT @.finish(${parametersAfter(6)})`, isWrite: true }
 
 /** Stands for "for ever". A time plus this duration still fits a `bigint`. */
 const FOR_EVER_MS: Millis = 2 ** 52
@@ -26,20 +23,16 @@ export interface Committed extends Lease {
 }
 
 export async function commit(
-  { database, defined, own, notifier }: PostgresParts,
+  parts: PostgresParts,
   { queue, id, token }: Committed,
   effects: readonly Effect[],
   options: CallOptions,
 ): Promise<void> {
-  const changes = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
-  const sent = effects.filter((effect) => effect.type === 'send')
+  const { database, own, notifier } = parts
   const result = effects.find((effect) => effect.type === 'result')
   const arrived = effects.find((effect) => effect.type === 'arrive')
   if (arrived !== undefined) checkChildResult(arrived.value)
-  for (const effect of effects) if (effect.type === 'publish') throw unsupported()
-  if (changes.length > 0) own.refuse('a change of a map')
-  const messages = sent.map(({ message }) => storable(message, database.values))
-  for (const target of sent) await own.leave(() => defined.define(target.queue))
+  const prepared = await prepareEffects(parts, effects)
   const values = [
     queue,
     id,
@@ -47,15 +40,10 @@ export async function commit(
     arrived?.value ?? null,
     result?.value ?? null,
     result === undefined ? null : (wholeOf(result.keep) ?? FOR_EVER_MS),
-    changes.map(({ map }) => map),
-    bytesArray(changes.map(({ key }) => bytesOf(key))),
-    bytesArray(changes.map((change) => (change.type === 'set' ? database.values.toStored(change.value) : undefined))),
-    numbersArray(changes.map(({ ifRevision }) => ifRevision)),
-    sent.map((target) => target.queue.name),
-    ...columnsOf(messages),
+    ...prepared.values,
   ]
   const flow = arrived && parentOf(arrived.parent)
-  const queues = [queue, ...sent.map((target) => target.queue.name), ...(flow === undefined ? [] : [flow.queue])]
+  const queues = [queue, ...(flow === undefined ? [] : [flow.queue])]
   const topics = queues.map((name) => topicOf('queue', name))
   const { client } = own
   const refuse = (error: unknown): never => {
@@ -65,13 +53,13 @@ export async function commit(
   else {
     await surely(options, (call) => database.query(call, COMMIT, values).catch(refuse))
   }
-  for (const topic of [...topics, topicOf('room', queue), ...changes.map(({ map }) => topicOf('map', map))]) {
+  for (const topic of [...topics, topicOf('room', queue), ...prepared.topics]) {
     if (client === undefined) notifier.notify(topic)
     else await notifier.notifyWithin(client, topic)
   }
 }
 
-/** Turns the errors that the SQL function `commit` raises into those of the driver contract. */
+/** Turns the errors that the SQL functions `finish` and `transact` raise into those of the driver contract. */
 export function refusalOf(error: unknown, id: string): unknown {
   const { code, message = '', detail = '' } = causeOf(error)
   if (code === 'TFNCD') return staleDelivery(id)
@@ -81,8 +69,4 @@ export function refusalOf(error: unknown, id: string): unknown {
 
 function causeOf(error: unknown): { readonly code?: string; readonly message?: string; readonly detail?: string } {
   return error instanceof TroupeError && error.cause instanceof Error ? error.cause : {}
-}
-
-function unsupported(): TroupeError {
-  return new TroupeError('UNSUPPORTED', "the driver for PostgreSQL has no topics: use Troupe's own engine for them")
 }

@@ -67,6 +67,11 @@ export class Database {
     return this.calls.run(options, (signal) => this.run<Row>(statement, values, signal))
   }
 
+  /** Like `query`, for a call whose attempts consist of several statements that only read. */
+  persist<Result>(options: CallOptions, attempt: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    return this.calls.run(options, (signal) => retry(REAL_TIME, RETRY, signal, () => attempt(signal)))
+  }
+
   /** Runs a statement once. */
   async attempt<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     let mayHaveHappened = false

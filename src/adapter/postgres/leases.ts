@@ -8,7 +8,7 @@ import type { CallOptions, LeaseHold, Leases } from '../../contract/contract.ts'
 import { leaseEnded } from '../shared/errors.ts'
 import type { Database, Statement } from './database.ts'
 import { newId, numbersArray } from './encoding.ts'
-import type { PostgresMaps } from './maps.ts'
+import type { PostgresWrites } from './writes.ts'
 
 /** How often the driver looks at each lease. The shortest lease has 1000 ms. */
 const CHECK_MS: Millis = 150
@@ -32,14 +32,14 @@ interface Kept {
 
 export class PostgresLeases implements Leases {
   readonly #database: Database
-  readonly #maps: PostgresMaps
+  readonly #writes: PostgresWrites
   readonly #kept = new Map<bigint, Kept>()
   #timer: NodeJS.Timeout | undefined
   #isRenewing = false
 
-  constructor(database: Database, maps: PostgresMaps) {
+  constructor(database: Database, writes: PostgresWrites) {
     this.#database = database
-    this.#maps = maps
+    this.#writes = writes
   }
 
   async lease(options: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
@@ -51,7 +51,7 @@ export class PostgresLeases implements Leases {
         call.signal?.throwIfAborted()
         lost.throwIfAborted()
         if (isOver) throw leaseEnded()
-        await this.#maps.change(map, { key, value, lease: id }, call)
+        await this.#writes.run(map, { kind: 'write', key, value, lease: id }, call)
       },
       end: (call) => {
         isOver = true

@@ -4,8 +4,12 @@ import type { Client } from 'pg'
 import { TroupeError } from '../../base/error.ts'
 import type { Database } from './database.ts'
 import { failureOf } from './failure.ts'
+import { CACHE_TABLES } from './schema/cache-tables.ts'
+import { COUNTER_VALUES } from './schema/counter-values.ts'
+import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
 import { LOCK_TABLES } from './schema/lock-tables.ts'
+import { MAP_OPERATIONS } from './schema/map-operations.ts'
 import { MAP_TABLES } from './schema/map-tables.ts'
 import { QUEUE_OPERATIONS } from './schema/queue-operations.ts'
 import { QUEUE_SETTLING } from './schema/queue-settling.ts'
@@ -41,6 +45,7 @@ const VERSIONS: readonly string[] = [
     SCHEDULE_TABLES,
     FLOW_TABLES,
   ].join('\n'),
+  [EXPIRY_TABLES, CACHE_TABLES, COUNTER_VALUES, MAP_OPERATIONS].join('\n'),
 ]
 
 /**

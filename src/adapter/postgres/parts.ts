@@ -1,8 +1,10 @@
 /** The parts of the driver that its facets share. */
 
 import type { WatchStarts } from '../shared/watch-starts.ts'
+import type { PostgresCaches } from './caches.ts'
 import type { Database } from './database.ts'
 import type { PostgresNotifier } from './notifier.ts'
+import type { PostgresOutcomes } from './outcomes.ts'
 import type { OwnTransactions } from './own-transactions.ts'
 import type { DefinedQueues } from './queue-rules.ts'
 
@@ -11,5 +13,7 @@ export interface PostgresParts {
   readonly notifier: PostgresNotifier
   readonly defined: DefinedQueues
   readonly own: OwnTransactions
+  readonly caches: PostgresCaches
+  readonly outcomes: PostgresOutcomes
   readonly starts: WatchStarts
 }

@@ -3,19 +3,20 @@
 import type { ConnectionOptions } from 'node:tls'
 import { badArgument, checkChoice, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
-import { pause } from '../../call/pause.ts'
 import type { CallOptions, Connection, Facets } from '../../contract/contract.ts'
-import { REAL_TIME } from '../shared/time.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
-import { Database, type PostgresClient, type Statement } from './database.ts'
+import { PostgresAtomics } from './atomics.ts'
+import { PostgresCaches } from './caches.ts'
+import { Database, type PostgresClient } from './database.ts'
 import { AS_ENCODED, asJson } from './encoding.ts'
 import { PostgresFlows } from './flows.ts'
 import { PostgresLeases } from './leases.ts'
 import { PostgresLocks } from './locks.ts'
 import { PostgresMaps } from './maps.ts'
 import { PostgresMessages } from './messages.ts'
-import { prepareSchema } from './migration.ts'
+import { type Codec, prepareSchema } from './migration.ts'
 import { PostgresNotifier } from './notifier.ts'
+import { PostgresOutcomes } from './outcomes.ts'
 import { OwnTransactions } from './own-transactions.ts'
 import type { PostgresParts } from './parts.ts'
 import { PostgresQueueAdmin } from './queue-admin.ts'
@@ -23,7 +24,10 @@ import { DefinedQueues } from './queue-rules.ts'
 import { PostgresQueues } from './queues.ts'
 import { PostgresSchedules } from './schedules.ts'
 import { checkSettings, checkWritable } from './settings.ts'
+import { PostgresTransactions } from './transactions.ts'
+import { keepUp } from './upkeep.ts'
 import { PostgresWatches } from './watches.ts'
+import { PostgresWrites } from './writes.ts'
 
 /** Options of the driver for PostgreSQL. */
 export interface PostgresOptions {
@@ -51,7 +55,7 @@ export interface PostgresOptions {
 /** The facets that PostgreSQL supports. */
 export interface PostgresDriver
   extends Connection,
-    Omit<Facets, 'eventualMaps' | 'registers' | 'topics' | 'topicAdmin' | 'peers' | 'transactions' | 'nodes'> {
+    Omit<Facets, 'eventualMaps' | 'registers' | 'topics' | 'topicAdmin' | 'peers' | 'nodes'> {
   /**
    * Makes calls that belong to a transaction of the application: the messages that `call` sends or acknowledges are
    * sent or done if and only if the transaction commits.
@@ -76,8 +80,6 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresOptions>([
 ])
 const CONNECT_MS: Millis = 5000
 const HOUR_MS: Millis = 3_600_000
-const CLEAN_MS: Millis = 1000
-const CLEAN: Statement = { text: 'SELECT @.end_leases(), @.compact(@.clock() - $1), @.forget_old()', isWrite: false }
 
 /**
  * Returns a driver that keeps everything in a PostgreSQL database (13 or later). It needs the package `pg`.
@@ -104,6 +106,13 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
     ...(tls === undefined ? {} : { ssl: tls }),
   }
   const database = new Database(config, { schema, connections, values: codec === 'json' ? asJson() : AS_ENCODED })
+  return driverOf(database, { url, codec: codec ?? 'troupe', historyMs })
+}
+
+function driverOf(
+  database: Database,
+  { url, codec, historyMs }: { readonly url: string; readonly codec: Codec; readonly historyMs: Millis },
+): PostgresDriver {
   const notifier = new PostgresNotifier(database)
   const own = new OwnTransactions()
   const parts: PostgresParts = {
@@ -111,10 +120,13 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
     notifier,
     own,
     defined: new DefinedQueues(database),
+    caches: new PostgresCaches(database, notifier),
+    outcomes: new PostgresOutcomes(database, url),
     starts: new WatchStarts(),
   }
-  const maps = new PostgresMaps(parts)
-  const leases = new PostgresLeases(database, maps)
+  const writes = new PostgresWrites(parts)
+  const atomics = new PostgresAtomics(parts, writes)
+  const leases = new PostgresLeases(database, writes)
   const locks = new PostgresLocks(database, notifier, leases)
   let isCleaning = false
   const queues = new PostgresQueues(parts)
@@ -122,7 +134,10 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
   const schedules = new PostgresSchedules(parts)
   return {
     name: 'postgres',
-    maps,
+    maps: new PostgresMaps(parts, writes),
+    expiry: atomics,
+    atomics,
+    transactions: new PostgresTransactions(parts),
     watches: new PostgresWatches(parts),
     locks,
     elections: locks,
@@ -136,30 +151,17 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
     connect: (call: CallOptions) =>
       database.calls.run({ timeout: CONNECT_MS, ...call }, async (signal) => {
         await checkSettings(database, signal)
-        await prepareSchema(database, codec ?? 'troupe', signal)
-        if (!isCleaning) void clean(database, notifier, historyMs)
+        await prepareSchema(database, codec, signal)
+        if (!isCleaning) keepUp(parts, historyMs)
         isCleaning = true
         void schedules.run()
       }),
+    outcome: (operationId, call) => parts.outcomes.outcome(operationId, call),
     ping: (call) => database.calls.run(call, (signal) => checkWritable(database, signal)),
     async close() {
       await Promise.all([queues.close(), leases.close()])
       await database.close()
     },
-  }
-}
-
-/** Ends the leases of programs that are gone, and deletes old changes, for everybody. Runs until the driver closes. */
-async function clean(database: Database, notifier: PostgresNotifier, historyMs: Millis): Promise<void> {
-  const { closing } = database.calls
-  while (!closing.aborted) {
-    try {
-      await pause(REAL_TIME, CLEAN_MS, closing)
-      await database.attempt(CLEAN, [Math.ceil(historyMs)], closing)
-      await notifier.findOthers()
-    } catch {
-      // Ignore a failure, because the next round does the work.
-    }
   }
 }
 

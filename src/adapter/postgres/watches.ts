@@ -11,7 +11,11 @@ import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 
 const NEWEST: Statement = { text: 'SELECT @.newest($1) AS revision', isWrite: false }
-const NEXT: Statement = { text: 'SELECT * FROM @.changes_after($1, $2, $3, $4)', isWrite: false }
+const NEXT: Statement = {
+  text: `SELECT a.*, a.value IS NULL AND (SELECT is_expired FROM @.changes WHERE map = $1 AND revision = a.revision)
+    AS "isExpired" FROM @.changes_after($1, $2, $3, $4) a`,
+  isWrite: false,
+}
 
 interface StoredChange {
   /** The revision of the change; null if changes after the given revision are no longer kept. */
@@ -19,6 +23,7 @@ interface StoredChange {
   /** The key that has changed; null if there are no changes up to `revision`. */
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
+  readonly isExpired: boolean | null
 }
 
 export class PostgresWatches implements Watches {
@@ -55,14 +60,14 @@ export class PostgresWatches implements Watches {
         const values = [map, at, bytesOf(range.from), until]
         const page = await denials.poll(() => this.#parts.database.run<StoredChange>(NEXT, values, signal), signal)
         let isIdle = true
-        for (const { revision, key, value } of page) {
+        for (const { revision, key, value, isExpired } of page) {
           if (revision === null) throw changesCompacted(map, at)
           at = revision
           if (key === null) continue
           isIdle = false
           const change = { key: textOf(key), revision, cursor: `${revision}` }
           yield value === null
-            ? { type: 'delete', ...change }
+            ? { type: isExpired === true ? 'expired' : 'delete', ...change }
             : { type: 'set', ...change, value: this.#parts.database.values.fromStored(value) }
         }
         if (isIdle) await wakeup.wait(signal)

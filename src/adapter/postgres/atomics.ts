@@ -1,0 +1,74 @@
+/** Provides the facets `expiry` and `atomics` in PostgreSQL. */
+
+import type { Millis } from '../../base/time.ts'
+import type {
+  Absent,
+  Atomics,
+  CallOptions,
+  Counted,
+  CountOptions,
+  Demand,
+  Expiry,
+  MapLimit,
+  StoredValue,
+  Verdict,
+  WriteOptions,
+  Written,
+} from '../../contract/contract.ts'
+import { mostDebt, notCounter, outOfBounds, verdictOf } from '../../contract/convention/counter.ts'
+import { RECEIPT } from './database.ts'
+import type { PostgresParts } from './parts.ts'
+import { wholeOf } from './sending.ts'
+import type { PostgresWrites } from './writes.ts'
+
+export class PostgresAtomics implements Expiry, Atomics {
+  readonly #parts: PostgresParts
+  readonly #writes: PostgresWrites
+
+  constructor(parts: PostgresParts, writes: PostgresWrites) {
+    this.#parts = parts
+    this.#writes = writes
+  }
+
+  async touch(
+    map: string,
+    key: string,
+    ttl: Millis,
+    options: WriteOptions,
+  ): Promise<Written & { readonly existed: boolean }> {
+    const { revision } = await this.#writes.run(map, { kind: 'touch', key }, { ...options, ttl, keepTtl: false })
+    return { existed: revision !== null, revision: revision ?? 0n, receipt: RECEIPT }
+  }
+
+  trim(map: string, limit: MapLimit, options: CallOptions): Promise<number> {
+    return this.#parts.caches.trim(map, limit, options)
+  }
+
+  async increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
+    const operation = { kind: 'increment', key, sum: { amount: by, low: options.min, high: options.max } } as const
+    const applied = await this.#writes.run(map, operation, { ...options, keepTtl: true })
+    if (typeof applied.number !== 'bigint') throw notCounter(map, key)
+    const count = Number(applied.number)
+    if (applied.revision === null) throw outOfBounds(count, by, options)
+    const ttl = applied.present === null ? wholeOf(options.ttl) : applied.ttl
+    return { value: count + by, revision: applied.revision, receipt: RECEIPT, ...(typeof ttl === 'number' && { ttl }) }
+  }
+
+  async swap(
+    map: string,
+    key: string,
+    value: Uint8Array | undefined,
+    options: WriteOptions,
+  ): Promise<StoredValue | Absent> {
+    const { present, value: former, ttl } = await this.#writes.run(map, { kind: 'swap', key, value }, options)
+    if (present === null || !former) return { value: undefined, receipt: RECEIPT }
+    const found = { value: this.#parts.database.values.fromStored(former), revision: present, receipt: RECEIPT }
+    return typeof ttl === 'number' ? { ...found, ttl } : found
+  }
+
+  async throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
+    const sum = { amount: demand.cost * demand.intervalMicros, high: mostDebt(demand) }
+    const { number } = await this.#writes.run(map, { kind: 'throttle', key, sum }, options)
+    return verdictOf(Number(number), demand)
+  }
+}

@@ -1,0 +1,54 @@
+/** Prepares the changes and messages that a transaction or a handler commits together. */
+
+import { TroupeError } from '../../base/error.ts'
+import type { Effect, TransactionEffect } from '../../contract/contract.ts'
+import type { Values } from './database.ts'
+import { topicOf } from './notifier.ts'
+import type { PostgresParts } from './parts.ts'
+import { columnsOf, storable } from './sending.ts'
+import { type KeyCall, keyColumns } from './writes.ts'
+
+export interface PreparedEffects {
+  /** The arguments of the SQL function `take_effect`. */
+  readonly values: Values
+  /** The topics to notify after the commit. */
+  readonly topics: readonly string[]
+}
+
+/** The number of arguments in {@link PreparedEffects.values}. */
+const EFFECT_VALUES = 18
+
+/** Returns the parameters of a statement that has so many arguments of its own before those of the effects. */
+export function parametersAfter(own: number): string {
+  return Array.from({ length: own + EFFECT_VALUES }, (_, at) => `$${at + 1}`).join(', ')
+}
+
+/** Checks the effects, defines their queues, and waits for the watches of their maps that are starting. */
+export async function prepareEffects(
+  { database, defined, own, starts }: PostgresParts,
+  effects: readonly (Effect | TransactionEffect)[],
+): Promise<PreparedEffects> {
+  if (effects.some(({ type }) => type === 'publish'))
+    throw new TroupeError('UNSUPPORTED', "the driver for PostgreSQL has no topics: use Troupe's own engine for them")
+  const changes = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
+  // Expectations come first, because they are about the keys as they were before the changes.
+  const keyed = [...effects.filter((effect) => effect.type === 'expect'), ...changes]
+  if (keyed.length > 0) own.refuse('a change of a map')
+  const calls = keyed.map((effect): KeyCall => {
+    const set = effect.type === 'set' ? effect : undefined
+    const value = set && database.values.toStored(set.value)
+    const kind = effect.type === 'expect' ? 'expect' : 'write'
+    return { kind, key: effect.key, value, condition: effect.ifRevision, ttl: set?.ttl, keepTtl: set?.keepTtl }
+  })
+  const sent = effects.filter((effect) => effect.type === 'send')
+  const messages = sent.map(({ message }) => storable(message, database.values))
+  const targets = sent.map(({ queue }) => queue.name)
+  const values = [keyed.map(({ map }) => map), ...keyColumns(calls), targets, ...columnsOf(messages)]
+  const maps = [...new Set(changes.map(({ map }) => map))]
+  for (const map of maps) await starts.wait(map)
+  for (const { queue } of sent) await own.leave(() => defined.define(queue))
+  return {
+    values,
+    topics: [...targets.map((name) => topicOf('queue', name)), ...maps.map((map) => topicOf('map', map))],
+  }
+}

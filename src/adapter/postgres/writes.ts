@@ -1,0 +1,144 @@
+/** Sends the writes of maps. Those of one process to one map take effect in the order of their calls. */
+
+import type { TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Fence, WriteOptions } from '../../contract/contract.ts'
+import { fenced, wrongRevision } from '../../contract/errors.ts'
+import { leaseEnded } from '../shared/errors.ts'
+import { PostgresBatches } from './batches.ts'
+import type { Statement, Values } from './database.ts'
+import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { topicOf } from './notifier.ts'
+import type { Recorded } from './outcomes.ts'
+import type { PostgresParts } from './parts.ts'
+import { wholeOf } from './sending.ts'
+
+/** The statement for plain writes of distinct keys. It is faster than `APPLY`, and records no outcome. */
+const WRITE: Statement = { text: 'SELECT * FROM @.write($1, $2, $3, $4, $5, $6, $7)', isWrite: true }
+/** The statement for all operations. Like `WRITE`, it returns no rows if the fence is outdated. */
+const APPLY: Statement = {
+  text: `SELECT * FROM @.apply($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
+    WHERE (SELECT $13::bytea IS NULL OR @.is_held($13, $14))`,
+  isWrite: true,
+}
+
+/** An operation on a key. */
+export interface Operation {
+  readonly kind: 'write' | 'swap' | 'touch' | 'increment' | 'throttle' | 'expect'
+  readonly key: string
+  /** The new value of a write or swap; undefined to delete the key. */
+  readonly value?: Uint8Array | undefined
+  /** The lease that owns the key after a plain write. */
+  readonly lease?: bigint | undefined
+  /** The number that is added to a counter, or to the debt of a rate limit, and the bounds of the sum. */
+  readonly sum?: { readonly amount: number; readonly low?: number; readonly high: number } | undefined
+}
+
+/** An operation with its options, and with its value as the tables have it. */
+export interface KeyCall extends Operation {
+  readonly condition: bigint | undefined
+  readonly ttl: Millis | undefined
+  readonly keepTtl: boolean | undefined
+}
+
+interface Write extends KeyCall, Recorded {
+  readonly fence: Fence | undefined
+}
+
+/** The answer to an operation. A plain write has only `revision` and `present`. */
+export interface Applied {
+  /** The revision of the change; null if the operation has changed nothing. */
+  readonly revision: bigint | null
+  /** The revision of the key before the operation; null if the key was absent. */
+  readonly present: bigint | null
+  /** The value before a swap. */
+  readonly value?: Uint8Array | null
+  /** The remaining time before the operation. */
+  readonly ttl?: Millis | null
+  /** The count before an increment, which is null for another value; or the debt after a request to a rate limit. */
+  readonly number?: bigint | null
+}
+
+export class PostgresWrites {
+  readonly #parts: PostgresParts
+  readonly #batches: PostgresBatches<Write, Applied>
+
+  constructor(parts: PostgresParts) {
+    this.#parts = parts
+    this.#batches = new PostgresBatches(parts.database.calls, {
+      send: (map, writes, signal) => this.#send(map, writes, signal),
+      concurrency: 1,
+      isWrite: true,
+      bytesOf: ({ key, value }) => key.length + (value?.length ?? 0),
+      uniqueOf: (write) => {
+        // A statement has one fence or lease for all of its keys.
+        if (write.fence !== undefined || write.lease !== undefined) return undefined
+        return isPlain(write) ? `=${write.key}` : ''
+      },
+    })
+  }
+
+  /** Executes an operation. Rejects with `CONFLICT` if its `ifRevision` does not hold. */
+  async run(map: string, { kind, key, value: given, lease, sum }: Operation, options: WriteOptions): Promise<Applied> {
+    const { own, database, outcomes } = this.#parts
+    own.refuse('a change of a map')
+    const { ifRevision: condition, fence, ttl, keepTtl } = options
+    const value = given && database.values.toStored(given)
+    const write: Write = { kind, key, value, lease, sum, condition, fence, ttl, keepTtl, sent: undefined }
+    let applied: Applied
+    try {
+      applied = await this.#batches.add(map, write, options)
+    } catch (error) {
+      throw outcomes.errorOf(error, write)
+    }
+    const present = applied.present ?? 0n
+    if (condition !== undefined && condition !== present) throw wrongRevision(condition, present)
+    return applied
+  }
+
+  async #send(map: string, writes: readonly Write[], signal: AbortSignal): Promise<(Applied | TroupeError)[]> {
+    const { database, notifier, starts } = this.#parts
+    const fence = writes[0]?.fence
+    const [statement, values] = this.#statementOf(map, writes)
+    await starts.wait(map)
+    const all = [...values, ...fenceValues(fence)]
+    const rows = await database.attempt<Applied & { readonly at: bigint }>(statement, all, signal)
+    if (rows.some(({ revision }) => revision !== null)) notifier.notify(topicOf('map', map))
+    if (rows.length === 0) return writes.map(() => (fence === undefined ? leaseEnded() : fenced(fence)))
+    const answers: Applied[] = []
+    for (const row of rows) answers[Number(row.at) - 1] = row
+    return answers
+  }
+
+  #statementOf(map: string, writes: readonly Write[]): readonly [Statement, Values] {
+    if (writes.every(isPlain)) return [WRITE, [map, ...plainColumns(writes), writes[0]?.lease ?? null]]
+    const sums = (['amount', 'low', 'high'] as const).map((part) => numbersArray(writes.map(({ sum }) => sum?.[part])))
+    return [APPLY, [writes.map(() => map), ...keyColumns(writes), ...sums, ...this.#parts.outcomes.begin(writes)]]
+  }
+}
+
+function isPlain({ kind, ttl, keepTtl }: KeyCall): boolean {
+  return kind === 'write' && ttl === undefined && keepTtl !== true
+}
+
+function plainColumns(calls: readonly KeyCall[]): Values {
+  return [
+    bytesArray(calls.map(({ key }) => bytesOf(key))),
+    bytesArray(calls.map(({ value }) => value)),
+    numbersArray(calls.map(({ condition }) => condition)),
+  ]
+}
+
+/** Returns an array for each property of the calls. */
+export function keyColumns(calls: readonly KeyCall[]): Values {
+  return [
+    calls.map(({ kind }) => kind),
+    ...plainColumns(calls),
+    numbersArray(calls.map(({ ttl }) => wholeOf(ttl))),
+    numbersArray(calls.map(({ keepTtl }) => (keepTtl === true ? 1 : undefined))),
+  ]
+}
+
+export function fenceValues(fence: Fence | undefined): Values {
+  return fence === undefined ? [null, null] : [bytesOf(fence.name), fence.token]
+}
