@@ -11,6 +11,8 @@ import { WeakLine } from './weak-line.ts'
 
 const jobs = defineQueue<number>('jobs')
 const notes = defineMap<string>('notes')
+const counts = defineMap<number>('counts')
+const HOUR = 3_600_000
 
 afterAll(endAll)
 
@@ -273,6 +275,64 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     await topic.publish('new')
     expect((await batches.next()).value?.records).toMatchObject([{ value: 'new' }])
     await batches.return?.()
+  })
+
+  test.each([
+    ['one Redis', []],
+    ['a Redis cluster', ['--cluster-enabled', 'yes']],
+  ])('in %s, another program removes the expired keys of one that has ended, and frees them', async (_, words) => {
+    const server = await start(...words)
+    const options = { cluster: words.length > 0 }
+    if (options.cluster) {
+      server.control('cluster', 'addslotsrange', '0', '16383')
+      await until(() => server.control('cluster', 'info').includes('cluster_state:ok'))
+    }
+    const writer = await connect(server.address, options)
+    await Promise.all(Array.from({ length: 1200 }, (_each, at) => writer.map(notes).set(`${at}`, 'a', { ttl: 1500 })))
+    await writer.close()
+    await connect(server.address, options)
+    await until(() => !/values|keys|ends|expiring/.test(server.control('keys', '*')))
+  })
+
+  test('different writes of one turn to a key in Redis take effect in the order of their calls', async () => {
+    const map = (await connect((await start()).address)).map(counts)
+    await Promise.all([map.set('a', 1), map.delete('a'), map.increment('a', 5), map.touch('a', HOUR), map.set('b', 1)])
+    expect(await map.get('a')).toMatchObject({ value: 5, ttl: expect.any(Number) })
+  })
+
+  test('a key that a program of 0.2.0 writes in Redis loses its `ttl`', async () => {
+    const server = await start()
+    const map = (await connect(server.address)).map(counts)
+    await Promise.all([map.set('a', 1, { ttl: 1000 }), map.set('b', 1, { ttl: 1000 })])
+    // Such a program stores the value behind a new revision, and leaves the ends alone.
+    const write = `redis.call('HSET', KEYS[1] .. ':values', 'a', '9000000000000000\\1\\7')
+      redis.call('ZADD', KEYS[1] .. ':keys', 0, 'a')`
+    server.control('eval', write, '1', 'troupe:map:{counts}')
+    await until(() => server.control('exists', 'troupe:map:{counts}:ends') === '0')
+    expect([await map.get('a'), await map.get('b')]).toEqual([expect.objectContaining({ value: 7 }), undefined])
+    expect(await map.get('a')).not.toHaveProperty('ttl')
+  })
+
+  test('while the memory of Redis is full, keys are still deleted and expire, and no other write passes', async () => {
+    const server = await start()
+    const map = (await connect(server.address)).map(counts)
+    await Promise.all([map.set('deleted', 1), map.set('expired', 1, { ttl: 1000 })])
+    server.control('config', 'set', 'maxmemory', '1')
+    const refused = { status: 'rejected', reason: { code: 'OVERLOADED' } }
+    expect(await Promise.allSettled([map.delete('deleted'), map.increment('new', 1)])).toMatchObject([
+      { status: 'fulfilled' },
+      refused,
+    ])
+    expect(await Promise.allSettled([map.set('new', 1, { ttl: HOUR })])).toMatchObject([refused])
+    await until(() => server.control('exists', 'troupe:map:{counts}:values') === '0')
+  })
+
+  test('Redis refuses a map with a `limit`, and names the remedy', async () => {
+    const cache = (await connect((await start()).address)).map(defineMap('pages', { limit: { keys: 1 } }))
+    await expect(cache.set('a', 1)).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      message: expect.stringContaining('`ttl` instead'),
+    })
   })
 
   test('`open` rejects if no Redis answers at the address', async () => {

@@ -118,6 +118,10 @@ async function onSeveral(openWith: Open, queues: PlainQueueDriver): Promise<unkn
     // @ts-expect-error the driver that is named for queues cannot delay messages
     jobs.send(1, { delay: 1000 }),
     troupe.map(defineMap('users')).watch(),
+    // @ts-expect-error keys in etcd cannot expire
+    troupe.map(defineMap('users')).set('ann', 1, { ttl: 1000 }),
+    // @ts-expect-error etcd has no rate limits
+    troupe.rateLimit,
     // @ts-expect-error no driver is named for locks, although etcd has them
     troupe.lock('nightly'),
     // @ts-expect-error no driver is named for topics
@@ -171,6 +175,15 @@ async function onPostgres(openWith: Open): Promise<unknown> {
     jobs.stats(),
     driver.within({ query: async () => ({ rows: [] }) }, () => jobs.send(1)),
     jobs.request(1),
+    troupe.map(defineMap<number>('counts')).increment('a', 1, { ttl: 1000 }),
+    troupe.transaction,
+    // @ts-expect-error PostgreSQL cannot run entities
+    troupe.entity,
+    (await openWith({ drivers: { maps: driver } })).transaction,
+    // @ts-expect-error the engine of maps has no transactions
+    (await openWith({ drivers: { maps: redis('redis://127.0.0.1'), queues: driver } })).transaction,
+    // @ts-expect-error PostgreSQL cannot run entities, although it has maps, queues and locks
+    (await openWith({ drivers: { maps: driver, queues: driver, locks: driver } })).entities,
     // @ts-expect-error PostgreSQL has no topics
     troupe.cluster.topics(),
   ]

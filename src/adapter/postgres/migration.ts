@@ -33,7 +33,7 @@ $$ SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint $$;
  * Each version of the tables adds a text at the end. Programs with older versions of the driver go on meanwhile, so a
  * change must leave them what they use.
  */
-const VERSIONS: readonly string[] = [
+export const VERSIONS: readonly string[] = [
   [
     SHARED,
     LOCK_TABLES,

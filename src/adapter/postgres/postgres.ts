@@ -56,6 +56,8 @@ export interface PostgresOptions {
 export interface PostgresDriver
   extends Connection,
     Omit<Facets, 'eventualMaps' | 'registers' | 'topics' | 'topicAdmin' | 'peers' | 'nodes'> {
+  /** Entities need `peers`, by which a call reaches the program that runs its entity. */
+  readonly lacks: readonly 'maps.entities'[]
   /**
    * Makes calls that belong to a transaction of the application: the messages that `call` sends or acknowledges are
    * sent or done if and only if the transaction commits.
@@ -134,6 +136,7 @@ function driverOf(
   const schedules = new PostgresSchedules(parts)
   return {
     name: 'postgres',
+    lacks: ['maps.entities'],
     maps: new PostgresMaps(parts, writes),
     expiry: atomics,
     atomics,

@@ -17,8 +17,7 @@ import { wholeOf } from './sending.ts'
 const WRITE: Statement = { text: 'SELECT * FROM @.write($1, $2, $3, $4, $5, $6, $7)', isWrite: true }
 /** The statement for all operations. Like `WRITE`, it returns no rows if the fence is outdated. */
 const APPLY: Statement = {
-  text: `SELECT * FROM @.apply($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
-    WHERE (SELECT $13::bytea IS NULL OR @.is_held($13, $14))`,
+  text: 'SELECT * FROM @.apply($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)',
   isWrite: true,
 }
 
@@ -111,7 +110,11 @@ export class PostgresWrites {
   }
 
   #statementOf(map: string, writes: readonly Write[]): readonly [Statement, Values] {
-    if (writes.every(isPlain)) return [WRITE, [map, ...plainColumns(writes), writes[0]?.lease ?? null]]
+    if (writes.every(isPlain)) {
+      // An earlier attempt may have been a part of another statement, whose outcome says nothing about this one.
+      for (const write of writes) write.sent = undefined
+      return [WRITE, [map, ...plainColumns(writes), writes[0]?.lease ?? null]]
+    }
     const sums = (['amount', 'low', 'high'] as const).map((part) => numbersArray(writes.map(({ sum }) => sum?.[part])))
     return [APPLY, [writes.map(() => map), ...keyColumns(writes), ...sums, ...this.#parts.outcomes.begin(writes)]]
   }

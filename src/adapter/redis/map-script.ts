@@ -3,11 +3,14 @@
  *
  * - `values`: each value behind its revision, by key
  * - `keys`: the keys in order
+ * - `ends`: the keys that expire, each behind its revision, by their end in microseconds. An end counts only for that
+ *   revision, so a write of a driver that knows no expiry makes it void.
  * - `log`: the latest changes, a stream whose ids are revisions
  * - `parts`: for each full part of the log its last revision, its changes and its bytes. The log loses whole parts.
  * - `meta`: the last revision, the size of the log and of its newest part, and the last revision that the log has lost
  */
 
+import { COUNTERS } from './counter-script.ts'
 import { CALLS, COMMANDS, forEachCall, type Script, scriptOf, WHOLE } from './script.ts'
 
 /** The number of digits of a revision, which is a time in microseconds. They are enough until the year 2286. */
@@ -16,29 +19,51 @@ export const REVISION_DIGITS = 16
 const LOG_BYTES = 16_777_216
 const PART_BYTES = LOG_BYTES / 64
 
+/** `values` has this field while keys of its map expire. It is no key, because it is no UTF-8. */
+export const TIMED_FIELD: Buffer = Buffer.of(255)
+/** The most expired keys that one script removes. Redis does nothing else meanwhile. */
+const REMOVAL_KEYS = 500
+
 const LIBRARY = `${COMMANDS}${WHOLE}
 local base = KEYS[1]
 local function key(name) return base .. ':' .. name end
-local values, keys, log, meta = key('values'), key('keys'), key('log'), key('meta')
+local values, keys, ends, log, meta = key('values'), key('keys'), key('ends'), key('log'), key('meta')
+local TIMED = '\\255'
+local clock = call('TIME')
+local now = clock[1] * 1000000 + clock[2]
+
+local function revisionOf(stored) return stored and string.sub(stored, 1, ${REVISION_DIGITS}) or '0' end
+local function endOf(name, stored) return tonumber(call('ZSCORE', ends, revisionOf(stored) .. name) or '') end
+local function ttlOf(ending) return ending and math.ceil((ending - now) / 1000) or false end
 `
 
-/** The beginning of the scripts that write. They read the counters and the present values once for all calls. */
-const WRITING = `${CALLS}
-local clock = call('TIME')
+/** Reads the keys of all calls. `live` returns the stored value of a key and its end, or nothing if the key is absent. */
+const READING = `${CALLS}
+local names, present, endings = {}, {}, {}
+for at, given in ipairs(calls) do names[at] = given[1] end
+names[#names + 1] = TIMED
+for at, stored in ipairs(call('HMGET', values, unpack(names))) do present[names[at]] = stored end
+if present[TIMED] then
+  for name, stored in pairs(present) do endings[name] = stored and endOf(name, stored) end
+end
+
+local function live(name)
+  local ending = endings[name]
+  if present[name] and not (ending and ending <= now) then return present[name], ending end
+end`
+
+/** The beginning of the scripts that write. They read the counters once for all calls. */
+const WRITING = `
 local counters = call('HMGET', meta, 'last', 'size', 'partBytes', 'partChanges')
-local first = math.max(tonumber(counters[1] or 0), clock[1] * 1000000 + clock[2] - 1)
+local first = math.max(tonumber(counters[1] or 0), now - 1)
 local last = first
 local bytes, partBytes, partChanges = tonumber(counters[2] or 0), tonumber(counters[3] or 0), tonumber(counters[4] or 0)
-local names, present, isChanged = {}, {}, false
-for at, given in ipairs(calls) do names[at] = given[1] end
-for at, stored in ipairs(call('HMGET', values, unpack(names))) do present[names[at]] = stored end
+local isChanged = false
 
 local function newRevision()
   last = last + 1
   return whole(last)
 end
-
-local function revisionOf(stored) return stored and string.sub(stored, 1, ${REVISION_DIGITS}) or '0' end
 
 local function endPart(revision)
   call('RPUSH', key('parts'), revision .. ' ' .. partChanges .. ' ' .. partBytes)
@@ -60,63 +85,150 @@ local function record(revision, name, value)
   if partBytes >= ${PART_BYTES} then endPart(revision) end
 end
 
+-- At its memory limit, Redis lets a script write whose first write needs no memory.
+local function allowWrites() call('HDEL', meta, '') end
+
+local function drop(name, letter)
+  local revision = newRevision()
+  record(revision, name, letter)
+  later('HDEL', values, name)
+  later('ZREM', keys, name)
+  return revision
+end
+
 local function done(answers)
-  if last == first then return answers end
   flush()
+  if last == first then return answers end
   call('HSET', meta, 'last', whole(last), 'size', bytes, 'partBytes', partBytes, 'partChanges', partChanges)
   if isChanged and call('EXISTS', key('watched')) == 1 then call('PUBLISH', key('bell'), 'w') end
   return answers
 end`
 
-type MapScript = 'set' | 'delete' | 'scan' | 'changes'
+/** The operations of the script `write`. Each gets the arguments of its call, and the stored value and end of its key. */
+const OPERATIONS = `${COUNTERS}
+local function forgetEnd(name)
+  if endings[name] then later('ZREM', ends, revisionOf(present[name]) .. name) end
+end
 
-/**
- * The scripts that write answer a call with a text: a letter and a revision. `w`: written. `a`: there was nothing to
- * delete. `c`: the condition does not hold, and the revision is that of the key.
- */
+local function put(name, value, ending)
+  local revision = newRevision()
+  local stored = revision .. value
+  record(revision, name, 's' .. value)
+  later('HSET', values, name, stored)
+  if not present[name] then later('ZADD', keys, '0', name) end
+  forgetEnd(name)
+  present[name], endings[name] = stored, ending
+  if not ending then return 'w' .. revision end
+  later('ZADD', ends, whole(ending), revision .. name)
+  if not present[TIMED] then later('HSET', values, TIMED, '') end
+  present[TIMED] = ''
+  return 'w' .. revision
+end
+
+local function valueOf(stored) return string.sub(stored, ${REVISION_DIGITS + 1}) end
+local function endAfter(ttl) if ttl and ttl ~= '' then return now + tonumber(ttl) end end
+local operations = {}
+
+function operations.set(given, stored, ending)
+  if not (stored and given[6] == '1') then ending = endAfter(given[5]) end
+  return put(given[1], given[4], ending)
+end
+
+function operations.delete(given, stored)
+  if not stored then return 'a' .. newRevision() end
+  forgetEnd(given[1])
+  present[given[1]], endings[given[1]] = false, nil
+  return 'w' .. drop(given[1], 'd')
+end
+
+function operations.swap(given, stored, ending)
+  return { operations.set(given, stored, ending), stored or false, ttlOf(ending) }
+end
+
+function operations.take(given, stored, ending)
+  return { operations.delete(given, stored), stored or false, ttlOf(ending) }
+end
+
+function operations.touch(given, stored)
+  return stored and put(given[1], valueOf(stored), endAfter(given[4])) or 'a0'
+end
+
+function operations.increment(given, stored, ending)
+  local count = 0
+  if stored then count = readCounter(valueOf(stored)) else ending = endAfter(given[7]) end
+  if not count then return { 'a0' } end
+  local sum = count + tonumber(given[4])
+  local isWithin = sum >= tonumber(given[5]) and sum <= tonumber(given[6])
+  return { isWithin and put(given[1], counterBytes(sum), ending) or 'a0', format('%.0f', count), ttlOf(ending) }
+end
+
+function operations.throttle(given, stored)
+  local debt = math.max(0, (stored and readCounter(valueOf(stored)) or 0) - now) + tonumber(given[4])
+  return { debt <= tonumber(given[5]) and put(given[1], counterBytes(now + debt), now + debt) or 'a0', whole(debt) }
+end
+
+-- Deletions must work at the memory limit, but must not let the other calls of their run pass it.
+local FREEING, isFull = { delete = true, take = true }, false
+for _, given in ipairs(calls) do
+  if FREEING[given[2]] then
+    isFull = type(redis.pcall('HINCRBY', meta, 'size', 0)) == 'table'
+    allowWrites()
+    break
+  end
+end`
+
+type MapScript = 'write' | 'get' | 'expire' | 'scan' | 'changes'
+
 const BODIES: Readonly<Record<MapScript, string>> = {
-  /** Sets a key: `key, value, ifRevision`. */
-  set: `${WRITING}${forEachCall(`
-local name, value, stored = given[1], given[2], present[given[1]]
-if given[3] ~= '' and given[3] ~= revisionOf(stored) then return 'c' .. revisionOf(stored) end
-local revision = newRevision()
-record(revision, name, 's' .. value)
-present[name] = revision
-later('HSET', values, name, revision .. value)
-if not stored then later('ZADD', keys, '0', name) end
-return 'w' .. revision`)}
-return done(answers)`,
-
   /**
-   * Deletes a key: `key, ifRevision`. The script begins by removing nothing, so that Redis lets it write at its memory
-   * limit.
+   * Changes a key: `key, operation, ifRevision`, and the arguments of the operation, with times in microseconds. One
+   * script has all operations, so that they keep their order.
+   *
+   * The answer is a letter with a revision, or a list that begins with that. `w`: written. `a`: nothing has changed.
+   * `c`: the condition does not hold, and the revision is that of the key. `m`: the memory is full.
    */
-  delete: `${WRITING}
-call('HDEL', meta, '')${forEachCall(`
-local name, stored = given[1], present[given[1]]
-if given[2] ~= '' and given[2] ~= revisionOf(stored) then return 'c' .. revisionOf(stored) end
-local revision = newRevision()
-if not stored then return 'a' .. revision end
-present[name] = false
-later('HDEL', values, name)
-later('ZREM', keys, name)
-record(revision, name, 'd')
-return 'w' .. revision`)}
+  write: `${READING}${WRITING}${OPERATIONS}${forEachCall(`
+local stored, ending = live(given[1])
+if given[3] ~= '' and given[3] ~= revisionOf(stored) then return 'c' .. revisionOf(stored) end
+if isFull and not FREEING[given[2]] then return 'm0' end
+return operations[given[2]](given, stored, ending)`)}
 return done(answers)`,
 
+  /** Reads a key: `key`. Answers with its stored value, its remaining time, and whether keys of the map expire. */
+  get: `${READING}${forEachCall(`
+local stored, ending = live(given[1])
+return { stored or false, ttlOf(ending), present[TIMED] }`)}
+return answers`,
+
+  /** Removes the keys that have expired first. Returns the milliseconds until the next end, or nothing if there is none. */
+  expire: `${WRITING}
+local due = call('ZRANGEBYSCORE', ends, '-inf', whole(now), 'LIMIT', 0, ${REMOVAL_KEYS})
+if #due > 0 then
+  allowWrites()
+  call('ZREM', ends, unpack(due))
+end
+for _, member in ipairs(due) do
+  local name = string.sub(member, ${REVISION_DIGITS + 1})
+  if revisionOf(redis.call('HGET', values, name)) == revisionOf(member) then drop(name, 'e') end
+end
+local ending = tonumber(call('ZRANGE', ends, 0, 0, 'WITHSCORES')[2] or '')
+if not ending then call('HDEL', values, TIMED) end
+return done(ending and math.max(0, ttlOf(ending)) or false)`,
+
   /**
-   * Reads a page of a range: `from, until, isReverse, count`, with bounds as in `ZRANGEBYLEX`. Returns keys and values,
-   * fewer if they are large.
+   * Reads a page of a range: `from, until, isReverse, count`, with bounds as in `ZRANGEBYLEX`. Returns each key with its
+   * stored value and its remaining time, and fewer keys if they are large. An expired key has no value.
    */
   scan: `
 local found, bytes, names = {}, 0, nil
+local isTimed = call('HEXISTS', values, TIMED) == 1
 if ARGV[3] == '1' then names = call('ZREVRANGEBYLEX', keys, ARGV[2], ARGV[1], 'LIMIT', 0, ARGV[4])
 else names = call('ZRANGEBYLEX', keys, ARGV[1], ARGV[2], 'LIMIT', 0, ARGV[4]) end
-for _, name in ipairs(names) do
-  local value = call('HGET', values, name)
-  found[#found + 1] = name
-  found[#found + 1] = value
-  bytes = bytes + #value
+for at, name in ipairs(names) do
+  local stored = call('HGET', values, name)
+  local ending = isTimed and endOf(name, stored)
+  found[3 * at - 2], found[3 * at - 1], found[3 * at] = name, not (ending and ending <= now) and stored, ttlOf(ending)
+  bytes = bytes + #stored
   if bytes > 1048576 then break end
 end
 return found`,
@@ -134,8 +246,9 @@ return { last, found }`,
 }
 
 export const MAP_SCRIPTS: Readonly<Record<MapScript, Script>> = {
-  set: scriptOf(LIBRARY + BODIES.set),
-  delete: scriptOf(LIBRARY + BODIES.delete),
+  write: scriptOf(LIBRARY + BODIES.write),
+  get: scriptOf(LIBRARY + BODIES.get),
+  expire: scriptOf(LIBRARY + BODIES.expire),
   scan: scriptOf(LIBRARY + BODIES.scan),
   changes: scriptOf(LIBRARY + BODIES.changes),
 }

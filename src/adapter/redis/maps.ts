@@ -1,9 +1,16 @@
-/** Provides the facet of maps in Redis. */
+/** Provides the facets `maps`, `expiry` and `atomics` in Redis. */
 
+import { performance } from 'node:perf_hooks'
 import { compareKeys } from '../../base/key/key-order.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
+  Atomics,
   CallOptions,
+  Counted,
+  CountOptions,
+  Demand,
+  Expiry,
   KeyRange,
   Maps,
   ReadOptions,
@@ -11,60 +18,138 @@ import type {
   ScannedEntry,
   ScanOptions,
   StoredValue,
+  Verdict,
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
+import { mostDebt, notCounter, outOfBounds, verdictOf } from '../../contract/convention/counter.ts'
 import { wrongRevision } from '../../contract/errors.ts'
 import type { Absent } from '../../contract/facet/map.ts'
-import { type Argument, listOf, type Reply, textOf } from './link.ts'
-import { MAP_SCRIPTS, REVISION_DIGITS } from './map-script.ts'
+import { type Argument, listOf, numberOf, type Reply, textOf } from './link.ts'
+import { MAP_SCRIPTS, REVISION_DIGITS, TIMED_FIELD } from './map-script.ts'
 import type { RedisParts } from './parts.ts'
+import { memoryFull } from './refusal.ts'
 
 const PAGE = 200
+/** The most maps of which a program remembers that their keys expire. */
+const MOST_TIMED_MAPS = 1000
 
-export class RedisMaps implements Maps {
+/** The answer of the script `write` to a call. */
+interface Answer {
+  readonly revision: bigint
+  readonly isChange: boolean
+  /** The further results of the operation. */
+  readonly more: readonly Reply[]
+}
+
+export class RedisMaps implements Maps, Expiry, Atomics {
   readonly #parts: RedisParts
+  /** The maps that had keys with a `ttl` at their last read. Their reads need the clock of Redis, and so a script. */
+  readonly #timed = new Set<string>()
 
   constructor(parts: RedisParts) {
     this.#parts = parts
   }
 
   async get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
-    const values = `${this.#parts.names.map(map)}:values`
-    const { reply } = await this.#parts.link.calls.run(options, (signal) =>
-      this.#parts.link.execute((client) => client.hgetBuffer(values, key), signal, true),
-    )
+    const { link, names } = this.#parts
+    let found: readonly Reply[] | undefined
+    let call: CallOptions = options
+    if (!this.#timed.has(map)) {
+      const values = `${names.map(map)}:values`
+      const begunAt = performance.now()
+      const { reply } = await link.calls.run(options, (signal) =>
+        link.execute((client) => client.hmgetBuffer(values, key, TIMED_FIELD), signal, true),
+      )
+      const both = listOf(reply)
+      if (both[0] === null || both[1] === null) found = both
+      else call = { ...options, timeout: (options.timeout ?? DEFAULT_TIMEOUT_MS) - (performance.now() - begunAt) }
+    }
+    found ??= await this.#getTimed(map, key, call)
     const isLocal = options.read !== undefined && options.read !== 'linearizable'
     const receipt: Receipt = isLocal ? { ...this.#parts.receipt(), guarantee: 'local' } : this.#parts.receipt()
-    return Buffer.isBuffer(reply) ? { ...storedOf(reply), receipt } : { value: undefined, receipt }
+    return foundOf(found[0], found[1], receipt)
   }
 
   async set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
-    const { revision } = await this.#write('set', map, [key, value], options)
+    const { revision } = await this.#write(map, setting('set', key, value, options), options)
     return { revision, receipt: this.#parts.receipt() }
   }
 
   async delete(map: string, key: string, options: WriteOptions): Promise<Written & { readonly existed: boolean }> {
-    const { revision, isAbsent } = await this.#write('delete', map, [key], options)
-    return { revision, receipt: this.#parts.receipt(), existed: !isAbsent }
+    const { revision, isChange } = await this.#write(map, [key, 'delete', conditionOf(options)], options)
+    return { revision, receipt: this.#parts.receipt(), existed: isChange }
+  }
+
+  async touch(
+    map: string,
+    key: string,
+    ttl: Millis,
+    options: WriteOptions,
+  ): Promise<Written & { readonly existed: boolean }> {
+    const given = [key, 'touch', conditionOf(options), microsOf(ttl)]
+    const { revision, isChange } = await this.#write(map, given, options, Number.isFinite(ttl))
+    return { revision, receipt: this.#parts.receipt(), existed: isChange }
+  }
+
+  async increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
+    const given = [key, 'increment', '', by, options.min, options.max, microsOf(options.ttl)]
+    const { revision, isChange, more } = await this.#write(map, given, options)
+    const [count, ttl] = more
+    if (count === undefined) throw notCounter(map, key)
+    if (!isChange) throw outOfBounds(numberOf(count), by, options)
+    const counted = { value: numberOf(count) + by, revision, receipt: this.#parts.receipt() }
+    return typeof ttl === 'number' ? { ...counted, ttl } : counted
+  }
+
+  async swap(
+    map: string,
+    key: string,
+    value: Uint8Array | undefined,
+    options: WriteOptions,
+  ): Promise<StoredValue | Absent> {
+    const given = value === undefined ? [key, 'take', conditionOf(options)] : setting('swap', key, value, options)
+    const [stored, ttl] = (await this.#write(map, given, options)).more
+    return foundOf(stored, ttl, this.#parts.receipt())
+  }
+
+  async throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
+    const given = [key, 'throttle', '', demand.cost * demand.intervalMicros, mostDebt(demand)]
+    const [debt] = (await this.#write(map, given, options, true)).more
+    return verdictOf(numberOf(debt), demand)
   }
 
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, void> {
     let [low, high] = [`[${from}`, until === '' ? '+' : `(${until}`]
     if (until !== '' && compareKeys(from, until) >= 0) return
-    for (let left = options.limit; left > 0; ) {
-      const count = Math.min(left, PAGE)
+    for (let left = options.limit, skipped = 0; left > 0; ) {
+      // Pages grow beyond the limit while they have expired keys.
+      const count = Math.min(left + skipped, PAGE)
       const found = listOf(await this.#read(map, [low, high, options.reverse ? 1 : 0, count], options))
-      for (let at = 0; at < found.length; at += 2) {
+      for (let at = 0; at < found.length && left > 0; at += 3) {
         options.signal?.throwIfAborted()
-        yield { key: textOf(found[at]), ...storedOf(found[at + 1] as Buffer) }
+        const stored = found[at + 1]
+        if (Buffer.isBuffer(stored)) {
+          yield { key: textOf(found[at]), ...entryOf(stored, found[at + 2]) }
+          left--
+        } else skipped++
       }
       if (found.length === 0) return
-      left -= found.length / 2
-      const last = `(${textOf(found.at(-2))}`
+      const last = `(${textOf(found.at(-3))}`
       if (options.reverse) high = last
       else low = last
     }
+  }
+
+  /** Returns the stored value of a key, and its remaining time. */
+  async #getTimed(map: string, key: string, options: CallOptions): Promise<readonly Reply[]> {
+    const shared = { script: MAP_SCRIPTS.get, key: this.#parts.names.map(map), isRepeatable: true }
+    const { reply } = await this.#parts.batches.run(shared, [key], options)
+    const found = listOf(reply)
+    if (this.#timed.size >= MOST_TIMED_MAPS) this.#timed.clear()
+    if (found[2] === null) this.#timed.delete(map)
+    else this.#timed.add(map)
+    return found
   }
 
   async #read(map: string, given: readonly Argument[], options: CallOptions): Promise<Reply> {
@@ -74,26 +159,56 @@ export class RedisMaps implements Maps {
     return answer.reply
   }
 
+  /** @param isTimed whether the write may give its key an end */
   async #write(
-    script: 'set' | 'delete',
     map: string,
     given: readonly Argument[],
     options: WriteOptions,
-  ): Promise<{ readonly revision: bigint; readonly isAbsent: boolean }> {
-    const { ifRevision } = options
-    const args = [...given, ifRevision === undefined ? '' : `${ifRevision}`]
-    const shared = { script: MAP_SCRIPTS[script], key: this.#parts.names.map(map), isRepeatable: false }
-    const starting = this.#parts.starts.wait(map)
-    if (starting !== undefined) await this.#parts.link.calls.run(options, (signal) => orAborted(starting, signal))
-    const { reply } = await this.#parts.batches.run(shared, args, options)
-    const answer = textOf(reply)
+    isTimed = options.ttl !== undefined,
+  ): Promise<Answer> {
+    const { link, names, starts, batches, sweeper } = this.#parts
+    const shared = { script: MAP_SCRIPTS.write, key: names.map(map), isRepeatable: false }
+    const starting = starts.wait(map)
+    if (starting !== undefined) await link.calls.run(options, (signal) => orAborted(starting, signal))
+    const running = batches.run(shared, given, options)
+    const { reply } = await (isTimed ? sweeper.during(map, running) : running)
+    const answer = textOf(Array.isArray(reply) ? reply[0] : reply)
     const revision = BigInt(answer.slice(1))
-    if (answer[0] === 'c') throw wrongRevision(ifRevision ?? 0n, revision)
-    return { revision, isAbsent: answer[0] === 'a' }
+    if (answer[0] === 'c') throw wrongRevision(options.ifRevision ?? 0n, revision)
+    if (answer[0] === 'm') throw memoryFull()
+    return { revision, isChange: answer[0] === 'w', more: Array.isArray(reply) ? reply.slice(1) : NOTHING }
   }
 }
 
-function storedOf(bytes: Buffer): { readonly value: Uint8Array; readonly revision: bigint } {
-  const revision = BigInt(bytes.toString('latin1', 0, REVISION_DIGITS))
-  return { value: new Uint8Array(bytes.subarray(REVISION_DIGITS)), revision }
+const NOTHING: readonly Reply[] = []
+
+function conditionOf({ ifRevision }: WriteOptions): string {
+  return ifRevision === undefined ? '' : `${ifRevision}`
+}
+
+function microsOf(ttl: Millis | undefined): Argument {
+  return ttl === undefined || ttl === Number.POSITIVE_INFINITY ? '' : Math.ceil(ttl * 1000)
+}
+
+/** Returns the arguments of an operation that stores a value. */
+function setting(
+  operation: 'set' | 'swap',
+  key: string,
+  value: Uint8Array,
+  options: WriteOptions,
+): readonly Argument[] {
+  const given: Argument[] = [key, operation, conditionOf(options), value]
+  if (options.ttl !== undefined || options.keepTtl === true)
+    given.push(microsOf(options.ttl), options.keepTtl === true ? 1 : 0)
+  return given
+}
+
+function foundOf(stored: Reply | undefined, ttl: Reply | undefined, receipt: Receipt): StoredValue | Absent {
+  return Buffer.isBuffer(stored) ? { ...entryOf(stored, ttl), receipt } : { value: undefined, receipt }
+}
+
+function entryOf(stored: Buffer, ttl: Reply | undefined): Omit<StoredValue, 'receipt'> {
+  const revision = BigInt(stored.toString('latin1', 0, REVISION_DIGITS))
+  const value = new Uint8Array(stored.subarray(REVISION_DIGITS))
+  return typeof ttl === 'number' ? { value, revision, ttl } : { value, revision }
 }

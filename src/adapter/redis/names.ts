@@ -19,6 +19,11 @@ export class RedisKeys {
     return `${this.#prefix}maps`
   }
 
+  /** The key of the sorted set with the names of the maps that have keys with a `ttl`. */
+  get expiring(): string {
+    return `${this.#prefix}expiring`
+  }
+
   /** The key of the set with the names of all topics. */
   get topics(): string {
     return `${this.#prefix}topics`

@@ -6,12 +6,14 @@ import type { RedisBatches } from './batches.ts'
 import type { RedisLink } from './link.ts'
 import type { RedisKeys } from './names.ts'
 import type { RedisNotifier } from './notifier.ts'
+import type { RedisSweeper } from './sweeper.ts'
 
 export interface RedisParts {
   readonly link: RedisLink
   readonly names: RedisKeys
   readonly batches: RedisBatches
   readonly notifier: RedisNotifier
+  readonly sweeper: RedisSweeper
   readonly starts: WatchStarts
   readonly receipt: () => Receipt
 }

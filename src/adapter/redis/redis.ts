@@ -14,7 +14,9 @@ import type { RedisParts } from './parts.ts'
 import { RedisQueueAdmin } from './queue-admin.ts'
 import { QUEUE_SCRIPTS, QueueScripts } from './queue-calls.ts'
 import { RedisQueues } from './queues.ts'
+import type { Script } from './script.ts'
 import { Settings } from './settings.ts'
+import { RedisSweeper, SWEEPER_SCRIPTS } from './sweeper.ts'
 import { RedisTopicAdmin } from './topic-admin.ts'
 import { TOPIC_SCRIPTS } from './topic-script.ts'
 import { RedisTopics } from './topics.ts'
@@ -31,7 +33,10 @@ export interface RedisOptions extends RedisLogin {
 /** The facets that Redis supports, and the features that it lacks. */
 export interface RedisDriver
   extends Connection,
-    Pick<Facets, 'maps' | 'watches' | 'queues' | 'queueAdmin' | 'messages' | 'topics' | 'topicAdmin'> {
+    Pick<
+      Facets,
+      'maps' | 'watches' | 'expiry' | 'atomics' | 'queues' | 'queueAdmin' | 'messages' | 'topics' | 'topicAdmin'
+    > {
   readonly lacks: readonly (
     | 'maps.fence'
     | 'queues.fence'
@@ -71,7 +76,9 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
     throw badArgument('prefix', "printable ASCII without spaces and braces, such as 'shop:'", prefix)
   }
   const urls = urlsOf(addresses)
-  const scripts = [...Object.values(QUEUE_SCRIPTS), ...Object.values(MAP_SCRIPTS), ...Object.values(TOPIC_SCRIPTS)]
+  const scripts = [QUEUE_SCRIPTS, MAP_SCRIPTS, SWEEPER_SCRIPTS, TOPIC_SCRIPTS].flatMap((each) =>
+    Object.values<Script>(each),
+  )
   const link = new RedisLink({ ...login, addresses: urls, isCluster: cluster ?? urls.length > 1, scripts })
   const names = new RedisKeys(prefix)
   const settings = new Settings(link)
@@ -79,7 +86,9 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
   const runner = new QueueScripts(link, names, batches)
   const notifier = new RedisNotifier(link)
   const receipt = (): Receipt => settings.receipt
-  const parts: RedisParts = { link, names, batches, notifier, receipt, starts: new WatchStarts() }
+  const sweeper = new RedisSweeper(link, names)
+  const parts: RedisParts = { link, names, batches, notifier, sweeper, receipt, starts: new WatchStarts() }
+  const maps = new RedisMaps(parts)
   const queues = new RedisQueues(parts, runner)
   const topics = new RedisTopics(parts)
   const admin = new RedisQueueAdmin(link, names, runner)
@@ -87,14 +96,19 @@ export function redis(addresses: string | readonly string[], options: RedisOptio
     name: 'redis',
     lacks: LACKS,
     borrowsValues: true,
-    maps: new RedisMaps(parts),
+    maps,
+    expiry: maps,
+    atomics: maps,
     watches: new RedisWatches(parts),
     queues,
     queueAdmin: admin,
     messages: admin,
     topics,
     topicAdmin: new RedisTopicAdmin(link, names, topics),
-    connect: (call) => settings.check(call),
+    async connect(call) {
+      await settings.check(call)
+      sweeper.start()
+    },
     ping: (call) => settings.ping(call),
     async close() {
       await Promise.all([queues.close(), topics.close()])

@@ -49,6 +49,11 @@ const KINDS: readonly Kind[] = [
   },
 ]
 
+/** The error of a write that a script has refused, because Redis is at `maxmemory`. */
+export function memoryFull(): TroupeError {
+  return refusalOf(new Error('OOM command not allowed'), true).error
+}
+
 /**
  * Returns the refusal for an error.
  *

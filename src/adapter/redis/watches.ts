@@ -83,10 +83,10 @@ function changeOf(entry: Reply): Change {
   const cursor = textOf(id).replace(/-.*/, '')
   const change = { key: textOf(key), revision: BigInt(cursor), cursor }
   const bytes = value as Buffer
-  // Look at the first byte, which is `s` for a value, and `d` for a deletion.
+  // Look at the first byte, which is `s` for a value, `e` for an expired key, and `d` for a deletion.
   return bytes[0] === 0x73
     ? { type: 'set', ...change, value: new Uint8Array(bytes.subarray(1)) }
-    : { type: 'delete', ...change }
+    : { type: bytes[0] === 0x65 ? 'expired' : 'delete', ...change }
 }
 
 function startOf(from: bigint | string): string {

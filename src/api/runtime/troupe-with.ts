@@ -23,8 +23,8 @@ import type { Troupe } from './troupe.ts'
 export interface FacetNeeds {
   readonly troupe: DeprecatedNeeds<Pick<FacetNeeds, keyof CallGroups>> & {
     readonly map: 'maps'
-    readonly entity: 'maps' | 'queues' | 'locks' | 'transactions'
-    readonly entities: 'maps' | 'queues' | 'locks' | 'transactions'
+    readonly entity: 'maps' | 'queues' | 'locks' | 'transactions' | 'maps.entities'
+    readonly entities: 'maps' | 'queues' | 'locks' | 'transactions' | 'maps.entities'
     readonly transaction: 'maps' | 'transactions'
     readonly tenantTransaction: 'maps' | 'transactions'
     readonly latch: 'maps' | 'watches'
@@ -219,5 +219,5 @@ export type TroupeWith<
         >
       },
       FacetNeeds['troupe'],
-      Has
+      Has | Exclude<Feature, Lacks>
     >

@@ -147,3 +147,4 @@ export type Feature =
   | 'topics.count'
   | 'maps.fence'
   | 'maps.linearizable'
+  | 'maps.entities'

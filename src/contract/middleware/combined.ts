@@ -5,13 +5,13 @@ import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type {
   Connection,
   Driver,
-  Effect,
   Emulation,
   FacetDriver,
   FacetName,
   Facets,
   Feature,
   Queues,
+  Transactions,
 } from '../contract.ts'
 import { FACET_NAMES, FACETS } from '../operations.ts'
 import { acceptDriver, facetsOf } from './complete.ts'
@@ -19,7 +19,7 @@ import { withEffects } from './wrap.ts'
 
 /** The facets of each kind of data that can have an engine of its own. */
 export interface FacetsOfData {
-  readonly maps: 'maps' | 'watches' | 'expiry' | 'atomics'
+  readonly maps: 'maps' | 'watches' | 'expiry' | 'atomics' | 'transactions'
   readonly queues: 'queues' | 'queueAdmin' | 'messages' | 'flows' | 'schedules'
   readonly topics: 'topics' | 'topicAdmin'
   readonly locks: 'locks' | 'elections' | 'leases'
@@ -34,7 +34,7 @@ const KINDS: readonly Kind[] = ['maps', 'queues', 'topics', 'locks']
 
 /** The engine for each kind of data. The same driver can be named for several kinds. */
 export interface Drivers {
-  /** The engine of maps, and of latches and barriers. */
+  /** The engine of maps and their transactions, and of latches and barriers. */
   readonly maps?: FacetDriver | Driver
   /** The engine of queues, flows and schedules. */
   readonly queues?: FacetDriver | Driver
@@ -53,17 +53,20 @@ export type CombinedDriver<Given extends Drivers> = Omit<Connection, 'lacks'> &
     Facets,
     {
       [Name in keyof Given & keyof FacetsOfData]: Given[Name] extends Driver
-        ? Exclude<FacetsOfData[Name], Exclude<'expiry' | 'atomics', keyof Given[Name]>>
+        ? Exclude<FacetsOfData[Name], Exclude<'expiry' | 'atomics' | 'transactions', keyof Given[Name]>>
         : Extract<FacetsOfData[Name], keyof Given[Name]>
     }[keyof Given & keyof FacetsOfData]
   > & {
-    readonly lacks: readonly {
-      [Name in keyof Given & keyof FacetsOfData]: Given[Name] extends {
-        readonly lacks: readonly (infer Lacked extends Feature)[]
-      }
-        ? Extract<Lacked, `${Name}.${string}`>
-        : never
-    }[keyof Given & keyof FacetsOfData][]
+    readonly lacks: readonly (
+      | 'maps.entities'
+      | {
+          [Name in keyof Given & keyof FacetsOfData]: Given[Name] extends {
+            readonly lacks: readonly (infer Lacked extends Feature)[]
+          }
+            ? Extract<Lacked, `${Name}.${string}`>
+            : never
+        }[keyof Given & keyof FacetsOfData]
+    )[]
   }
 
 /**
@@ -100,16 +103,17 @@ export function combineDrivers(drivers: FacetDrivers, own?: FacetDriver): FacetD
     const { data } = FACETS[name]
     facets[name] = (data === undefined ? own : engineOf(data))?.[name]
   }
+  const apartFrom = (kind: Kind): Separate => new Map(EFFECTS.filter(([, of]) => engineOf(of) !== engineOf(kind)))
+  facets.queues = queuesApart(engineOf('queues')?.queues, apartFrom('queues'))
+  facets.transactions = transactionsApart(engineOf('maps')?.transactions, apartFrom('maps'))
+  const lacks = new Set(KINDS.flatMap((kind) => lackedIn(kind, drivers[kind])))
   // Offer entities only if one engine has all their data: an entity commits its state, its messages and its lock's
   // token together.
-  if (KINDS.some((kind) => kind !== 'topics' && drivers[kind] !== undefined)) delete facets.transactions
-  const queues = facets.queues as Queues | undefined
-  const separate = EFFECTS.filter(([, kind]) => engineOf(kind) !== engineOf('queues'))
-  if (queues !== undefined && separate.length > 0) facets.queues = queuesApart(queues, new Map(separate))
+  if (KINDS.some((kind) => kind !== 'topics' && drivers[kind] !== undefined)) lacks.add('maps.entities')
   return {
     ...connectionOf(engines, own),
     ...facetsOf(facets as Partial<Facets>),
-    lacks: KINDS.flatMap((kind) => lackedIn(kind, drivers[kind])),
+    lacks: [...lacks],
     emulates: KINDS.flatMap((kind) => emulatedIn(kind, drivers[kind])),
   }
 }
@@ -161,27 +165,54 @@ function emulatedIn(kind: Kind, driver: FacetDriver | undefined): readonly Emula
   return (driver?.emulates ?? []).filter(({ name }) => name.split('.')[0] === kind)
 }
 
-/** The effects of a message's handler that concern another kind of data than queues. */
-const EFFECTS: readonly (readonly [Effect['type'], Kind])[] = [
+/** The kind of data that each effect of a handler or transaction changes. */
+const EFFECTS: readonly (readonly [string, Kind])[] = [
   ['set', 'maps'],
   ['delete', 'maps'],
+  ['expect', 'maps'],
+  ['send', 'queues'],
   ['publish', 'topics'],
 ]
 
-/** Refuses effects of handlers on data in other engines: no engine can commit them together with the message. */
-function queuesApart(queues: Queues, separate: ReadonlyMap<Effect['type'], Kind>): Queues {
-  const checked = (effects: readonly Effect[]): readonly Effect[] => {
-    const effect = effects.find(({ type }) => separate.has(type))
-    if (effect === undefined) return effects
-    const kind = separate.get(effect.type)
-    throw new TroupeError(
-      'UNSUPPORTED',
-      `a handler cannot commit a change of ${kind} together with its message, because \`drivers\` names different engines for ${kind} and queues: call \`troupe\` in the handler instead`,
-      { details: { effect: effect.type } },
-    )
+/** The effects whose data is in another engine, by their types. */
+type Separate = ReadonlyMap<string, Kind>
+
+/** Refuses effects on data in other engines: no engine can commit them together with its own changes. */
+function refuseSeparate(
+  effects: readonly { readonly type: string }[],
+  separate: Separate,
+  why: (kind: Kind) => string,
+): void {
+  for (const { type } of effects) {
+    const kind = separate.get(type)
+    if (kind !== undefined) throw new TroupeError('UNSUPPORTED', why(kind), { details: { effect: type } })
   }
+}
+
+function queuesApart(queues: Queues | undefined, separate: Separate): Queues | undefined {
+  if (queues === undefined || separate.size === 0) return queues
+  const why = (kind: Kind): string =>
+    `a handler cannot commit a change of ${kind} together with its message, because \`drivers\` names different engines for ${kind} and queues: call \`troupe\` in the handler instead`
   return {
     send: (queue, message, options) => queues.send(queue, message, options),
-    consume: (queue, options) => withEffects(queues.consume(queue, options), checked),
+    consume: (queue, options) =>
+      withEffects(queues.consume(queue, options), (effects) => {
+        refuseSeparate(effects, separate, why)
+        return effects
+      }),
+  }
+}
+
+function transactionsApart(transactions: Transactions | undefined, separate: Separate): Transactions | undefined {
+  if (transactions === undefined || separate.size === 0) return transactions
+  const why = (kind: Kind): string =>
+    `a transaction cannot change ${kind}, because \`drivers\` does not name the engine of maps for them: name it for both, or call \`troupe\` after the transaction`
+  return {
+    ...(transactions.read && { read: transactions.read.bind(transactions) }),
+    shards: (map, options) => transactions.shards(map, options),
+    commit: async (place, effects, options) => {
+      refuseSeparate(effects, separate, why)
+      return transactions.commit(place, effects, options)
+    },
   }
 }

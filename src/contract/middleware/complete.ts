@@ -12,12 +12,12 @@ export interface CompleteDriver extends Facets, CompleteConnection {}
 
 /**
  * All members of `Connection`, also those that a driver may omit. Only `spans`, `measures` and `ping` stay optional,
- * because without them there is nothing to report, and the flag `borrowsValues`.
+ * because without them there is nothing to report, and `lacks` and `borrowsValues`.
  */
 type CompleteConnection = Required<
   Omit<Connection, 'connect' | 'lacks' | 'emulates' | 'borrowsValues' | 'spans' | 'measures' | 'ping'>
 > &
-  Pick<Connection, 'borrowsValues' | 'spans' | 'measures' | 'ping'>
+  Pick<Connection, 'lacks' | 'borrowsValues' | 'spans' | 'measures' | 'ping'>
 
 /**
  * Checks a driver that a user has given, and returns it with facets.
@@ -63,6 +63,7 @@ export function completeDriver(
   }
   const connection: CompleteConnection = {
     name,
+    ...(driver.lacks && { lacks: driver.lacks }),
     ...(driver.ping && { ping: driver.ping.bind(driver) }),
     ...(driver.spans === undefined ? {} : { spans: driver.spans }),
     outcome: async (operationId, options) => {

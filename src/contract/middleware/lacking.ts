@@ -46,6 +46,10 @@ const FEATURES: Readonly<Record<Feature, readonly [ability: string, remedy: stri
   'topics.count': ['keep a number of records', 'limit `retention` by `age` or `bytes`'],
   'maps.fence': ['check the token of a lock', 'write without `fence`'],
   'maps.linearizable': ['promise the latest value', "read with `read: 'local'`"],
+  'maps.entities': [
+    'run entities',
+    "keep maps, queues and locks in Troupe's own engine, or change the state with `troupe.transaction`",
+  ],
 }
 
 /** The arguments of a call by their roles. */

@@ -17,7 +17,7 @@ ALTER TABLE @.changes ADD COLUMN is_expired boolean NOT NULL DEFAULT false;
 CREATE INDEX entries_end ON @.entries (expires_at) WHERE expires_at IS NOT NULL;
 
 -- Returns the keys that have a row, all as they were at one moment. The 'ttl' of an expired key is at most 0.
-CREATE FUNCTION @.find(in_maps text[], in_keys bytea[])
+CREATE FUNCTION @.find_keys(in_maps text[], in_keys bytea[])
 RETURNS TABLE (at bigint, value bytea, revision bigint, ttl float8, "isCache" boolean)
 LANGUAGE plpgsql STABLE ${PLANS} AS $$
 #variable_conflict use_column
@@ -30,13 +30,13 @@ BEGIN
     LATERAL (SELECT value, revision, expires_at FROM @.entries WHERE map = g.map AND key = g.key OFFSET 0) e;
 END $$;
 
--- Like 'find', but waits for the writes that are under way. One of them may have renewed a key just before its end.
+-- Like 'find_keys', but waits for the writes that are under way. One of them may have renewed a key just before its end.
 CREATE FUNCTION @.find_settled(in_maps text[], in_keys bytea[])
 RETURNS TABLE (at bigint, value bytea, revision bigint, ttl float8, "isCache" boolean) LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_advisory_xact_lock_shared(hashtext('@.entries'), hashtext(map))
     FROM (SELECT DISTINCT map FROM unnest(in_maps) map ORDER BY map) sorted;
-  RETURN QUERY SELECT * FROM @.find(in_maps, in_keys);
+  RETURN QUERY SELECT * FROM @.find_keys(in_maps, in_keys);
 END $$;
 
 CREATE OR REPLACE FUNCTION @.read(in_maps text[], in_keys bytea[])

@@ -80,7 +80,7 @@ END $$;
 -- Executes calls, those of each key in their order. 'Operation' and 'Applied' in writes.ts describe arguments and rows.
 CREATE FUNCTION @.apply(
   maps text[], kinds text[], keys bytea[], in_values bytea[], conditions bigint[], ttls bigint[], keeps bigint[],
-  amounts bigint[], lows bigint[], highs bigint[], in_sent_at bigint, in_id bigint
+  amounts bigint[], lows bigint[], highs bigint[], in_sent_at bigint, in_id bigint, in_fence bytea, in_token bigint
 ) RETURNS TABLE (at bigint, revision bigint, present bigint, value bytea, ttl float8, number bigint)
 LANGUAGE plpgsql ${PLANS} AS $$
 #variable_conflict use_column
@@ -96,6 +96,7 @@ DECLARE
   is_change boolean;
   done bigint[]; done_maps text[]; done_keys bytea[]; done_values bytea[]; revisions bigint[]; ends bigint[];
 BEGIN
+  IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN; END IF;
   PERFORM @.lock_maps(maps);
   micros := extract(epoch FROM clock_timestamp()) * 1000000;
   moment := (micros + 500) / 1000;
@@ -150,7 +151,8 @@ DECLARE
 BEGIN
   IF cardinality(maps) > 0 THEN
     FOR answer IN SELECT * FROM @.apply(
-      maps, kinds, map_keys, map_values, conditions, map_ttls, keeps, NULL, NULL, NULL, NULL, NULL) a ORDER BY a.at
+      maps, kinds, map_keys, map_values, conditions, map_ttls, keeps, NULL, NULL, NULL, NULL, NULL, NULL, NULL
+    ) a ORDER BY a.at
     LOOP
       IF conditions[answer.at] <> coalesce(answer.present, 0) THEN
         RAISE EXCEPTION '%', coalesce(answer.present, 0) USING ERRCODE = 'TCONF', DETAIL = conditions[answer.at];

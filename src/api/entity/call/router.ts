@@ -7,6 +7,7 @@ import { LISTENERS } from '../../../call/aborts.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Shards } from '../../../contract/contract.ts'
+import { unsupported } from '../../../contract/middleware/lacking.ts'
 import { isTransient } from '../../data/waiting.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
@@ -57,6 +58,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     this.definition = definition
     this.#deadlines = new Deadlines(parts, (call) => call.late())
     this.#noInput = new Input([], parts.codec)
+    if (parts.driver.lacks?.includes('maps.entities') === true) unsupported(parts.driver.name, 'maps.entities')
     // Read these facets, because that throws if the driver lacks one of them.
     void [parts.driver.transactions, parts.driver.locks]
     this.#shards = this.#learnShards()

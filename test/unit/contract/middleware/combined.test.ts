@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest'
+import { defineMap } from '../../../../src/api/data/map/map.ts'
+import { defineEntity } from '../../../../src/api/entity/definition/entity.ts'
+import { defineQueue } from '../../../../src/api/message/queue.ts'
+import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { FacetDriver } from '../../../../src/contract/contract.ts'
 import { combineDrivers } from '../../../../src/contract/middleware/combined.ts'
+import { memoryDriver } from '../../../../src/driver.ts'
+import { open } from '../../../../src/platform/open.ts'
 
 test('a Troupe with several drivers gets the outcome of an operation from the driver that has carried it out', async () => {
   const engine = (name: string, outcome: FacetDriver['outcome']): FacetDriver =>
@@ -26,3 +32,23 @@ test.each(['ping', 'status'])(
     await expect(combineDrivers(drivers).ping?.({})).rejects.toBe(away)
   },
 )
+
+test('transactions run in the engine of maps, and one that sends to another engine changes nothing', async () => {
+  const counts = defineMap<number>('counts')
+  await using troupe = await open({ drivers: { maps: memoryDriver(), queues: memoryDriver() } })
+  await troupe.transaction(async (t) => t.set(counts, 'a', 1))
+  const sending = troupe.transaction(async (t) => {
+    t.set(counts, 'a', 2)
+    t.emit(defineQueue<number>('jobs'), 2)
+  })
+  await expect(sending).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { effect: 'send' } })
+  expect((await troupe.map(counts).get('a'))?.value).toBe(1)
+})
+
+test('entities are refused if `drivers` names the engines of their data', async () => {
+  const engine = memoryDriver()
+  await using troupe = (await open({ drivers: { maps: engine, queues: engine, locks: engine } })) as Troupe
+  expect(() => troupe.entity(defineEntity('cart', { initial: () => 0, handlers: {} }), 'a')).toThrow(
+    'cannot run entities',
+  )
+})

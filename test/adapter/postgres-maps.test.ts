@@ -1,0 +1,224 @@
+import { Client } from 'pg'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { VERSIONS } from '../../src/adapter/postgres/migration.ts'
+import { type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import { defineEntity } from '../../src/api/entity/definition/entity.ts'
+import { defineQueue } from '../../src/api/message/queue.ts'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import type { TroupeError } from '../../src/base/error.ts'
+import { open } from '../../src/platform/open.ts'
+import { endAll, until } from '../process/os-process.ts'
+import { Postgres } from '../process/postgres.ts'
+
+const counts = defineMap<number>('counts')
+const others = defineMap<number>('Others')
+const HOUR = 3_600_000
+
+afterAll(endAll)
+
+describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped without it)', () => {
+  const ends: (() => unknown)[] = []
+  let server: Postgres
+  let schema = ''
+  let tests = 0
+  beforeAll(async () => {
+    server = await Postgres.start()
+  })
+  beforeEach(() => {
+    schema = `test_${++tests}`
+  })
+  afterEach(async () => {
+    for (const end of ends.splice(0).reverse()) await end()
+  })
+  afterAll(() => server?.end())
+
+  async function connect(options?: PostgresOptions) {
+    const troupe = await open({ driver: postgres(server.address, { schema, ...options }) })
+    ends.push(() => troupe.close())
+    return troupe
+  }
+
+  /** Opens a connection. Its function runs SQL in which `@.` stands for the schema, and returns the first cell. */
+  async function session(): Promise<(text: string) => Promise<unknown>> {
+    const client = new Client({ connectionString: server.address })
+    await client.connect()
+    ends.push(() => client.end())
+    return async (text) =>
+      (await client.query({ text: text.replaceAll('@.', `${schema}.`), rowMode: 'array' })).rows?.[0]?.[0]
+  }
+
+  /** The statement with which a driver of 0.2.0 stores a small number. */
+  function oldWrite(key: string, value: number): string {
+    return `SELECT @.write('counts', '{${key}}', ARRAY['\\x010${value}'::bytea], '{NULL}', NULL, NULL, NULL)`
+  }
+
+  async function untilBlocked(): Promise<void> {
+    await until(async () => (await server.run('SELECT count(*) FROM pg_locks WHERE NOT granted')) !== '0')
+  }
+
+  test('the tables of 0.2.0 keep their keys, and its statements hide expired keys and clear a `ttl`', async () => {
+    const sql = await session()
+    await sql(`CREATE SCHEMA ${schema}; ${VERSIONS[0]}; UPDATE @.about SET version = 1, codec = 'troupe'`)
+    await sql(oldWrite('a', 5))
+    // This driver removes no keys, because it is closed after the upgrade.
+    await (await connect()).close()
+    await sql(`${oldWrite('b', 1)}; UPDATE @.entries SET expires_at = 1 WHERE key = 'b'`)
+    expect(await sql(`SELECT value FROM @.read('{counts}', '{b}')`)).toBeNull()
+    const map = (await connect()).map(counts)
+    expect((await map.increment('a', 1)).value).toBe(6)
+    await map.touch('a', HOUR)
+    await sql(oldWrite('a', 7))
+    expect(await map.get('a')).toMatchObject({ value: 7 })
+    expect(await map.get('a')).not.toHaveProperty('ttl')
+  })
+
+  test('another program removes the expired keys of one that has ended, and a scan passes over them', async () => {
+    const sql = await session()
+    await (await connect()).close()
+    await sql(`${oldWrite('z', 1)};
+      INSERT INTO @.entries SELECT 'counts', n::text::bytea, '', 1, NULL, 1 FROM generate_series(1, 4500) n`)
+    const keys: string[] = []
+    for await (const { key } of (await connect()).map(counts).scan({ limit: 1 })) keys.push(key)
+    expect(keys).toEqual(['z'])
+    await until(async () => (await sql('SELECT count(*) FROM @.entries')) === '1')
+    expect(await sql('SELECT count(*) FROM @.changes WHERE is_expired')).toBe('4500')
+  })
+
+  test('a key that is renewed just before its end never seems absent, although the commit comes later', async () => {
+    const [map, sql] = [(await connect()).map(counts), await session()]
+    await map.set('a', 1)
+    await sql(`BEGIN; SELECT @.lock_map('counts')`)
+    await server.run(`UPDATE ${schema}.entries SET expires_at = 1`)
+    await sql('UPDATE @.entries SET expires_at = NULL')
+    const reading = map.get('a')
+    await until(
+      async () => (await server.run(`SELECT 1 FROM pg_locks WHERE mode = 'ShareLock' AND NOT granted`)) !== '',
+    )
+    await sql('COMMIT')
+    expect(await reading).toMatchObject({ value: 1 })
+  })
+
+  test.each([
+    [
+      'an increment',
+      (troupe: Pick<Troupe, 'map'>, signal: AbortSignal) => troupe.map(counts).increment('a', 1, { signal }),
+    ],
+    [
+      'a transaction',
+      (troupe: Pick<Troupe, 'transaction'>, signal: AbortSignal) =>
+        troupe.transaction(async (t) => t.set(counts, 'a', 1), { signal }),
+    ],
+  ])('`outcome` cancels %s that still waits, and confirms one that has happened', async (_, call) => {
+    const [troupe, asker, sql] = [await connect(), await connect(), await session()]
+    const leaveWaiting = async (): Promise<string> => {
+      await sql(`BEGIN; SELECT @.lock_map('counts')`)
+      const end = new AbortController()
+      const failing = call(troupe, end.signal).catch((error: unknown) => error)
+      await untilBlocked()
+      end.abort()
+      return String(((await failing) as TroupeError).details.operationId)
+    }
+    const cancelled = await leaveWaiting()
+    expect(await asker.outcome(cancelled)).toBe('not-committed')
+    await sql('COMMIT')
+    // This write waits behind the cancelled statement.
+    await troupe.map(counts).set('b', 1)
+    expect(await troupe.map(counts).get('a')).toBeUndefined()
+    const done = await leaveWaiting()
+    await sql('COMMIT')
+    await until(async () => (await troupe.map(counts).get('a')) !== undefined)
+    expect([await asker.outcome(cancelled), await asker.outcome(done)]).toEqual(['not-committed', 'committed'])
+    expect(await (await connect({ schema: 'elsewhere' })).outcome(done)).toBe('unknown')
+  })
+
+  test('transfers in opposite order between two maps keep the total for every reader, without a deadlock', async () => {
+    const [one, other] = [await connect(), await connect()]
+    const totals = new Set<number>()
+    const transfer = async (troupe: typeof one, from: typeof counts, to: typeof counts): Promise<void> => {
+      for (let round = 0; round < 20; round++) {
+        await troupe.transaction(async (t) => {
+          t.set(from, 'a', ((await t.get(from, 'a')) ?? 0) - 1)
+          t.set(to, 'a', ((await t.get(to, 'a')) ?? 0) + 1)
+        })
+        totals.add(
+          await troupe.transaction(async (t) => ((await t.get(from, 'a')) ?? 0) + ((await t.get(to, 'a')) ?? 0)),
+        )
+      }
+    }
+    await Promise.all([transfer(one, counts, others), transfer(other, others, counts), transfer(one, counts, others)])
+    expect([...totals]).toEqual([0])
+    expect((await one.map(others).get('a'))?.value).toBe(20)
+    await Promise.all([one.close(), other.close()])
+    expect(await server.run('SELECT sum(deadlocks) FROM pg_stat_database')).toBe('0')
+  })
+
+  test('a handler and a transaction write keys with a `ttl`', async () => {
+    const troupe = await connect()
+    const jobs = defineQueue<number>('jobs')
+    troupe.queue(jobs).work(({ value }, context) => context.set(others, 'a', value, { ttl: HOUR }))
+    await troupe.transaction(async (t) => {
+      t.set(counts, 'a', 1, { ttl: HOUR })
+      t.emit(jobs, 2)
+    })
+    await until(async () => (await troupe.map(others).get('a')) !== undefined)
+    for (const map of [counts, others]) expect((await troupe.map(map).get('a'))?.ttl).toBeGreaterThan(HOUR / 2)
+  })
+
+  test('an increment with an outdated fence changes nothing', async () => {
+    const troupe = await connect()
+    const fence = await troupe.lock('owner')
+    await troupe.map(counts).increment('a', 1, { fence })
+    await fence.release()
+    await expect(troupe.map(counts).increment('a', 1, { fence })).rejects.toMatchObject({ code: 'FENCED' })
+    expect((await troupe.map(counts).get('a'))?.value).toBe(1)
+  })
+
+  test("with `codec: 'json'`, counters and rate limits work, and a counter stays JSON", async () => {
+    const [troupe, sql] = [await connect({ codec: 'json' }), await session()]
+    const map = troupe.map(defineMap('counts'))
+    await Promise.all([map.set('a', -5), map.set('text', '5'), map.set('half', 0.5)])
+    await map.increment('a', 2)
+    expect(await sql(`SELECT convert_from(value, 'UTF8') FROM @.entries WHERE key = 'a'`)).toBe('-3')
+    for (const key of ['text', 'half'])
+      await expect(map.increment(key, 1)).rejects.toMatchObject({ code: 'VALIDATION' })
+    const limiter = troupe.rateLimit('logins', { limit: 1, per: HOUR })
+    expect([(await limiter.take('a')).allowed, (await limiter.take('a')).allowed]).toEqual([true, false])
+  })
+
+  test('a cache counts the keys that it had before, and keeps one that another program has read', async () => {
+    const [writer, reader, sql] = [await connect(), await connect(), await session()]
+    await sql(`INSERT INTO @.entries SELECT 'counts', n::text::bytea, '\\x0101', nextval('@.numbers')
+      FROM generate_series(1, 10500) n`)
+    const write = (keys: number) => writer.map(defineMap('counts', { limit: { keys } })).set('new', 1)
+    await write(20_000)
+    await until(async () => (await sql('SELECT keys FROM @.caches')) === '10501')
+    await reader.map(counts).get('1')
+    await until(async () => (await sql(`SELECT used > 10500 FROM @.uses WHERE key = '1'`)) === true)
+    await write(3)
+    await until(async () => (await sql('SELECT count(*) FROM @.entries')) === '3')
+    expect(await sql(`SELECT string_agg(convert_from(key, 'UTF8'), ' ' ORDER BY key) FROM @.entries`)).toBe(
+      '1 10500 new',
+    )
+  })
+
+  test('a cache is counted again if its changes are no longer kept, and forgotten if nobody trims it', async () => {
+    const [troupe, sql] = [await connect(), await session()]
+    const cache = troupe.map(defineMap('counts', { limit: { keys: 2 } }))
+    await cache.set('a', 1)
+    await until(async () => (await sql('SELECT keys FROM @.caches')) === '1')
+    await sql(`${oldWrite('b', 1)}; ${oldWrite('c', 1)}; SELECT @.compact(@.clock() + 1)`)
+    await cache.set('d', 1)
+    await until(async () => (await sql('SELECT count(*) FROM @.entries')) === '2')
+    await until(async () => (await sql('UPDATE @.caches SET trimmed_at = 0 RETURNING 1')) === undefined)
+    expect(await sql('SELECT count(*) FROM @.uses')).toBe('0')
+  })
+
+  test('entities are refused at once', async () => {
+    const cart = defineEntity('cart', { initial: () => 0, handlers: {} })
+    const troupe = (await connect()) as unknown as Troupe
+    expect(() => troupe.entity(cart, 'a')).toThrow("the driver 'postgres' cannot run entities")
+    const opening = open({ driver: postgres(server.address, { schema }), entities: [cart] })
+    await expect(opening).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+  })
+})
