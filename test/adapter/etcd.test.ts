@@ -23,6 +23,7 @@ import { WeakLine } from './weak-line.ts'
 const notes = defineMap<string>('notes')
 /** The facets of a driver that etcd does not support. */
 const LACKED: readonly FacetName[] = [
+  ...(['expiry', 'atomics'] as const),
   ...(['queues', 'queueAdmin', 'messages', 'flows', 'schedules'] as const),
   ...(['topics', 'topicAdmin', 'peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
 ]

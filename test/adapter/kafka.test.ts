@@ -21,6 +21,7 @@ const hasZstd = 'zstdDecompressSync' in zlib
 
 /** The facets of a driver that Kafka does not support. */
 const LACKED: readonly (FacetName | Feature)[] = [
+  ...(['expiry', 'atomics'] as const),
   ...([
     'maps',
     'watches',

@@ -7,6 +7,7 @@ import { hasNats, NatsServer } from './nats-server.ts'
 
 /** The facets of a driver that NATS does not support. */
 const LACKED: readonly (FacetName | Feature)[] = [
+  ...(['expiry', 'atomics'] as const),
   ...(['maps', 'watches', 'messages', 'flows', 'schedules', 'locks', 'elections', 'leases'] as const),
   ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
 ]

@@ -215,7 +215,7 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
   })
 
   test('entities are refused at once', async () => {
-    const cart = defineEntity('cart', { initial: () => 0, handlers: {} })
+    const cart = defineEntity('cart', { state: () => 0, handlers: { add: () => 1 } })
     const troupe = (await connect()) as unknown as Troupe
     expect(() => troupe.entity(cart, 'a')).toThrow("the driver 'postgres' cannot run entities")
     const opening = open({ driver: postgres(server.address, { schema }), entities: [cart] })

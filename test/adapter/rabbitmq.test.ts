@@ -15,6 +15,7 @@ import { WeakLine } from './weak-line.ts'
 
 /** The facets and features of a driver that RabbitMQ does not support. */
 const LACKED: readonly (FacetName | Feature)[] = [
+  ...(['expiry', 'atomics'] as const),
   ...([
     'maps',
     'watches',

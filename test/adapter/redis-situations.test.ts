@@ -279,7 +279,7 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
 
   test.each([
     ['one Redis', []],
-    ['a Redis cluster', ['--cluster-enabled', 'yes']],
+    ['a Redis cluster', ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']],
   ])('in %s, another program removes the expired keys of one that has ended, and frees them', async (_, words) => {
     const server = await start(...words)
     const options = { cluster: words.length > 0 }

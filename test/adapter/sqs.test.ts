@@ -8,6 +8,7 @@ import { localSqs, SqsServer } from './sqs-server.ts'
 
 /** The facets and features of a driver that SQS does not support. */
 const LACKED: readonly (FacetName | Feature)[] = [
+  ...(['expiry', 'atomics'] as const),
   ...(['maps', 'watches', 'messages', 'flows', 'schedules', 'topics', 'topicAdmin'] as const),
   'queues.delay',
   ...(['locks', 'elections', 'leases', 'peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),

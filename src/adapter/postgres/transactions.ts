@@ -61,7 +61,7 @@ export class PostgresTransactions implements Transactions {
   }
 
   async commit(
-    place: Place,
+    _place: Place,
     effects: readonly TransactionEffect[],
     options: CallOptions & { readonly fence?: Fence },
   ): Promise<Written> {
@@ -73,10 +73,11 @@ export class PostgresTransactions implements Transactions {
     const prepared = await database.calls.run(options, (signal) =>
       orAborted(prepareEffects(this.#parts, effects), signal),
     )
+    const firstMap = effects.find((effect) => 'map' in effect)?.map ?? ''
     const commit: Commit = { ...prepared, fence: options.fence, sent: undefined }
     try {
       const timeout = Math.max(1, end - clock.now())
-      return { revision: await this.#commits.add(place.map, commit, { ...options, timeout }), receipt: RECEIPT }
+      return { revision: await this.#commits.add(firstMap, commit, { ...options, timeout }), receipt: RECEIPT }
     } catch (error) {
       throw outcomes.errorOf(error, commit)
     }

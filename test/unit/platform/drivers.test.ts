@@ -60,7 +60,7 @@ describe('`open` with several drivers', () => {
   test('entities are refused when their maps or queues are in another engine', async () => {
     const cart = defineEntity('cart', { state: () => 0, handlers: { add: () => 1 } })
     await using troupe = await open({ drivers: { maps: memoryDriver() }, engine: 'inline', shards: 1 })
-    expect(() => troupe.entity(cart, 'a')).toThrow('does not support entities')
+    expect(() => troupe.entity(cart, 'a')).toThrow('cannot run entities')
   })
 
   test('a driver is refused for a kind of data that it does not support', async () => {

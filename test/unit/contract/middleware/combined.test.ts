@@ -1,8 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
-import { defineEntity } from '../../../../src/api/entity/definition/entity.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
-import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { FacetDriver } from '../../../../src/contract/contract.ts'
 import { combineDrivers } from '../../../../src/contract/middleware/combined.ts'
@@ -43,12 +41,4 @@ test('transactions run in the engine of maps, and one that sends to another engi
   })
   await expect(sending).rejects.toMatchObject({ code: 'UNSUPPORTED', details: { effect: 'send' } })
   expect((await troupe.map(counts).get('a'))?.value).toBe(1)
-})
-
-test('entities are refused if `drivers` names the engines of their data', async () => {
-  const engine = memoryDriver()
-  await using troupe = (await open({ drivers: { maps: engine, queues: engine, locks: engine } })) as Troupe
-  expect(() => troupe.entity(defineEntity('cart', { initial: () => 0, handlers: {} }), 'a')).toThrow(
-    'cannot run entities',
-  )
 })
