@@ -1,15 +1,18 @@
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { VERSIONS } from '../../src/adapter/postgres/migration.ts'
-import { type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
+import { type PostgresDriver, type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
-import { defineEntity } from '../../src/api/entity/definition/entity.ts'
+import { defineEntity } from '../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import type { TroupeWith } from '../../src/api/runtime/troupe-with.ts'
 import type { TroupeError } from '../../src/base/error.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
+
+type OnPostgres = TroupeWith<PostgresDriver>
 
 const counts = defineMap<number>('counts')
 const others = defineMap<number>('Others')
@@ -73,6 +76,15 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     expect(await map.get('a')).not.toHaveProperty('ttl')
   })
 
+  test('a write reads only the row of its key, although its connection has made the plan for an empty map', async () => {
+    const sql = await session()
+    await (await connect()).close()
+    await sql(`BEGIN; ${oldWrite('a', 1)};
+      INSERT INTO @.entries SELECT 'counts', n::text::bytea, '', 1 FROM generate_series(1, 1000) n; ${oldWrite('a', 2)}`)
+    const fetched = await sql(`SELECT pg_stat_get_xact_tuples_returned('@.entries_pkey'::regclass)`)
+    expect(Number(fetched)).toBeLessThan(10)
+  })
+
   test('another program removes the expired keys of one that has ended, and a scan passes over them', async () => {
     const sql = await session()
     await (await connect()).close()
@@ -100,14 +112,10 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
   })
 
   test.each([
-    [
-      'an increment',
-      (troupe: Pick<Troupe, 'map'>, signal: AbortSignal) => troupe.map(counts).increment('a', 1, { signal }),
-    ],
+    ['an increment', (troupe: OnPostgres, signal: AbortSignal) => troupe.map(counts).increment('a', 1, { signal })],
     [
       'a transaction',
-      (troupe: Pick<Troupe, 'transaction'>, signal: AbortSignal) =>
-        troupe.transaction(async (t) => t.set(counts, 'a', 1), { signal }),
+      (troupe: OnPostgres, signal: AbortSignal) => troupe.transaction(async (t) => t.set(counts, 'a', 1), { signal }),
     ],
   ])('`outcome` cancels %s that still waits, and confirms one that has happened', async (_, call) => {
     const [troupe, asker, sql] = [await connect(), await connect(), await session()]

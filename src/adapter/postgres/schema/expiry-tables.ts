@@ -76,7 +76,11 @@ BEGIN
   WITH given AS (
     SELECT g.at, g.key, g.value, g.condition, e.revision AS present
     FROM unnest(in_keys, in_values, in_conditions) WITH ORDINALITY g(key, value, condition, at)
-    LEFT JOIN @.entries e ON e.map = in_map AND e.key = g.key AND (e.expires_at IS NULL OR e.expires_at > moment)
+    -- Without 'OFFSET 0', a plan that was made for a small table reads the whole map for each key.
+    LEFT JOIN LATERAL (
+      SELECT revision FROM @.entries
+      WHERE map = in_map AND key = g.key AND (expires_at IS NULL OR expires_at > moment) OFFSET 0
+    ) e ON true
   ), written AS MATERIALIZED (
     SELECT at, key, value, present, CASE
       WHEN (condition IS NULL OR condition = coalesce(present, 0)) AND (value IS NOT NULL OR present IS NOT NULL)
