@@ -10,6 +10,7 @@ import type { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import type { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { Caches } from '../data/cache/caches.ts'
 import type { HotReload } from '../data/hot-reload.ts'
+import type { Definitions } from '../data/map/definitions.ts'
 import type { Trimmer } from '../data/map/trimmer.ts'
 import type { WorkerProblems } from './worker-problems.ts'
 
@@ -40,6 +41,7 @@ export interface MessageParts extends TimePorts {
   readonly mismatches: Map<string, SchemaMismatch>
   readonly problems: WorkerProblems
   readonly trimmer: Pick<Trimmer, 'written'>
+  readonly definitions?: Pick<Definitions, 'use'> | undefined
   /** The caches of maps, which must learn what handlers write. */
   readonly caches?: Caches | undefined
   readonly handlers?: HandlerMeters | undefined

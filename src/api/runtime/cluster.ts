@@ -1,16 +1,16 @@
 /** `troupe.cluster`: the calls for operators. */
 
-import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { CallOptions, ClusterStatus, NamedQueue, NamedQueueStats, NamedTopic } from '../../contract/contract.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { MovePlan } from '../../contract/model/moves.ts'
-import type { MapSize } from '../../contract/model/status.ts'
 import type { LogLevel } from '../../telemetry/log/event.ts'
 import type { ActorSurvey } from '../actor/remote/survey.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../data/call.ts'
 import { type LockState, lockState } from '../data/lock/lock.ts'
-import type { HandleParts } from '../data/map/map-handle.ts'
+import type { CachedParts } from '../data/map/cached-handle.ts'
+import { describeMaps, type NamedMap } from '../data/map/listing.ts'
+import { openMap } from '../data/map/open-map.ts'
 import { allQueueStats } from '../message/queue/queue-handle.ts'
+import { type Converted, type Convertible, type ConvertOptions, convertMap } from './conversion/convert.ts'
 import {
   type ActivateOptions,
   activateVersion,
@@ -39,6 +39,8 @@ import {
   resizeMap,
   type TenantPlacement,
 } from './shards.ts'
+
+export type { NamedMap }
 
 /**
  * The calls for operators and their tools. They describe the cluster, list its data, and change its members and shards.
@@ -184,6 +186,16 @@ export interface TroupeCluster {
    */
   maps(options?: CallOptions): Promise<readonly NamedMap[]>
 
+  /**
+   * Moves the keys of a map, or the entities of a definition, to a definition with the same name and another kind,
+   * `sharding` or `placement`. From the start on, writes under the old definition fail with `CONVERTED`. Calls under the
+   * new one wait until all keys have moved. After an interruption, call it again.
+   *
+   * @example
+   * await troupe.cluster.convert(defineMap('events'), defineMap('events', { sharding: 'range' }))
+   */
+  convert(from: Convertible, to: Convertible, options?: ConvertOptions): Promise<Converted>
+
   /** Lists all queues by name, with the placement if they have one: `name` or `name@placement`. */
   queues(options?: CallOptions): Promise<readonly NamedQueue[]>
 
@@ -197,7 +209,7 @@ export interface TroupeCluster {
   locks(options?: CallOptions): Promise<readonly LockState[]>
 }
 
-export function clusterCalls(parts: HandleParts, programs: ActorSurvey): TroupeCluster {
+export function clusterCalls(parts: CachedParts, programs: ActorSurvey): TroupeCluster {
   const { driver } = parts
   return {
     status: checked('status', (options) => driver.status(options)),
@@ -218,7 +230,10 @@ export function clusterCalls(parts: HandleParts, programs: ActorSurvey): TroupeC
     split: (map, key, options = NO_OPTIONS) => changeRanges(parts, { type: 'split', map, key }, options),
     merge: (map, key, options = NO_OPTIONS) => changeRanges(parts, { type: 'merge', map, key }, options),
     resize: (map, shards, options = NO_OPTIONS) => resizeMap(parts, { map, shards }, options),
-    maps: checked('maps', (options) => listMaps(driver, options)),
+    maps: checked('maps', (options) =>
+      describeMaps(driver, { map: (definition) => openMap(definition, parts) }, options),
+    ),
+    convert: (from, to, options = NO_OPTIONS) => convertMap(parts, [from, to], options),
     queues: checked('queues', (options) => driver.queueAdmin.queues(options)),
     queueStats: checked('queueStats', (options) => allQueueStats(driver.queueAdmin, options)),
     topics: checked('topics', (options) => driver.topicAdmin.topics(options)),
@@ -236,37 +251,5 @@ function checked<Result>(
   return async (options = NO_OPTIONS) => {
     checkCall(`troupe.cluster.${name}`, options, CALL_OPTIONS)
     return call(options)
-  }
-}
-
-/** A map with the number of its keys. */
-export interface NamedMap extends MapSize {
-  /** How the map was defined: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
-  readonly kind: 'strong' | 'eventual' | 'paxos'
-}
-
-async function listMaps(driver: CompleteDriver, options: CallOptions): Promise<readonly NamedMap[]> {
-  const { name, maps } = driver
-  if (maps.list === undefined)
-    throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
-  const [strong, eventual, paxos] = await Promise.all([
-    maps.list(options),
-    ifSupported(async () => driver.eventualMaps.list(options)),
-    ifSupported(async () => driver.registers.list(options)),
-  ])
-  return [...ofKind('strong', strong), ...ofKind('eventual', eventual), ...ofKind('paxos', paxos)]
-}
-
-function ofKind(kind: NamedMap['kind'], maps: readonly MapSize[]): readonly NamedMap[] {
-  return maps.map((map) => ({ ...map, kind }))
-}
-
-/** The driver, or the version of the cluster, may not support maps of this kind. */
-async function ifSupported(list: () => Promise<readonly MapSize[]>): Promise<readonly MapSize[]> {
-  try {
-    return await list()
-  } catch (error) {
-    if (isTroupeError(error, 'UNSUPPORTED', 'VERSION_SKEW')) return []
-    throw error
   }
 }

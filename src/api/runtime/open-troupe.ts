@@ -42,6 +42,7 @@ import {
   useHeld,
 } from '../data/lock/lock.ts'
 import type { CachedParts } from '../data/map/cached-handle.ts'
+import { type DefinitionPorts, Definitions } from '../data/map/definitions.ts'
 import { type AnyMapDefinition, openMap } from '../data/map/open-map.ts'
 import { Computations } from '../data/map/remember.ts'
 import { Trimmer } from '../data/map/trimmer.ts'
@@ -131,6 +132,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,
       trimmer: new Trimmer({ ...ports, driver: untraced }),
       computations: new Computations(ports),
+      definitions: this.#definitionsOf(parts, { ...ports, driver: untraced }),
       updates: new UpdateQueues(),
       writes: new WriteQueues(),
       ending: this.signal,
@@ -175,6 +177,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
 
   map(definition: AnyMapDefinition): never {
     checkDefinition('definition', definition, 'map')
+    this.#parts.definitions?.use(definition)
     // The declaration of `Troupe` says which handle belongs to which definition.
     return openMap(definition, this.#parts) as never
   }
@@ -366,6 +369,12 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     const isNamed = handler.startsWith('actor ')
     const actor = isNamed ? this.whereis(name) : handler.startsWith('registered ') ? this.#names.held(name) : undefined
     return actor && (() => actor.stop('shutdown', { timeout: DEFAULT_DRAIN_MS }))
+  }
+
+  /** A Troupe without a log could warn nobody, so it compares no definitions. */
+  #definitionsOf({ log }: TroupeParts, ports: Omit<DefinitionPorts, 'log' | 'opener'>): Definitions | undefined {
+    const map = (definition: AnyMapDefinition): object => openMap(definition, { ...this.#parts, driver: ports.driver })
+    return log && new Definitions({ ...ports, log, opener: { map } })
   }
 
   #entitiesOf(): Entities {

@@ -124,6 +124,16 @@ export interface ScannedEntry {
 }
 
 /**
+ * The state of a map in a conversion. An `'open'` map is as any other. Calls on a `'filling'` one wait or fail with
+ * `OVERLOADED`. A `'frozen'` one refuses writes with `CONVERTED`. A `'converted'` one has no keys, and refuses reads too.
+ */
+export interface MapMark {
+  readonly state: 'open' | 'filling' | 'frozen' | 'converted'
+  /** Orders the marks of a map: a mark with a lower step than the present one is refused with `FENCED`. */
+  readonly step: number
+}
+
+/**
  * Maps. The caller has already checked that keys have at most 4 KiB of UTF-8, and values at most 1 MiB.
  *
  * An engine promises that an acknowledged write is stored where its receipt's `durability` says, that each key is
@@ -168,6 +178,12 @@ export interface Maps {
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry>
   /** Lists the maps that have keys, in the order of their names. Omit this method if the engine cannot tell. */
   list?(options: CallOptions): Promise<readonly MapSize[]>
+  /** Marks a map for all programs. Omit this method and the next two if the engine cannot convert maps. */
+  mark?(map: string, mark: MapMark, options: CallOptions): Promise<void>
+  /** Writes a key of a map that is filling. Rejects with `FENCED` unless its mark has this step. */
+  convey?(map: string, key: string, value: Uint8Array, options: WriteOptions & Pick<MapMark, 'step'>): Promise<Written>
+  /** Reads a key, whichever mark its map has. */
+  peek?(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent>
   /**
    * Tells a cache which keys of a map have changed in a shard. The answer covers every write that was acknowledged
    * before the call. `shard` is the one in the receipt of `get`. If this method is omitted, maps with `cache` read as

@@ -6,6 +6,7 @@ import { DRILL_COMMAND } from './command/cluster/drill-command.ts'
 import { TENANT_COMMANDS } from './command/cluster/tenant-commands.ts'
 import { ACTOR_COMMANDS } from './command/data/actor-commands.ts'
 import { CONFLICT_COMMANDS } from './command/data/conflict-commands.ts'
+import { CONVERT_COMMANDS } from './command/data/convert-commands.ts'
 import { KEY_COMMANDS } from './command/data/key-commands.ts'
 import { LOCK_COMMANDS } from './command/data/lock-commands.ts'
 import { MAP_COMMANDS } from './command/data/map-commands.ts'
@@ -47,6 +48,7 @@ export const COMMANDS: readonly Command[] = [
   ...LOG_COMMANDS,
   ...TRACE_COMMANDS,
   ...MAP_COMMANDS,
+  ...CONVERT_COMMANDS,
   ...KEY_COMMANDS,
   ...CONFLICT_COMMANDS,
   ...RATE_COMMANDS,

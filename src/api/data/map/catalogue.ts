@@ -3,6 +3,7 @@
  * and placement of each map with keys. See docs/decisions/0065-the-data-is-the-catalogue.md.
  */
 
+import type { ErrorCode } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { placeOf } from '../name.ts'
 import type { Lifetime } from './expiry.ts'
@@ -28,17 +29,25 @@ export interface MapOpener {
 /** The name of the map that stores the catalogue. Lists of maps leave it out. */
 export const CATALOGUE = 'troupe/catalogue'
 
+/** The names of the maps that store entities begin with this. */
+export const ENTITY_PREFIX = 'troupe/entity/'
+
 /**
- * The topic of an entry in the catalogue. Each entry has a list of maps with the same short name.
+ * The topic of an entry in the catalogue. An entry names maps with the same short name.
  * - `defined`: the maps that have a `ttl` or a `limit`, or that a conversion has filled.
  * - `used`: empty maps that running programs use, although another map of the name has keys. The entry expires.
  * - `accepted`: the maps that share the name on purpose.
- * - `converting`: the source and the target of a conversion that has not ended.
+ * - `converting`: a conversion that has not ended; see {@link Converting}.
  */
 export type Topic = 'defined' | 'used' | 'accepted' | 'converting'
 
 export function catalogueOf<Value = readonly KnownMap[]>(opener: MapOpener): TroupeMap<Value> {
   return opener.map(defineMap(CATALOGUE)) as TroupeMap<Value>
+}
+
+/** Whether a name belongs to Troupe itself, whose definitions do not change. Those of entities do. */
+export function isOwnMap(name: string): boolean {
+  return name.startsWith('troupe/') && !name.startsWith(ENTITY_PREFIX)
 }
 
 export function entryKey(topic: Topic, name: string): string {
@@ -70,4 +79,25 @@ export function isSameMap(one: MapIdentity, other: MapIdentity): boolean {
 /** Names a map as the command line does, such as `credits@shop` or `carts --kind eventual`. */
 export function mapWords({ name, kind }: MapIdentity): string {
   return kind === 'strong' ? name : `${name} --kind ${kind}`
+}
+
+/** The entry of the topic `converting`. */
+export interface Converting {
+  readonly from: MapIdentity
+  readonly to: MapIdentity
+  /** After `checking` come `copying` and `moved`, or `undoing`. */
+  readonly phase: 'checking' | 'copying' | 'moved' | 'undoing'
+  /** How many keys have moved. */
+  readonly keys?: number
+  /** Why the conversion is undone. */
+  readonly reason?: { readonly code: ErrorCode; readonly message: string }
+}
+
+/** Returns the command line that moves the keys of one map to another. */
+export function convertCommand({ from, to }: Pick<Converting, 'from' | 'to'>): string {
+  const { name, placement = '+hash' } = placeOf(to.name)
+  const source = from.kind === 'strong' && from.name === name ? `${name}@+hash` : mapWords(from)
+  const place = placement.startsWith('+') ? `--sharding ${placement.slice(1)}` : `--placement ${placement}`
+  const target = to.kind === 'strong' ? place : `--to-kind ${to.kind}`
+  return `troupe map convert ${source} ${target}${from.kind === 'strong' && to.kind === 'strong' ? '' : ' --stopped'}`
 }

@@ -71,7 +71,12 @@ async function definedMaps(opener: MapOpener, name: string, options: CallOptions
 async function hasKeys(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<boolean> {
   const timeout = Math.min(PATIENCE_MS, options.timeout ?? PATIENCE_MS)
   const first = { ...options, timeout, limit: 1, read: 'local', onMissing: (): void => {} }
-  for await (const _ of mapOfKind(opener, map).scan(first)) return true
+  try {
+    for await (const _ of mapOfKind(opener, map).scan(first)) return true
+  } catch (error) {
+    // A conversion bars the map.
+    if (!isTroupeError(error, 'CONVERTED', 'OVERLOADED')) throw error
+  }
   return false
 }
 

@@ -2,6 +2,7 @@
 
 import { badArgument, defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, ExpiryOptions, Revision } from '../../../contract/contract.ts'
 import { type RegisterDraft, registerAt } from '../crdt/crdt.ts'

@@ -8,6 +8,7 @@ import type { EntityCollection, EntityIdsOptions, InspectedEntity } from '../def
 import type { EntityDefinition } from '../definition/entity.ts'
 import type { Order } from '../run/request.ts'
 import { readState } from '../state/journal.ts'
+import type { PlacementCheck } from '../state/placement.ts'
 import { decodeRecord, isPresent } from '../state/record.ts'
 import type { StateParts } from '../state/stored.ts'
 import type { Caller } from './handle.ts'
@@ -18,8 +19,14 @@ export class StoredEntities implements EntityCollection {
   readonly #definition: EntityDefinition
   readonly #parts: StateParts
   readonly #caller: Caller
+  readonly #placement: PlacementCheck
 
-  constructor(definition: EntityDefinition, parts: StateParts, caller: Caller) {
+  constructor(
+    definition: EntityDefinition,
+    parts: StateParts & { readonly placement: PlacementCheck },
+    caller: Caller,
+  ) {
+    this.#placement = parts.placement
     this.#definition = definition
     this.#parts = parts
     this.#caller = caller
@@ -34,6 +41,7 @@ export class StoredEntities implements EntityCollection {
     const scan = { ...callOf(options), reverse: false, limit: Number.POSITIVE_INFINITY }
     let left = limit
     if (left === 0) return
+    await this.#placement.pass()
     for await (const { key, value } of this.#parts.driver.maps.scan(this.#definition.map, range, scan)) {
       // Skip the record of a deleted entity, which may remain for a while to answer repeated calls.
       if (!isPresent(decodeRecord(value))) continue
@@ -49,7 +57,7 @@ export class StoredEntities implements EntityCollection {
   async inspect(id: string, options: CallOptions = NO_OPTIONS): Promise<InspectedEntity | undefined> {
     checkCall('entities.inspect', options, CALL_OPTIONS)
     checkKey(id)
-    const found = await this.#parts.driver.maps.get(this.#definition.map, id, callOf(options))
+    const found = await this.#placement.load(id, callOf(options))
     return found.value === undefined ? undefined : this.#inspected(id, found)
   }
 

@@ -11,6 +11,7 @@ import type { EntityDefinition } from '../definition/entity.ts'
 import { EntityNetwork } from '../peer/network.ts'
 import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
+import { PlacementCheck } from '../state/placement.ts'
 import { StoredEntities } from './collection.ts'
 import type { AnyHandle } from './handle.ts'
 import { EntityRouter } from './router.ts'
@@ -54,7 +55,8 @@ export class Entities implements Working {
   }
 
   collection(definition: EntityDefinition): EntityCollection {
-    return new StoredEntities(definition, this.#parts, this.#of(definition))
+    const router = this.#of(definition)
+    return new StoredEntities(definition, router.parts, router)
   }
 
   /**
@@ -92,6 +94,7 @@ export class Entities implements Working {
     }
     const parts = {
       ...this.#parts,
+      placement: new PlacementCheck(definition, this.#parts.driver.maps),
       nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) =>
         this.#next(cron, after),
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
@@ -102,6 +105,7 @@ export class Entities implements Working {
       this.#parts.workers.add(this)
     }
     this.#routers.set(definition.name, router)
+    this.#parts.definitions?.use({ name: definition.map, consistency: 'strong' })
     return router
   }
 

@@ -22,6 +22,7 @@ import type {
   KeyRange,
   KeyReadOptions,
   MapLimit,
+  MapMark,
   MapSize,
   Maps,
   ScannedEntry,
@@ -47,6 +48,7 @@ import { INCREMENT, type KeyVerb, SWAP, SWAP_OUT, THROTTLE, TOUCH } from './atom
 import { askChangedKeys } from './changed-keys.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
+import { CONVEY, markMap, PEEK } from './marks.ts'
 import { CLEAR, RangedMaps } from './ranged.ts'
 import { DELETE, explained, GET, GET_OR_STALE, LOCAL_GET, maxAgeOf, onAll, onLeader, SET } from './record.ts'
 import { PagedScan, scan } from './scan.ts'
@@ -125,6 +127,19 @@ export class NativeMaps implements Maps, Watches, Expiry, Atomics {
     } catch (error) {
       throw explained(error, options)
     }
+  }
+
+  mark(map: string, mark: MapMark, options: CallOptions): Promise<void> {
+    return markMap({ router: this.#router, ranged: this.#ranged }, map, mark, options)
+  }
+
+  convey(map: string, key: string, value: Uint8Array, options: WriteOptions & Pick<MapMark, 'step'>): Promise<Written> {
+    const terms = { ifRevision: revisionNumber(options.ifRevision), lifetime: lifetimeOf(options), token: options.step }
+    return this.#submit(new Operation(CONVEY, { map, key: keyIn(map, key), value, ...terms }), options)
+  }
+
+  peek(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent> {
+    return this.#submit(new Operation(PEEK, { map, key: keyIn(map, key) }), options)
   }
 
   touch(

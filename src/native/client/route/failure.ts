@@ -7,6 +7,7 @@ import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome
 import { closed } from '../../../contract/errors.ts'
 import type { Status } from '../../format/command/command.ts'
 import { FORGOTTEN } from '../../format/command/lease.ts'
+import { BARRED } from '../../format/command/mark.ts'
 import { Busy, Moved, type Operation, RANGES_READY, SendAgain } from './operation.ts'
 
 export interface Reach {
@@ -158,6 +159,7 @@ export function refusal(status: Status, revision: number): unknown {
         'this write was cancelled, because `troupe.outcome` asked about it before it arrived: write again if you still need it',
       )
     case 'unsupported':
+      if (revision >= BARRED.filling) return barred(revision)
       return new TroupeError(
         'UNSUPPORTED',
         'not every member of the cluster is known to support this operation: upgrade old nodes, start those that are ' +
@@ -169,6 +171,18 @@ export function refusal(status: Status, revision: number): unknown {
         `the cluster answered with the unexpected status '${status}': please report this bug`,
       )
   }
+}
+
+function barred(number: number): TroupeError {
+  if (number === BARRED.filling) {
+    const message = '`troupe map convert` is filling this map: try again when it has ended, which `troupe doctor` shows'
+    return new TroupeError('OVERLOADED', message, { details: { isFilling: true } })
+  }
+  const remedy = 'define the map as `troupe maps` lists it, once the conversion has ended'
+  return new TroupeError(
+    'CONVERTED',
+    `\`troupe map convert\` has given the keys of this map another definition: ${remedy}`,
+  )
 }
 
 const FORGOTTEN_MESSAGE =

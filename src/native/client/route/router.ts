@@ -19,9 +19,21 @@ import { Bodies, type Encode } from './body.ts'
 import { Bundler } from './bundle.ts'
 import type { Deputy } from './deputy.ts'
 import { closedError, closeError, readRefusal, replacedCluster, timeoutError, unknownOutcome } from './failure.ts'
+import { Fillings } from './fillings.ts'
 import type { Link, LinkHandler } from './link.ts'
 import { type Connect, Links } from './links.ts'
-import { detach, inOrder, Operation, RANGES_READY, READY, SendAgain, takeAll, type Verb, wait } from './operation.ts'
+import {
+  detach,
+  inOrder,
+  Moved,
+  Operation,
+  RANGES_READY,
+  READY,
+  SendAgain,
+  takeAll,
+  type Verb,
+  wait,
+} from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
 import { PAUSES, RetryTimer } from './retry-timer.ts'
 import { Sessions } from './sessions.ts'
@@ -84,6 +96,7 @@ export class Router implements LinkHandler, RetryPorts {
   readonly bundler: Bundler
   readonly #admission: Admission
   readonly #links: Links
+  readonly #fillings: Fillings
   readonly #waves: Waves
   readonly routes: ShardRoutes = new ShardRoutes()
   /** Operations that wait for the topology. */
@@ -112,6 +125,7 @@ export class Router implements LinkHandler, RetryPorts {
       reject: (operation, error) => this.reject(operation, error),
     }
     this.order = new WriteOrder(options, ports)
+    this.#fillings = new Fillings(this.clock)
     this.#waves = new Waves({ ...ports, scheduler: options.scheduler })
     this.bundler = new Bundler({
       ...options,
@@ -394,6 +408,7 @@ export class Router implements LinkHandler, RetryPorts {
       operation.reject(error)
       return
     }
+    if (this.#fillings.maps.size > 0) operation.ordered ??= this.#fillings.orderOf(operation)
     if (operation.ordered === undefined || !this.order.holds(operation, operation.ordered)) this.#place(operation)
   }
 
@@ -491,6 +506,10 @@ export class Router implements LinkHandler, RetryPorts {
   /** Handles an answer that is malformed, or says that the operation was not executed. */
   #answerFailed(operation: Operation<unknown>, error: unknown): void {
     if (isTroupeError(error, 'DATA_DAMAGED')) throw error
+    if (this.#fillings.awaits(operation, error)) {
+      this.#awaitFilling(operation)
+      return
+    }
     if (!(error instanceof SendAgain)) {
       operation.source?.answered()
       this.#finish(operation)
@@ -514,6 +533,14 @@ export class Router implements LinkHandler, RetryPorts {
     }
     operation.source = undefined
     this.#dispatch(operation, route)
+  }
+
+  #awaitFilling(operation: Operation<unknown>): void {
+    detach(operation)
+    // A copy of an exposed write may still be under way, so the write must not join a batch.
+    const keys = operation.ordered === undefined && !operation.isExposed ? this.#fillings.orderOf(operation) : undefined
+    operation.ordered ??= keys
+    if (keys === undefined || !this.order.holds(operation, keys)) this.#replace(operation, new Moved())
   }
 
   /**

@@ -7,6 +7,7 @@ import { INTENT_COMMAND, readPreparation } from './intent.ts'
 import { INTERVAL_COMMAND } from './interval.ts'
 import { KEY_COMMAND } from './key.ts'
 import { LEASE_COMMAND } from './lease.ts'
+import { MARK_COMMAND } from './mark.ts'
 import { QUEUE_COMMAND, TIMES_BYTES } from './queue.ts'
 import { RESTORE_STEP } from './restore.ts'
 import { SCHEDULE_COMMAND } from './schedule.ts'
@@ -43,6 +44,7 @@ const GROWING: ReadonlySet<number> = new Set([
   KEY_COMMAND.increment,
   KEY_COMMAND.swap,
   KEY_COMMAND.throttle,
+  MARK_COMMAND.convey,
   COMMAND.emit,
   QUEUE_COMMAND.send,
   QUEUE_COMMAND.sendAll,

@@ -5,6 +5,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { Demand, ExpiryOptions } from '../../../contract/contract.ts'
 import type { LeaderMicros } from './batch.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, encodeSet, QUERY, type SetCommand } from './command.ts'
+import { MARK_COMMAND } from './mark.ts'
 
 /**
  * Each kind but `evict` has the body of a `set`, followed by a {@link Lifetime}, and can be a part of a transaction. The
@@ -37,7 +38,7 @@ export function hasLifetime(kind: number): boolean {
 /** Whether a command, or a part of a transaction, begins with a condition, a map and a key. */
 export function isKeyed(kind: number): boolean {
   const isPlain = kind === COMMAND.set || kind === COMMAND.delete || kind === COMMAND.splice || kind === COMMAND.expect
-  return isPlain || hasLifetime(kind)
+  return isPlain || hasLifetime(kind) || kind === MARK_COMMAND.convey
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Finds slow and stuck parts of a cluster, and the causes. */
 
 import type { LockState } from '../../../api/data/lock/lock.ts'
+import type { NameProblem } from '../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../api/runtime/nodes.ts'
 import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
@@ -25,6 +26,7 @@ export interface Observation {
   /** The reports of damaged data that the logs got in the last day. Default: none. */
   readonly damages?: readonly LogEvent[]
   readonly moves?: MovePlan | undefined
+  readonly names?: readonly NameProblem[] | undefined
 }
 
 const SLOW_SYNC_MS = 100
@@ -50,6 +52,7 @@ export function diagnose(observation: Observation): readonly Found[] {
     ...loops(observation),
     ...versions(observation),
     ...credentials(observation),
+    ...(observation.names ?? []).map(({ code, message }) => warning(code, message)),
     ...hotKeys(observation),
     ...pausedMoves(observation),
     ...queues(observation),

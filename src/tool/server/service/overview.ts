@@ -1,5 +1,6 @@
 /** Describes the cluster and its problems, even while its shards do not answer. */
 
+import { findNameProblems, type NameProblem } from '../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../api/runtime/nodes.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { defined } from '../../../base/argument.ts'
@@ -31,6 +32,7 @@ export class Overview {
   readonly #queues: Latest<readonly NamedQueueStats[]>
   readonly #events: Latest<readonly LogEvent[]>
   readonly #moves: Latest<MovePlan>
+  readonly #names: Latest<readonly NameProblem[]>
 
   constructor(troupe: Troupe, clock: Clock) {
     this.#troupe = troupe
@@ -39,16 +41,18 @@ export class Overview {
     this.#reports = new Latest(clock, () => troupe.cluster.nodes(options))
     this.#queues = new Latest(clock, () => troupe.cluster.queueStats(options))
     this.#moves = new Latest(clock, () => troupe.cluster.moves(options))
+    this.#names = new Latest(clock, () => findNameProblems(troupe, options))
     this.#events = new Latest(clock, async () => (await troupe.cluster.events({ level: 'warn', ...options })).events)
   }
 
   async describe(options: CallOptions): Promise<ClusterAnswer> {
-    const [status, reports = [], queues, logged = [], moves] = await Promise.all([
+    const [status, reports = [], queues, logged = [], moves, names] = await Promise.all([
       this.#troupe.cluster.status(options),
       this.#reports.recent(),
       this.#queues.recent(),
       this.#events.recent(),
       this.#moves.recent(),
+      this.#names.recent(),
     ])
     const facts = new Map(reports.map((report) => [report.node, report.facts]))
     const { cluster, answeredBy = '', level, members, groups, accepts } = status
@@ -74,6 +78,7 @@ export class Overview {
           locks: undefined,
           events,
           moves,
+          names,
         }),
       ),
       silent: members.flatMap(({ node }) => (facts.get(node) === undefined ? [node] : [])),

@@ -25,6 +25,7 @@ import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Announcement, Task } from '../table/table.ts'
+import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
@@ -70,6 +71,8 @@ export class KeyValue {
   mapCleared: (map: string) => void = () => {}
   /** Tells whether the shard must keep its expired keys for now: see `IntervalTable.isMoving`. */
   isMoving: () => boolean = () => false
+  /** Throws `Barred` for a map that a conversion bars. Undefined while the shard has no marks. */
+  guard: ((map: string, isWrite: boolean) => void) | undefined = undefined
   /** The latest end of a key that the last query has hidden; {@link NO_END} if it has hidden none. */
   hiddenEnd: End = NO_END
   /** The time of the present query, and the clock that has not been read for it yet. */
@@ -165,7 +168,7 @@ export class KeyValue {
 
   set(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
     const demanded = this.#condition(reader)
-    const map = this.#readMap(reader)
+    const map = this.#openMap(reader, true)
     const start = reader.at
     this.#readKeyAndValue(reader)
     expectEnd(reader, end)
@@ -185,7 +188,7 @@ export class KeyValue {
 
   delete(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
     const demanded = this.#condition(reader)
-    const map = this.#readMap(reader)
+    const map = this.#openMap(reader, true)
     const start = reader.at
     readKey(reader, this.#key, this.#hash)
     expectEnd(reader, end)
@@ -211,7 +214,7 @@ export class KeyValue {
    */
   operate({ kind, reader, end, time, outcome }: Task, isTrial = false): void {
     const demanded = this.#condition(reader)
-    const map = this.#readMap(reader)
+    const map = this.#openMap(reader, true)
     const start = reader.at
     this.#readKeyAndValue(reader)
     const given = { bytes: reader.bytes, start, end: reader.at }
@@ -266,7 +269,7 @@ export class KeyValue {
    * the deletion of each key, or end with `COMPACTED` if these are too many.
    */
   clear(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
-    const map = this.#readMap(reader)
+    const map = this.#openMap(reader, true)
     expectEnd(reader, end)
     const { table } = map
     const size = table?.size ?? 0
@@ -282,9 +285,18 @@ export class KeyValue {
     this.mapCleared(map.name)
   }
 
+  /** Drops a map whose keys live on elsewhere. Its watches end with `COMPACTED`, because no key was deleted. */
+  forget(name: string, time: LeaderMicros): void {
+    const map = this.#maps.get(name)
+    this.revise(time)
+    this.#changes.forget(name)
+    if (map !== undefined) this.#drop(map)
+    this.mapCleared(name)
+  }
+
   splice(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
     const demanded = readCondition(reader)
-    const map = this.#readMap(reader)
+    const map = this.#openMap(reader, true)
     const start = reader.at
     readKey(reader, this.#key, this.#hash)
     const hunks = reader.at
@@ -311,13 +323,18 @@ export class KeyValue {
   }
 
   check(task: Task): void {
-    if (hasLifetime(task.kind)) this.operate(task, true)
-    else this.#checkPlain(task)
+    try {
+      if (hasLifetime(task.kind)) this.operate(task, true)
+      else this.#checkPlain(task)
+    } catch (error) {
+      if (!(error instanceof Barred)) throw error
+      error.answer(task.outcome)
+    }
   }
 
   #checkPlain({ kind, reader, end, time, outcome }: Task): void {
     const demanded = readCondition(reader)
-    const map = this.#readMap(reader)
+    const map = this.#openMap(reader, true)
     if (kind === COMMAND.set) this.#readKeyAndValue(reader)
     else readKey(reader, this.#key, this.#hash)
     const present = demanded < 0 ? demanded : revisionIn(map, this.#key, time)
@@ -393,7 +410,7 @@ export class KeyValue {
 
   /** Answers a `get` query. Returns false if its body is malformed. */
   get(reader: ByteReader, reply: ByteWriter): boolean {
-    const { table } = this.#readMap(reader)
+    const { table } = this.#openMap(reader, false)
     readKey(reader, this.#key, this.#hash)
     const wantsTtl = readTtlFlag(reader)
     if (reader.remaining > 0) return false
@@ -437,7 +454,7 @@ export class KeyValue {
 
   /** Answers a `scan` query. Returns false if its body is malformed. */
   scan(reader: ByteReader, reply: ByteWriter): boolean {
-    const { table = new Memtable(this.#hash) } = this.#readMap(reader)
+    const { table = new Memtable(this.#hash) } = this.#openMap(reader, false)
     const ttlOf = (record: RecordNumber): number | undefined => this.#ttlOf(table, record)
     return answerScan({ table, revision: this.#revision, cold: this.#cold, ttlOf }, reader, reply)
   }
@@ -584,6 +601,13 @@ export class KeyValue {
   #condition(reader: ByteReader): number {
     const demanded = readCondition(reader)
     return this.#isChecked ? -1 : demanded
+  }
+
+  /** Reads the map of a client's command or query. A part of a transaction that has passed `check` cannot be barred. */
+  #openMap(reader: ByteReader, isWrite: boolean): NamedMap {
+    const map = this.#readMap(reader)
+    if (this.guard !== undefined && !this.#isChecked) this.guard(map.name, isWrite)
+    return map
   }
 
   #readMap(reader: ByteReader): NamedMap {

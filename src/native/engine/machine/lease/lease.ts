@@ -80,6 +80,12 @@ export class LeaseTable implements Table, LeaseView {
     }
   }
 
+  /** Whether a key of this map ends with a lease. */
+  hasKeysOf(map: string): boolean {
+    const prefix = attachedName(map, '')
+    return [...this.#attached.keys()].some((name) => name.startsWith(prefix))
+  }
+
   has(lease: number): boolean {
     return this.#leases.has(lease)
   }

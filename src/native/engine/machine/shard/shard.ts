@@ -29,12 +29,14 @@ import {
   type Level,
   LOSSLESS_LEVEL,
 } from '../../../format/command/level.ts'
+import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { readRestore } from '../../../format/command/restore.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import type { ColdStore, KeepBlock } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import type { Claim } from '../intent/claims.ts'
+import { Barred } from '../key-value/barred.ts'
 import { ChangeLog } from '../key-value/changes.ts'
 import { ImageWriter } from '../key-value/image.ts'
 import { KeyValue } from '../key-value/key-value.ts'
@@ -226,7 +228,7 @@ export class Shard implements Machine {
   }
 
   willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
-    if (this.#tables.intents.size > 0) return false
+    if (this.#tables.intents.size > 0 || this.#tables.marks.mayBar(command)) return false
     // The keys of an interval may move to another shard at any time.
     return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), level)
   }
@@ -422,7 +424,7 @@ export class Shard implements Machine {
 
   /** Refuses a command for keys that another shard owns. The session has already told whether it ran here before. */
   #admits(kind: number, { reader, end }: Pick<BatchReader, 'reader' | 'end'>): boolean {
-    if (tableOf(kind) === TABLE.interval) return true
+    if (tableOf(kind) === TABLE.interval || kind === MARK_COMMAND.mark) return true
     if (ENDING_INTENTS.has(kind) && this.#task.level >= LOSSLESS_LEVEL) return true
     this.#fail(this.#tables.intervals.admission(kind, reader, end))
     return this.#outcome.status === STATUS.ok
@@ -562,8 +564,9 @@ export class Shard implements Machine {
    * this replica.
    */
   #failWith(error: unknown): void {
-    if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-    this.#fail(STATUS.malformed)
+    if (error instanceof Barred) error.answer(this.#outcome)
+    else if (isTroupeError(error, 'DATA_DAMAGED')) this.#fail(STATUS.malformed)
+    else throw error
   }
 
   #encodeReply(): Uint8Array {

@@ -23,6 +23,7 @@ import { type FrozenTable, type Renewal, type ShardServices, type Table, type Ta
 import type { RecordLog } from '../topic/record-log.ts'
 import { TopicTable } from '../topic/topic.ts'
 import { IntervalTable } from './intervals.ts'
+import { MarkTable } from './marks.ts'
 import { OutboxTable } from './outbox.ts'
 
 const TYPES = 8
@@ -67,6 +68,7 @@ export class Tables implements LeaderView {
   readonly schedules: ScheduleTable
   readonly intervals: IntervalTable
   readonly intents: IntentTable
+  readonly marks: MarkTable
   /**
    * The tables, in the order in which `advance` runs them: leases end before the entries that depend on them, and
    * schedules send before queues.
@@ -101,7 +103,21 @@ export class Tables implements LeaderView {
     this.schedules = new ScheduleTable(services, limits)
     this.intervals = new IntervalTable(keyValue)
     this.intents = new IntentTable({ keyValue, leases: this.leases, outbox: this.outbox }, limits)
-    this.all = [this.outbox, this.leases, this.schedules, this.queues, this.topics, this.intervals, this.intents]
+    this.marks = new MarkTable({
+      keyValue,
+      intervals: this.intervals,
+      hasLeasedKeys: (map) => this.leases.hasKeysOf(map),
+    })
+    this.all = [
+      this.outbox,
+      this.leases,
+      this.schedules,
+      this.queues,
+      this.topics,
+      this.intervals,
+      this.intents,
+      this.marks,
+    ]
     keyValue.keyChanged = (map, key) => {
       if (this.level >= CORRECTED_LEVEL) this.leases.keyChanged(map, key)
     }

@@ -4,6 +4,7 @@ import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import type { QueueCounts, QueueTraffic } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Handover, Tally } from '../../../format/command/interval.ts'
+import type { NamedMark } from '../../../format/command/mark.ts'
 
 /** A message to deliver. Its bytes are views into the table: copy them to keep them. */
 export interface HeldMessage {
@@ -205,6 +206,7 @@ export interface LeaderView {
   readonly schedules: ScheduleView
   readonly outbox: OutboxView
   readonly intervals: IntervalView
+  readonly marks: { readonly all: readonly NamedMark[] }
 }
 
 /** A key of a map. */

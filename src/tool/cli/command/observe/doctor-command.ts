@@ -1,6 +1,7 @@
 /** `troupe doctor`: examines nodes, disks, clocks, queues and locks, and says what is slow or stuck, and why. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { findNameProblems } from '../../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.ts'
@@ -30,8 +31,8 @@ export const DOCTOR_COMMAND: Command = {
   ],
   notes: [
     `Finds lost nodes and majorities, partitions, full or slow disks, wrong clocks, blocked event loops, different
-versions, keys with too many calls, full queues, queues without workers, locks that somebody keeps, and dead letters
-that are sent back in vain. Each problem comes with a remedy.`,
+versions, keys with too many calls, full queues, queues without workers, locks that somebody keeps, dead letters that
+are sent back in vain, and definitions of maps that hide keys. Each problem comes with a remedy.`,
     'The exit code is 1 if something is wrong.',
   ],
   run: onCluster(async (client, line, terminal) => {
@@ -52,12 +53,13 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const status = await client.cluster.status(call)
   const known = <Value>(promise: Promise<Value>): Promise<Value | undefined> => promise.catch(() => undefined)
   const before = known(client.cluster.locks(call))
-  const [found, nodes, queues, recent, moves, locks] = await Promise.all([
+  const [found, nodes, queues, recent, moves, names, locks] = await Promise.all([
     reachable(status, dial, timeout),
     client.cluster.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
     known(client.cluster.queueStats(call)),
     known(client.cluster.events({ ...call, level: 'warn' })),
     known(client.cluster.moves(call)),
+    known(findNameProblems(client, call)),
     before.then(async (first) => {
       if (first === undefined) return undefined
       await sleep(SAMPLE_MS)
@@ -70,7 +72,7 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const damages = (recent?.events ?? []).filter(
     ({ code, time }) => code === 'DATA_DAMAGED' && time > Date.now() - DAMAGE_MS,
   )
-  return { status, nodes, reachable: found, queues, locks, events, damages, moves }
+  return { status, nodes, reachable: found, queues, locks, events, damages, moves, names }
 }
 
 /** Finds the nodes that the first node does not reach, but this process does. */

@@ -1,0 +1,80 @@
+/** Lists the maps of all kinds that have keys. */
+
+import { defined } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { CallOptions, MapLimit, MapSize } from '../../../contract/contract.ts'
+import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { CATALOGUE, isSameMap, type MapOpener, readTopic, shortName } from './catalogue.ts'
+
+/** A map with the number of its keys. */
+export interface NamedMap extends MapSize {
+  /** How the map was defined: without options, with `consistency: 'eventual'`, or with `consensus: 'paxos'`. */
+  readonly kind: 'strong' | 'eventual' | 'paxos'
+  /** The `ttl` in the definition of the program that began to use the map last. */
+  readonly ttl?: number
+  /** The `limit` in that definition. */
+  readonly limit?: MapLimit
+}
+
+/** Lists the maps with their `ttl` and `limit`, and without the catalogue. */
+export async function describeMaps(
+  driver: CompleteDriver,
+  opener: MapOpener,
+  options: CallOptions,
+): Promise<readonly NamedMap[]> {
+  const all = await listMaps(driver, options)
+  const maps = all.filter(({ name }) => name !== CATALOGUE)
+  if (maps.length === all.length) return maps
+  const known = await readTopic(opener, 'defined', options)
+  return maps.map((map) => {
+    const { ttl, limit } = known.get(shortName(map.name))?.find((one) => isSameMap(one, map)) ?? {}
+    return { ...map, ...defined({ ttl, limit }) }
+  })
+}
+
+/** @param registers the only names of Paxos maps that matter. Default: all, whose list reads each of their keys. */
+export async function listMaps(
+  driver: CompleteDriver,
+  options: CallOptions,
+  registers?: readonly string[],
+): Promise<readonly NamedMap[]> {
+  const { name, maps } = driver
+  if (maps.list === undefined)
+    throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
+  const [strong, eventual, paxos] = await Promise.all([
+    maps.list(options),
+    ifSupported(async () => driver.eventualMaps.list(options)),
+    ifSupported(async () =>
+      registers === undefined ? driver.registers.list(options) : probeRegisters(driver, registers, options),
+    ),
+  ])
+  return [...ofKind('strong', strong), ...ofKind('eventual', eventual), ...ofKind('paxos', paxos)]
+}
+
+/** Finds the Paxos maps with these names that have keys. It does not count beyond the first key. */
+async function probeRegisters(
+  driver: CompleteDriver,
+  names: readonly string[],
+  options: CallOptions,
+): Promise<readonly MapSize[]> {
+  const probe = async (name: string): Promise<readonly MapSize[]> => {
+    for await (const _ of driver.registers.scan(name, { from: '', until: '' }, { ...options, limit: 1 }))
+      return [{ name, keys: 1 }]
+    return []
+  }
+  return (await Promise.all([...new Set(names)].map(probe))).flat()
+}
+
+function ofKind(kind: NamedMap['kind'], maps: readonly MapSize[]): readonly NamedMap[] {
+  return maps.map((map) => ({ ...map, kind }))
+}
+
+/** The driver, or the version of the cluster, may not support maps of this kind. */
+async function ifSupported(list: () => Promise<readonly MapSize[]>): Promise<readonly MapSize[]> {
+  try {
+    return await list()
+  } catch (error) {
+    if (isTroupeError(error, 'UNSUPPORTED', 'VERSION_SKEW')) return []
+    throw error
+  }
+}

@@ -1,0 +1,197 @@
+/**
+ * `troupe.cluster.convert`: moves the keys of a map to another definition. An entry of the catalogue has the phase, so any
+ * program can go on after a crash. The entry's revision is the step of the marks, so it fences all earlier runs.
+ */
+
+import { badArgument, checkFlag, checkFunction, defined, invalidArgument } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { CallOptions, Revision } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, callOf, checkCall } from '../../data/call.ts'
+import type { CachedParts } from '../../data/map/cached-handle.ts'
+import {
+  type Converting,
+  catalogueOf,
+  convertCommand,
+  entryKey,
+  isSameMap,
+  type KnownMap,
+  type MapOpener,
+  mapWords,
+  shortName,
+} from '../../data/map/catalogue.ts'
+import { knownMap } from '../../data/map/definitions.ts'
+import type { TroupeMap } from '../../data/map/map.ts'
+import { type AnyMapDefinition, openMap } from '../../data/map/open-map.ts'
+import { type ConversionProgress, Copy, replacedMapOf } from './copy.ts'
+
+const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'onProgress', 'stopped'])
+
+/** The result of `defineMap` or `defineEntity`. */
+export type Convertible =
+  | { readonly kind: 'map'; readonly name: string }
+  | { readonly kind: 'entity'; readonly map: string }
+
+/** Options of `troupe.cluster.convert`. The `timeout` covers a single read or write. */
+export interface ConvertOptions extends CallOptions {
+  /** Called after each batch of keys. */
+  readonly onProgress?: (progress: ConversionProgress) => void
+  /** Confirms that no program uses the eventually consistent or Paxos map of the conversion. Such a map cannot be barred. */
+  readonly stopped?: boolean
+}
+
+/** The result of a conversion. */
+export interface Converted {
+  /** How many keys the old definition had. Each of them was read back under the new one. */
+  readonly keys: number
+  /** The map that keeps the older values of the keys that both definitions had, with their number. */
+  readonly replaced?: { readonly map: string; readonly keys: number }
+}
+
+interface Run {
+  readonly entry: Converting
+  readonly revision: Revision
+}
+
+export async function convertMap(
+  parts: CachedParts,
+  given: readonly [from: Convertible, to: Convertible],
+  options: ConvertOptions,
+): Promise<Converted> {
+  checkCall('troupe.cluster.convert', options, OPTIONS)
+  const { onProgress = (): void => {}, stopped = false } = options
+  checkFunction('onProgress', onProgress)
+  checkFlag('stopped', stopped)
+  const [from, to] = [mapIn('from', given[0]), mapIn('to', given[1])]
+  if (shortName(from.name) !== shortName(to.name))
+    throw badArgument('to', `a definition of '${shortName(from.name)}'`, to.name)
+  if (isSameMap(from, to))
+    throw invalidArgument(`both definitions name the keys of ${mapWords(to)}, so nothing has to move`)
+  const unbarred = [from, to].find(({ kind }) => kind !== 'strong')
+  if (unbarred !== undefined && !stopped) {
+    const remedy = 'stop the programs that use it, and confirm that with `stopped: true`, or with --stopped'
+    throw invalidArgument(`nothing can hold back the writes to the ${unbarred.kind} map '${unbarred.name}': ${remedy}`)
+  }
+  const opener: MapOpener = { map: (definition) => openMap(definition, parts) }
+  const call = callOf(options)
+  return new Conversion(new Copy({ parts, opener, call, onProgress }, from, to), { opener, call, from, to }).run()
+}
+
+interface Subject {
+  readonly opener: MapOpener
+  readonly call: CallOptions
+  readonly from: KnownMap
+  readonly to: KnownMap
+}
+
+class Conversion {
+  readonly #copy: Copy
+  readonly #subject: Subject
+  readonly #catalogue: TroupeMap<Converting>
+  readonly #key: string
+
+  constructor(copy: Copy, subject: Subject) {
+    this.#copy = copy
+    this.#subject = subject
+    this.#catalogue = catalogueOf(subject.opener)
+    this.#key = entryKey('converting', subject.from.name)
+  }
+
+  async run(): Promise<Converted> {
+    let run = await this.#begin()
+    try {
+      if (run.entry.phase === 'checking') run = await this.#check(run)
+      if (run.entry.phase === 'copying') {
+        await this.#bar(run)
+        run = await this.#advance(run, { phase: 'moved', keys: await this.#copy.run(Number(run.revision)) })
+      }
+      if (run.entry.phase === 'moved') return await this.#finish(run)
+      await this.#undo(run)
+    } catch (error) {
+      throw interrupted(error, run.entry)
+    }
+    const { code = 'INTERNAL', message } = run.entry.reason ?? {}
+    throw new TroupeError(code, `${message}. Nothing has moved`)
+  }
+
+  /** Begins a conversion whose keys all fit, or takes over the one that has not ended. */
+  async #begin(): Promise<Run> {
+    const { from, to, call } = this.#subject
+    const found = await this.#catalogue.get(this.#key, call)
+    if (found === undefined) await this.#copy.check()
+    const { value: entry = { from, to, phase: 'checking' }, revision = 0n } = found ?? {}
+    if (isSameMap(entry.from, from) && isSameMap(entry.to, to)) return this.#advance({ entry, revision }, {})
+    throw new TroupeError(
+      'CONFLICT',
+      `another conversion of this map has not ended: run \`${convertCommand(entry)}\` first`,
+    )
+  }
+
+  /** Checks the keys again once they no longer change. Up to here, the conversion can be undone. */
+  async #check(run: Run): Promise<Run> {
+    try {
+      await this.#bar(run)
+      await this.#copy.check()
+    } catch (error) {
+      if (!isTroupeError(error, 'INVALID_ARGUMENT', 'TOO_LARGE', 'UNSUPPORTED')) throw error
+      return this.#advance(run, { phase: 'undoing', reason: { code: error.code, message: error.message } })
+    }
+    return this.#advance(run, { phase: 'copying' })
+  }
+
+  async #bar({ revision }: Run): Promise<void> {
+    await this.#copy.target.mark({ state: 'filling', step: Number(revision) })
+    await this.#copy.source.mark({ state: 'frozen', step: Number(revision) })
+  }
+
+  async #finish({ entry, revision }: Run): Promise<Converted> {
+    const { opener, call, from, to } = this.#subject
+    // The source stops answering reads before the target takes its first write.
+    await this.#copy.source.mark({ state: 'converted', step: Number(revision) })
+    await this.#copy.target.mark({ state: 'open', step: Number(revision) })
+    await catalogueOf(opener).update(entryKey('defined', to.name), (maps = []) => renamed(maps, from, to), call)
+    const replaced = await this.#copy.countReplaced()
+    await this.#catalogue.delete(this.#key, { ...call, ifRevision: revision })
+    return { keys: entry.keys ?? 0, ...(replaced > 0 && { replaced: { map: replacedMapOf(from), keys: replaced } }) }
+  }
+
+  async #undo({ revision }: Run): Promise<void> {
+    for (const side of [this.#copy.source, this.#copy.target]) {
+      // A cluster that cannot take the mark has not taken the earlier one either.
+      await side.mark({ state: 'open', step: Number(revision) }).catch((error: unknown) => {
+        if (!isTroupeError(error, 'TOO_LARGE', 'UNSUPPORTED')) throw error
+      })
+    }
+    await this.#catalogue.delete(this.#key, { ...this.#subject.call, ifRevision: revision })
+  }
+
+  async #advance({ entry: former, revision: ifRevision }: Run, change: Partial<Converting>): Promise<Run> {
+    const entry = { ...former, ...change }
+    try {
+      const { revision } = await this.#catalogue.set(this.#key, entry, { ...this.#subject.call, ifRevision })
+      return { entry, revision }
+    } catch (error) {
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      throw new TroupeError('FENCED', 'another run has taken this conversion over: let that one finish')
+    }
+  }
+}
+
+function mapIn(name: string, given: Convertible): KnownMap {
+  if (given?.kind === 'entity') return { name: given.map, kind: 'strong' }
+  if (given?.kind === 'map') return knownMap(given as AnyMapDefinition)
+  throw badArgument(name, 'the result of defineMap() or defineEntity()', given)
+}
+
+/** The target keeps the `ttl` and `limit` of the source, until a program defines its own. */
+function renamed(maps: readonly KnownMap[], from: KnownMap, to: KnownMap): readonly KnownMap[] {
+  const { ttl, limit } = maps.find((map) => isSameMap(map, to)) ?? maps.find((map) => isSameMap(map, from)) ?? from
+  const kept = defined({ ttl: to.kind === 'paxos' ? undefined : ttl, limit: to.kind === 'strong' ? limit : undefined })
+  return [...maps.filter((map) => !isSameMap(map, from) && !isSameMap(map, to)), { ...kept, ...to }]
+}
+
+/** Maps may stay barred after an error, so the error tells how to go on. */
+function interrupted(error: unknown, entry: Converting): unknown {
+  if (!isTroupeError(error) || error.code === 'FENCED') return error
+  const message = `${error.message}. The conversion has not ended: run \`${convertCommand(entry)}\` to go on`
+  return new TroupeError(error.code, message, { details: error.details, cause: error, outcome: 'unknown' })
+}

@@ -1,0 +1,115 @@
+/** Copies the keys of a frozen map to a map that is filling, and verifies the copy. */
+
+import { invalidArgument, shown } from '../../../base/argument.ts'
+import { isEqualSpan, spanOf } from '../../../base/binary/span.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { ScannedEntry } from '../../../contract/contract.ts'
+import { checkKeyOf } from '../../data/key.ts'
+import { ENTITY_PREFIX, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
+import { decodeRecord } from '../../entity/state/record.ts'
+import { forEachEntry, type Side, type SidePorts, sideOf } from './side.ts'
+
+/** The most passes that may still find keys to write. Normally the first one writes all. */
+const MOST_PASSES = 5
+const NAME_LIMIT = 128
+
+/** How far a conversion has come. */
+export interface ConversionProgress {
+  /** The conversion reads the keys to see that they fit the new definition, copies them, and reads them back. */
+  readonly phase: 'checking' | 'copying' | 'verifying'
+  /** How many keys this phase has done. */
+  readonly keys: number
+}
+
+export interface CopyPorts extends SidePorts {
+  readonly onProgress: (progress: ConversionProgress) => void
+}
+
+/** The map that keeps the older value of each key that both definitions had. */
+export function replacedMapOf({ name }: MapIdentity): string {
+  return `troupe/replaced/${shortName(name)}`.slice(0, NAME_LIMIT)
+}
+
+export class Copy {
+  readonly source: Side
+  readonly target: Side
+  readonly #ports: CopyPorts
+  readonly #from: MapIdentity
+  readonly #to: MapIdentity
+  /** Whether the present pass has written a key. */
+  #hasWritten = false
+
+  constructor(ports: CopyPorts, from: MapIdentity, to: MapIdentity) {
+    this.#ports = ports
+    this.#from = from
+    this.#to = to
+    this.source = sideOf(ports, from)
+    this.target = sideOf(ports, to)
+  }
+
+  /** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a key that the target cannot have. */
+  async check(): Promise<void> {
+    await this.#pass('checking', (entry) => checkEntry(this.#to, entry))
+  }
+
+  /** Resolves with the number of keys, once a whole pass has found each of them in the target. */
+  async run(step: number): Promise<number> {
+    const isStrong = this.#to.kind === 'strong'
+    await this.#pass('copying', (entry) => (isStrong ? this.#create(entry, step) : this.#settle(entry, step)))
+    for (let pass = 0; pass < MOST_PASSES; pass++) {
+      this.#hasWritten = false
+      const keys = await this.#pass('verifying', (entry) => this.#settle(entry, step))
+      if (!this.#hasWritten) return keys
+    }
+    throw new TroupeError('CONFLICT', 'keys still change while they are copied: stop the programs that write them')
+  }
+
+  /** Counts the values that have lost against a later write under the other definition. */
+  countReplaced(): Promise<number> {
+    return forEachEntry(sideOf(this.#ports, { name: replacedMapOf(this.#from), kind: 'strong' }).scan(), () => {})
+  }
+
+  #pass(phase: ConversionProgress['phase'], work: (entry: ScannedEntry) => unknown): Promise<number> {
+    return forEachEntry(this.source.scan(), work, (keys) => this.#ports.onProgress({ phase, keys }))
+  }
+
+  /** Saves a read for the usual key, which the target does not have. */
+  async #create(entry: ScannedEntry, step: number): Promise<void> {
+    try {
+      await this.target.write(entry, 0n, step)
+    } catch (error) {
+      if (!isTroupeError(error, 'CONFLICT')) throw error
+      await this.#settle(entry, step)
+    }
+  }
+
+  /** Makes sure that the target has the key. Of two values, it gets the later one, and the other one is kept aside. */
+  async #settle(entry: ScannedEntry, step: number): Promise<void> {
+    const found = await this.target.read(entry.key)
+    if (found !== undefined) {
+      if (isEqualSpan(spanOf(found.value), spanOf(entry.value))) return
+      // Only the revisions of strong maps follow the clock.
+      const isLater = this.#from.kind === this.#to.kind && entry.revision > found.revision
+      const { parts, call } = this.#ports
+      await parts.driver.maps.set(replacedMapOf(this.#from), entry.key, (isLater ? found : entry).value, call)
+      if (!isLater) return
+    } else if (entry.ttl !== undefined && (await this.source.read(entry.key)) === undefined) return
+    await this.target.write(entry, found?.revision ?? 0n, step)
+    this.#hasWritten = true
+  }
+}
+
+function checkEntry(to: MapIdentity, { key, value, ttl }: ScannedEntry): void {
+  checkKeyOf(to.name, key)
+  if (to.kind === 'paxos' && ttl !== undefined)
+    throw invalidArgument(`the key ${shown(key)} expires, which no key of a Paxos map can: remove its \`ttl\``)
+  if (to.kind === 'paxos' && value.length > REGISTER_LIMIT_BYTES) {
+    const rule = `a value of a Paxos map may have at most ${REGISTER_LIMIT_BYTES} bytes`
+    throw new TroupeError('TOO_LARGE', `${rule}, got ${value.length} for ${shown(key)}: delete or shorten it`)
+  }
+  if (to.name.startsWith(ENTITY_PREFIX) && decodeRecord(value).timers.size > 0) {
+    const remedy = 'cancel the timers first, or keep the placement, which changes only the speed'
+    throw invalidArgument(`the entity ${shown(key)} has a timer, which cannot move: ${remedy}`)
+  }
+}

@@ -1,0 +1,104 @@
+/** A side of a conversion is its source or its target: a map of any kind, with the few calls that a conversion needs. */
+
+import { defined, invalidArgument, shown } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { allEnded } from '../../../call/steps.ts'
+import type { CallOptions, MapMark, Revision, ScannedEntry } from '../../../contract/contract.ts'
+import type { MapIdentity, MapOpener } from '../../data/map/catalogue.ts'
+import type { HandleParts } from '../../data/map/map-handle.ts'
+import { hasCrdtValue, type KindEntry, mapOfKind } from '../../data/map/map-kind.ts'
+
+/** The most keys, and about the most bytes, that a conversion has under way. */
+const [BATCH_KEYS, BATCH_BYTES] = [512, 4 * 2 ** 20]
+const ALL_KEYS = { from: '', until: '' }
+
+export type Stored = Pick<ScannedEntry, 'value' | 'revision' | 'ttl'>
+
+export interface Side {
+  scan(): AsyncIterable<ScannedEntry>
+  read(key: string): Promise<Stored | undefined>
+  /** Writes a key of the target. Rejects with `CONFLICT` unless the key has this revision, or is absent for `0n`. */
+  write(entry: ScannedEntry, ifRevision: Revision, step: number): Promise<unknown>
+  /** Only a strong map bars calls. The others only delete their keys once they are `converted`. */
+  mark(mark: MapMark): Promise<void>
+}
+
+export interface SidePorts {
+  readonly parts: HandleParts
+  readonly opener: MapOpener
+  readonly call: CallOptions
+}
+
+export function sideOf(ports: SidePorts, map: MapIdentity): Side {
+  return map.kind === 'strong' ? strongSide(ports, map.name) : leaderlessSide(ports, map)
+}
+
+/** Calls `work` for each entry, for many at a time, and `done` with the number of entries after each batch. */
+export async function forEachEntry(
+  entries: AsyncIterable<ScannedEntry>,
+  work: (entry: ScannedEntry) => unknown,
+  done: (keys: number) => void = () => {},
+): Promise<number> {
+  let [batch, bytes, keys] = [[] as ScannedEntry[], 0, 0]
+  const finish = async (): Promise<void> => {
+    await allEnded(batch.map(async (entry) => work(entry)))
+    keys += batch.length
+    ;[batch, bytes] = [[], 0]
+    done(keys)
+  }
+  for await (const entry of entries) {
+    bytes += entry.value.length
+    if (batch.push(entry) >= BATCH_KEYS || bytes >= BATCH_BYTES) await finish()
+  }
+  await finish()
+  return keys
+}
+
+function strongSide({ parts: { driver }, call }: SidePorts, map: string): Side {
+  const { maps } = driver
+  const [mark, convey, peek] = [maps.mark?.bind(maps), maps.convey?.bind(maps), maps.peek?.bind(maps)]
+  if (mark === undefined || convey === undefined || peek === undefined) {
+    const remedy = 'stop the programs that use the map, and copy its keys with `scan` and `setMany`'
+    throw new TroupeError('UNSUPPORTED', `the driver '${driver.name}' cannot convert maps: ${remedy}`)
+  }
+  return {
+    scan: () => maps.scan(map, ALL_KEYS, { ...call, reverse: false, limit: Number.POSITIVE_INFINITY }),
+    read: async (key) => {
+      const found = await peek(map, key, call)
+      return found.value === undefined ? undefined : found
+    },
+    write: ({ key, value, ttl }, ifRevision, step) =>
+      convey(map, key, value, { ...call, ...defined({ ttl }), ifRevision, step }),
+    mark: (given) => mark(map, given, call),
+  }
+}
+
+function leaderlessSide({ parts: { codec }, opener, call }: SidePorts, identity: MapIdentity): Side {
+  const map = mapOfKind(opener, identity)
+  const stored = ({ value, revision, ttl }: Omit<KindEntry, 'key'>): Stored => ({
+    value: codec.encode(value),
+    revision,
+    ...defined({ ttl }),
+  })
+  async function* scan(): AsyncGenerator<ScannedEntry> {
+    for await (const entry of map.scan(call)) {
+      const { key } = entry
+      if (hasCrdtValue(entry))
+        throw invalidArgument(`the key ${shown(key)} has a \`crdt\` value, which no other kind of map can merge`)
+      if (entry.others !== undefined)
+        throw invalidArgument(`the values of the key ${shown(key)} are in conflict: choose one with \`troupe settle\``)
+      yield { key, ...stored(entry) }
+    }
+  }
+  return {
+    scan,
+    read: async (key) => {
+      const found = await map.get(key, call)
+      return found && stored(found)
+    },
+    write: ({ key, value, ttl }) => map.set(key, codec.decode(value), { ...call, ...defined({ ttl }) }),
+    mark: async ({ state }) => {
+      if (state === 'converted') await forEachEntry(scan(), ({ key }) => map.delete(key, call))
+    },
+  }
+}

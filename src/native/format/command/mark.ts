@@ -1,0 +1,53 @@
+/** The commands and the query by which a conversion moves the keys of one map to another. All need level 4. */
+
+import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { malformed } from '../../../base/binary/bytes.ts'
+import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { MapMark } from '../../../contract/contract.ts'
+import { anonymousCommand } from './command.ts'
+
+/**
+ * - `mark` has `[map text, state u8, step u53]` for each map. It replaces the marks whose steps are not higher.
+ * - `convey` has the body of a `put`, followed by `[step u53]`. It writes a key of a map that is `filling` at this step.
+ *   Otherwise its status is `fenced`.
+ */
+export const MARK_COMMAND = { mark: 48, convey: 49 } as const
+
+/** A whole `get` query follows this kind. The shard answers it even if a mark bars the map. */
+export const PEEK_QUERY = 48
+
+/**
+ * The numbers with which the status `unsupported` says that a mark bars a map. Older clients know this status, and read
+ * it as a failure without an effect.
+ */
+export const BARRED: Readonly<Record<'converted' | 'filling', number>> = {
+  converted: 2 ** 53 - 1,
+  filling: 2 ** 53 - 2,
+}
+
+const STATES: readonly MapMark['state'][] = ['open', 'filling', 'frozen', 'converted']
+
+export type NamedMark = readonly [map: string, mark: MapMark]
+
+export function writeMark(writer: ByteWriter, [map, { state, step }]: NamedMark): void {
+  writer.text(map)
+  writer.u8(STATES.indexOf(state))
+  writer.u53(step)
+}
+
+export function marksCommand(marks: readonly NamedMark[]): Uint8Array {
+  return anonymousCommand(MARK_COMMAND.mark, (writer) => {
+    for (const mark of marks) writeMark(writer, mark)
+  })
+}
+
+export function readMarks(reader: ByteReader, end: number): readonly NamedMark[] {
+  const marks: NamedMark[] = []
+  while (reader.at < end) {
+    const map = reader.text(KEY_LIMIT_BYTES)
+    const state = STATES[reader.u8()]
+    if (state === undefined) throw malformed('the mark of a map has an unknown state')
+    marks.push([map, { state, step: reader.u53() }])
+  }
+  return marks
+}

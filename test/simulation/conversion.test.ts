@@ -1,0 +1,229 @@
+/** Changes the definitions of maps and entities on a simulated cluster: the warnings, and the conversions. */
+
+import { afterEach, beforeEach, expect, test } from 'vitest'
+import { findNameProblems } from '../../src/api/data/map/namesakes.ts'
+import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
+import { defineEntity, defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/index.ts'
+import type { LogEvent } from '../../src/telemetry/log/event.ts'
+import { Log } from '../../src/telemetry/log/log.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
+import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
+import { Scene } from './scene.ts'
+
+const plain = defineMap<number>('counts')
+const placed = defineMap<number>('counts', { placement: 'shop' })
+const ranged = defineMap<number>('counts', { sharding: 'range' })
+const KEYS = Array.from({ length: 40 }, (_, at) => `t${at % 4}/${at}`)
+let scene: Scene
+let troupe: Troupe
+let terminal: FakeTerminal
+let warnings: LogEvent[]
+let programs = 0
+
+beforeEach(async () => {
+  scene = await Scene.begin({ shards: 3 })
+  warnings = []
+  troupe = scene.application().troupe
+  terminal = new FakeTerminal()
+  terminal.replaced = { map: troupe.map.bind(troupe), ...troupe.cluster }
+})
+afterEach(() => scene.close())
+
+/** Starts a program that has a log, and so compares its definitions. */
+function program(more: Pick<Parameters<typeof createTroupe>[0], 'entities'> = {}): Troupe {
+  const computer = new Computer(scene.cluster.queue, `program-${++programs}`)
+  const log = new Log({ wallTime: () => 0 }, (event) => event.code === 'HIDDEN_KEYS' && warnings.push(event))
+  const driver = scene.cluster.connect(computer, scene.cluster.nodes)
+  return createTroupe({ driver, clock: computer, scheduler: computer, random: scene.cluster.fork(), log, ...more })
+}
+
+async function fill(map: MapDefinition<number>): Promise<void> {
+  await scene.settled(troupe.map(map).setMany(KEYS.map((key) => [key, 100])))
+}
+
+async function problems(): Promise<readonly string[]> {
+  return (await scene.settled(findNameProblems(troupe, {}))).map(({ code }) => code)
+}
+
+async function printed(line: string): Promise<string> {
+  expect([await scene.settled(terminal.run(line)), terminal.errors]).toEqual([0, []])
+  return terminal.out.join('\n')
+}
+
+/** Converts, and stops as a killed program would, when a phase reports for this time. */
+async function interrupt(to: MapDefinition<number>, phase: string): Promise<void> {
+  const stop = new AbortController()
+  const onProgress = (progress: { readonly phase: string }): void => void (progress.phase === phase && stop.abort())
+  await expect(scene.settled(troupe.cluster.convert(plain, to, { signal: stop.signal, onProgress }))).rejects.toThrow()
+}
+
+test('a program that only reads under a changed definition is warned once, and is a problem while it runs', async () => {
+  await fill(plain)
+  const reader = program()
+  reader.map(placed)
+  await scene.pass(60_000)
+  reader.map(placed)
+  await scene.pass(1000)
+  expect(warnings.map(({ message }) => message)).toEqual([
+    expect.stringContaining('convert counts@+hash --placement shop'),
+  ])
+  expect(await problems()).toEqual(['HIDDEN_KEYS'])
+  await scene.settled(reader.close())
+  await scene.pass(31_000)
+  expect(await problems()).toEqual([])
+})
+
+test('two maps with one name are a problem until somebody accepts them', async () => {
+  for (const map of [plain, placed]) await fill(map)
+  expect(await problems()).toEqual(['HIDDEN_KEYS'])
+  await printed('map accept counts')
+  program().map(placed)
+  await scene.pass(2000)
+  expect([await problems(), warnings]).toEqual([[], []])
+})
+
+test('tools apply the `ttl` of a definition, which an empty cluster does not store, and a later program removes', async () => {
+  const sessions = program().map(defineMap('sessions', { ttl: 600_000 }))
+  await scene.pass(1000)
+  expect(await scene.count(defineMap('troupe/catalogue'))).toBe(0)
+  await scene.settled(sessions.set('a', 1))
+  await scene.pass(3000)
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([
+    { name: 'sessions', kind: 'strong', keys: 1, ttl: 600_000 },
+  ])
+  await printed('map set sessions b 2')
+  expect((await scene.settled(sessions.get('b')))?.ttl).toBeGreaterThan(590_000)
+  program().map(defineMap('sessions'))
+  await scene.pass(1000)
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'sessions', kind: 'strong', keys: 2 }])
+})
+
+test.each<[MapOptions, MapOptions]>([
+  [{}, { placement: 'shop' }],
+  [{ placement: 'shop' }, { sharding: 'hash-range' }],
+  [{ sharding: 'range' }, {}],
+  [{ sharding: 'hash-range' }, { sharding: 'directory' }],
+])('a conversion from %j to %j keeps each acknowledged write, deletion and ttl', async (before, after) => {
+  const [from, to] = [defineMap<number>('counts', before), defineMap<number>('counts', after)]
+  await fill(from)
+  await scene.settled(troupe.map(from).set('t0/timed', 1, { ttl: 500_000 }))
+  const [old, next] = [scene.application().troupe, scene.application().troupe]
+  const added = new Map<string, number>()
+  const work = async (key: string, other: string): Promise<unknown> => {
+    for (;;) {
+      await old.transaction(async (t) => {
+        for (const each of [key, other]) t.set(from, each, ((await t.get(from, each)) ?? 0) + 1)
+      })
+      for (const each of [key, other]) added.set(each, (added.get(each) ?? 0) + 1)
+    }
+  }
+  const ends = [work('t0/0', 't1/1'), work('t2/2', 't3/3')].map((loop) => loop.catch((error: unknown) => error))
+  await scene.pass(200)
+  const late: Promise<unknown>[] = []
+  const onProgress = ({ phase }: { readonly phase: string }): void => {
+    const map = next.map(to)
+    if (phase === 'copying' && late.length === 0)
+      late.push(map.increment('t0/4'), map.delete('t1/5'), map.set('t2/6', 1), map.set('t2/6', 2), map.get('t3/7'))
+  }
+  expect(await scene.settled(troupe.cluster.convert(from, to, { onProgress }))).toEqual({ keys: 41 })
+  expect(await scene.settled(Promise.all(ends))).toMatchObject([{ code: 'CONVERTED' }, { code: 'CONVERTED' }])
+  expect(await scene.settled(Promise.all(late))).toMatchObject([
+    { value: 101 },
+    { existed: true },
+    {},
+    {},
+    { value: 100 },
+  ])
+  const found = await scene.settled(next.map(to).getMany([...added.keys(), 't1/5', 't2/6']))
+  expect(added.size).toBe(4)
+  expect(found.map((entry) => entry?.value)).toEqual([
+    ...Array.from(added.values(), (count) => 100 + count),
+    undefined,
+    2,
+  ])
+  expect((await scene.settled(next.map(to).get('t0/timed')))?.ttl).toBeGreaterThan(400_000)
+  await expect(scene.settled(old.map(from).get('t0/0'))).rejects.toMatchObject({ code: 'CONVERTED' })
+  await expect(scene.settled(old.map(from).set('t0/0', 1, { ack: 'leader' }))).rejects.toMatchObject({
+    code: 'CONVERTED',
+  })
+  expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ name: to.name, keys: 40 }])
+})
+
+test('an interrupted conversion is a problem, outlasts restarts, and ends when the command runs again', async () => {
+  await fill(plain)
+  await interrupt(placed, 'copying')
+  expect(await problems()).toEqual(['CONVERTING'])
+  for (const node of scene.cluster.nodes) await scene.restart(node, 100)
+  await expect(scene.settled(troupe.map(plain).set('a', 1))).rejects.toMatchObject({ code: 'CONVERTED' })
+  await expect(scene.settled(troupe.cluster.convert(plain, ranged))).rejects.toMatchObject({ code: 'CONFLICT' })
+  expect(await printed('map convert counts --placement shop')).toContain('moved 40 keys from counts to counts@shop')
+  expect(await printed('map convert counts --placement shop')).toContain('has all keys already')
+  expect(await printed('map convert counts --sharding hash')).toContain('moved 40 keys from counts@shop to counts')
+  expect([await scene.count(plain), await problems()]).toEqual([40, []])
+})
+
+test('a converted map stays barred in a shard that a split creates', async () => {
+  await fill(ranged)
+  await scene.settled(troupe.cluster.convert(ranged, plain))
+  await scene.settled(troupe.cluster.split(ranged, 'm'))
+  await expect(scene.settled(troupe.map(ranged).set('z', 1))).rejects.toMatchObject({ code: 'CONVERTED' })
+})
+
+test('the later of two values of a key stays, and another map keeps the earlier one', async () => {
+  const writes = [
+    [plain, 'a', 1],
+    [placed, 'a', 2],
+    [placed, 'b', 3],
+    [plain, 'b', 4],
+  ] as const
+  for (const [map, key, value] of writes) {
+    await scene.settled(troupe.map(map).set(key, value))
+    await scene.pass(60_000)
+  }
+  const replaced = { map: 'troupe/replaced/counts', keys: 2 }
+  expect(await scene.settled(troupe.cluster.convert(plain, placed))).toEqual({ keys: 2, replaced })
+  expect(await printed('map scan counts')).toBe('a\t2\nb\t4')
+  expect(await printed(`map scan ${replaced.map}`)).toBe('a\t1\nb\t3')
+})
+
+test('a key that the new definition cannot have, or that has a lease, leaves both maps open', async () => {
+  await fill(plain)
+  const lease = await scene.settled(troupe.lease())
+  await scene.settled(lease.set(plain, 'no-tenant', 1))
+  for (const to of [defineMap('counts', { sharding: 'directory' }), placed]) {
+    await expect(scene.settled(troupe.cluster.convert(plain, to))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    expect(await scene.settled(troupe.map(to).get('t0/0'))).toBeUndefined()
+  }
+  await scene.settled(troupe.map(plain).set('a', 1))
+  expect(await problems()).toEqual([])
+})
+
+test.each(['eventual', 'paxos'])(
+  'a map becomes a %s map and a strong one again, once its programs are stopped',
+  async (kind) => {
+    await fill(plain)
+    expect(await scene.settled(terminal.run(`map convert counts --to-kind ${kind}`))).not.toBe(0)
+    for (const next of [kind, 'strong']) {
+      await printed(`map convert counts --to-kind ${next} --stopped`)
+      await scene.pass(3000)
+      expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'counts', kind: next, keys: 40 }])
+    }
+  },
+)
+
+test('entities with a new placement are refused until they are converted', async () => {
+  const define = (more: { readonly placement?: string }) =>
+    defineEntity('wallet', {
+      ...more,
+      state: () => ({ coins: 0 }),
+      handlers: { add: (self, coins: number) => (self.state.coins += coins) },
+    })
+  const [before, after] = [define({}), define({ placement: 'shop' })]
+  const old = program({ entities: [before] })
+  await scene.settled(old.entity(before, 'ann').add(500))
+  await scene.settled(old.drain())
+  const wallet = program({ entities: [after] }).entity(after, 'ann')
+  await expect(scene.settled(wallet.add(1))).rejects.toMatchObject({ code: 'CONVERTED' })
+  await scene.settled(troupe.cluster.convert(before, after))
+  expect(await scene.settled(wallet.add(1))).toBe(501)
+})
