@@ -9,8 +9,6 @@ import { attempt, producer } from './workload.ts'
 
 const CALL = { timeout: 3000 }
 const DAY: Millis = 86_400_000
-/** How far the clocks of two nodes can drift apart in a simulation. */
-const DRIFT_MS: Millis = 4000
 
 const sessions = defineMap<number>('sessions', { consistency: 'eventual', merge: 'last-writer-wins' })
 const drafts = defineMap<number>('drafts', { consistency: 'eventual', merge: 'keep-both' })
@@ -60,8 +58,8 @@ async function expire(key: string, troupe: Troupe, { random, sleep }: ProgramCon
     event.touch = 'unknown'
     const touched = await attempt(map.touch(key, DAY, call), ...log.codes)
     if (touched.outcome === 'ok') event.touch = touched.value.existed ? 'ok' : undefined
-  } else if (choice < 0.6) {
-    await sleep(ttl + DRIFT_MS)
+  } else if (choice < 0.8) {
+    await sleep(ttl + 1)
     const read = await attempt(map.get(key, call), ...log.codes)
     if (read.outcome === 'ok') event.found = read.value?.value
   }

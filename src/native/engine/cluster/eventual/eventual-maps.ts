@@ -13,7 +13,6 @@ import { type Page, withTtl } from '../../../../contract/model/eventual/page.ts'
 import { isAddition } from '../../../../contract/model/eventual/step.ts'
 import {
   type EventualRequest,
-  isTimed,
   readEventualRequest,
   type WrittenAnswer,
   writeItems,
@@ -61,10 +60,6 @@ const LOST = refusal(
   'CONFLICT',
   'no member of the cluster has the changes that `after` names, so they are lost: read without `after`, and go on with the new token',
 )
-const LOW_LEVEL = refusal(
-  'UNSUPPORTED',
-  'keys of eventually consistent maps can expire only in a cluster of level 4: upgrade all nodes to version 0.3.0, and finish the upgrade',
-)
 
 export interface EventualPorts extends TimePorts {
   readonly self: NodeId
@@ -79,8 +74,6 @@ export interface EventualPorts extends TimePorts {
   isFounder(): boolean
   /** Whether the log was damaged, and has begun empty. */
   readonly hasLost: boolean
-  /** Whether all members can store deadlines. `'soon'`: they can, and are about to agree on that level. */
-  canExpire(): boolean | 'soon'
   isAlive(node: NodeId): boolean
   /** Whether this node is near its memory limit. */
   isFull(): boolean
@@ -272,12 +265,7 @@ export class EventualMaps {
     const { source, id, request } = asked
     const { now } = time
     if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge(asked, lateAnswer(time))
-    else if (
-      this.#hasAllFor(request) &&
-      !this.#mustSettle(request, now) &&
-      !this.#awaitsLevel(request) &&
-      !this.#isBlocked(asked)
-    )
+    else if (this.#hasAllFor(request) && !this.#mustSettle(request, now) && !this.#isBlocked(asked))
       this.#answer(asked, request, time)
     else if (this.#waiting.length >= WAITING_LIMIT) {
       const message = `${WAITING_LIMIT} calls wait for changes of other nodes already: wait until some have finished`
@@ -332,8 +320,7 @@ export class EventualMaps {
         return
       }
       if (request.type === 'write' || request.type === 'load') {
-        if (isTimed(request) && this.#ports.canExpire() !== true) source.reply(id, REPLY.refused, LOW_LEVEL)
-        else this.#unsynced.push({ source, id, written: this.#write(request, time) })
+        this.#unsynced.push({ source, id, written: this.#write(request, time) })
         return
       }
       const answer = new ByteWriter()
@@ -396,7 +383,6 @@ export class EventualMaps {
       if (request.type === 'read' && request.without !== undefined) this.#answerCompared(one, request.without, time)
       else if (isBlocked && now >= deadline) source.reply(id, REPLY.refused, BLOCKED)
       else if (isBlocked || this.#mustSettle(request, now)) this.#wait(one)
-      else if (now < deadline && this.#awaitsLevel(request)) this.#wait(one)
       else if (this.#hasAllFor(request)) this.#answer(one, request, time)
       else if (isComplete && request.after.every((dot) => seen.has(dot))) this.#answer(one, request, time)
       else if (isComplete) source.reply(id, REPLY.refused, LOST)
@@ -431,11 +417,6 @@ export class EventualMaps {
 
   #isBlocked({ source, request }: Pick<Asked, 'source' | 'request'>): boolean {
     return this.#blocked.size > 0 && this.#blocked.get(source)?.has(keyOf(request) ?? '') === true
-  }
-
-  /** A new cluster agrees on its level a moment after its first start. */
-  #awaitsLevel(request: EventualRequest): boolean {
-    return isTimed(request) && this.#ports.canExpire() === 'soon'
   }
 
   /** Whether this node can answer without further changes of other nodes. */

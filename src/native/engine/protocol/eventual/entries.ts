@@ -12,6 +12,7 @@ import {
   type EventualItem,
   joinItems,
   KIND,
+  NO_BYTES,
   readItem,
   writeItem,
 } from '../../../../contract/model/eventual/item.ts'
@@ -277,7 +278,7 @@ function plainEntry(map: string, key: string, reader: ByteReader): Entry {
 /** Returns the item with a value that is no view of other bytes. */
 export function copied(item: EventualItem): EventualItem {
   const { life, number, kind, path, stamp, value, count } = item
-  return value.length === 0 ? item : { life, number, kind, path, stamp, value: value.slice(), count }
+  return { life, number, kind, path, stamp, value: value.length === 0 ? NO_BYTES : value.slice(), count }
 }
 
 /** The item that counts among values of which the newest wins, and deletions of them. */

@@ -60,7 +60,7 @@ const NO_ENTRY: Present = { items: [], bytes: 0 }
 const NO_SECRET: HashSecret = { low: 0, high: 0 }
 const STILL: WallClock = { wallTime: () => 0 }
 /** How many keys one call of `expire` reports, and how many it removes. That takes a few milliseconds. */
-const MOST_EXPIRED = 500
+const MOST_EXPIRED = 200
 
 export class EventualReplica {
   #life: number
@@ -75,6 +75,8 @@ export class EventualReplica {
   readonly #buffer = new BufferView()
   readonly #plains: readonly PlainChange[] = Array.from({ length: MOST_PREFETCHED }, () => new PlainChange())
   #number = 0
+  /** The time that `expire` was last told. */
+  #passedOnOthers: Stamp = 0
 
   /**
    * @param life a random number that no replica has used before
@@ -140,6 +142,8 @@ export class EventualReplica {
 
   #writeAny(write: Write, { now, wallTime }: Time): Written {
     const { map, key } = write
+    // Each key that comes lets one go, so that the removals keep up with any rate of writes.
+    if (write.expiry !== undefined) this.#expire(now, 1)
     const before = this.entries.get(map, key) ?? NO_ENTRY
     const stamp = this.#clock.next(wallTime, write.shown, newestOf(before.items)?.stamp)
     let number = this.#number
@@ -222,15 +226,20 @@ export class EventualReplica {
    * @param passedOnOthers see `Exchange.passedOnAll`
    */
   expire(now: Millis, passedOnOthers: Stamp): void {
+    this.#passedOnOthers = passedOnOthers
+    this.#expire(now, MOST_EXPIRED)
+  }
+
+  #expire(now: Millis, most: number): void {
     const { expiries } = this
     const time = expiries.now
-    for (let left = MOST_EXPIRED; left > 0; left--) {
+    for (let left = most; left > 0; left--) {
       const entry = expiries.passed(time)
       if (entry === undefined) break
       this.#showAt(entry, time)
     }
-    for (let left = MOST_EXPIRED; left > 0; left--) {
-      const aged = expiries.removable(Math.min(time, passedOnOthers))
+    for (let left = most; left > 0; left--) {
+      const aged = expiries.removable(Math.min(time, this.#passedOnOthers))
       if (aged === undefined) break
       this.#commit({ map: aged.map, key: aged.key, added: [], removed: aged.dots }, this.#number, now)
     }

@@ -37,7 +37,6 @@ class Node {
       members: () => this.members,
       hasLost: false,
       isFounder: () => true,
-      canExpire: () => true,
       isAlive: () => true,
       isFull: () => this.isFull,
       schedule: () => void (this.isBusy || this.#maps.flush()),

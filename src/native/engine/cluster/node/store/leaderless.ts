@@ -3,7 +3,7 @@
 import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { LOSSLESS_LEVEL } from '../../../../format/command/level.ts'
+import { FIRST_LEVEL, LOSSLESS_LEVEL } from '../../../../format/command/level.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
@@ -48,6 +48,16 @@ const LACKING = refusal(
   'this node has not got the eventually consistent maps from the other members yet: try again, or connect to another node',
 )
 
+const LOW_LEVEL = refusal(
+  'UNSUPPORTED',
+  'keys of eventually consistent maps can expire only in a cluster of level 4: upgrade all nodes to version 0.3.0, and finish the upgrade',
+)
+
+const LEVEL_PENDING = refusal(
+  'UNREACHABLE',
+  'this node does not know yet whether all members run version 0.3.0, as keys with a `ttl` need: try again',
+)
+
 export class Leaderless implements NodePart {
   readonly frames: readonly number[] = [FRAME.eventual, FRAME.paxos]
   readonly eventual: EventualMaps
@@ -77,9 +87,6 @@ export class Leaderless implements NodePart {
       hashSecret: settings.hashSecret,
       hasLost: charter.isDamaged(LOCAL_GROUP.eventual),
       send: (to, frame) => transport.sendForApplications(to, frame),
-      canExpire: () =>
-        groups.level >= LOSSLESS_LEVEL ||
-        (!groups.isLevelHeld && parts.introductions.commonLevel() >= LOSSLESS_LEVEL && 'soon'),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
     })
     this.registers = new PaxosRegisters({
@@ -149,9 +156,28 @@ export class Leaderless implements NodePart {
     else if (this.#parts.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
     else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
     else if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING)
+    else if (request.operation === OPERATION.eventualTimed && !this.#canExpire)
+      source.reply(request.id, REPLY.refused, this.#levelRefusal)
     else if (request.operation === OPERATION.eventualWatch) this.eventual.watches.open(source, request)
     else this.eventual.request(source, request)
     return true
+  }
+
+  /** Whether all members can store deadlines. The founders of a new cluster know that without a majority. */
+  get #canExpire(): boolean {
+    const { groups, charter } = this.#parts
+    return groups.level >= LOSSLESS_LEVEL || (charter.facts.foundingLevel >= LOSSLESS_LEVEL && this.#isLevelDue)
+  }
+
+  /** A node that has just joined has the first level, until it learns that of the cluster. */
+  get #levelRefusal(): Uint8Array {
+    return this.#parts.groups.level === FIRST_LEVEL || this.#isLevelDue ? LEVEL_PENDING : LOW_LEVEL
+  }
+
+  /** Whether the members are about to agree on the level that deadlines need. */
+  get #isLevelDue(): boolean {
+    const { groups, introductions } = this.#parts
+    return !groups.isLevelHeld && introductions.commonLevel() >= LOSSLESS_LEVEL
   }
 
   /** Whether this node leaves, and reaches no member that stays. The others then remove it without its new changes. */

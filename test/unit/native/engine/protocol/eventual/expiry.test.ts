@@ -107,11 +107,13 @@ test('a deletion frees the deadline of its key at once', () => {
   expect(stored(replicas)).toEqual([0, 0])
 })
 
-test('a replica removes at most 500 expired keys at a time', () => {
+test('a replica removes at most 200 expired keys at a time, and one more with each timed write', () => {
   const replicas = new Replicas(1, 7)
-  for (let key = 0; key < 600; key++) replicas.writeTimed(0, `${key}`, [newest(1)], after(1000))
+  for (let key = 0; key < 300; key++) replicas.writeTimed(0, `${key}`, [newest(1)], after(1000))
   replicas.now += 1000
   replicas.forget()
+  expect(replicas.site(0).replica.entries.sizeOf('map')).toBe(100)
+  replicas.writeTimed(0, 'new', [newest(1)], after(1000))
   expect(replicas.site(0).replica.entries.sizeOf('map')).toBe(100)
 })
 
