@@ -15,7 +15,7 @@ import { Filter } from '../part/filter.tsx'
 import { KeyLink } from '../part/key-link.tsx'
 import { PageButtons } from '../part/page-buttons.tsx'
 import { type Column, Table } from '../part/table.tsx'
-import { Empty } from '../part/text.tsx'
+import { Empty, Span } from '../part/text.tsx'
 
 const LIMIT = 100
 
@@ -23,7 +23,7 @@ export function MapPage(): VNode {
   const { query } = address.value
   const map = query.get('map') ?? ''
   const key = query.get('key')
-  // Only strong maps have watches, and can be deleted as a whole.
+  // Paxos maps have no watches, and cannot be deleted as a whole.
   const kind = query.get('kind') ?? 'strong'
   const close = (): void => changeQuery({ key: undefined })
   const hasConflicts = query.get('show') === 'conflicts'
@@ -38,7 +38,7 @@ export function MapPage(): VNode {
         <h1 class="name">{map}</h1>
         <Filter name="prefix" label="Key begins with" />
         <div class="buttons">
-          {kind === 'strong' && (
+          {kind !== 'paxos' && (
             <button type="button" aria-pressed={isWatching} onClick={() => setIsWatching(!isWatching)}>
               {isWatching ? 'Stop watching' : 'Watch changes'}
             </button>
@@ -55,7 +55,7 @@ export function MapPage(): VNode {
           <button type="button" onClick={() => setIsAdding(true)}>
             Add a key
           </button>
-          {kind === 'strong' && <ActionButton action={clearing(map)} />}
+          {kind !== 'paxos' && <ActionButton action={clearing(map, kind)} />}
         </div>
       </header>
       <div class="split">
@@ -67,20 +67,20 @@ export function MapPage(): VNode {
             <Entry key={key} map={map} kind={kind} entryKey={key} close={close} />
           )}
           {!isAdding && key === null && !isWatching && <Empty>Choose a key to see its value.</Empty>}
-          {isWatching && <Changes map={map} prefix={query.get('prefix') ?? ''} />}
+          {isWatching && <Changes map={map} kind={kind} prefix={query.get('prefix') ?? ''} />}
         </div>
       </div>
     </>
   )
 }
 
-function clearing(map: string): Action {
+function clearing(map: string, kind: string): Action {
   return {
     label: 'Delete map',
     question: 'Delete this map with all its keys?',
     facts: { Map: map },
     path: 'map/clear',
-    query: { map },
+    query: { map, kind },
     done: (changed) => `${counted(changed, 'key')} deleted.`,
     confirm: map,
     isDangerous: true,
@@ -95,10 +95,11 @@ function Entries({ map, kind }: { readonly map: string; readonly kind: string })
   if (answer.items.length === 0) {
     return <Empty>{prefix === undefined ? 'The map is empty.' : `No key begins with “${prefix}”.`}</Empty>
   }
+  const columns = answer.items.some(({ ttl }) => ttl !== undefined) ? [...COLUMNS, EXPIRY_COLUMN] : COLUMNS
   return (
     <div>
       {error !== undefined && <Failed error={error} />}
-      <Table caption="Keys" columns={COLUMNS} items={answer.items} keyOf={({ key }) => key} />
+      <Table caption="Keys" columns={columns} items={answer.items} keyOf={({ key }) => key} />
       <p class="pages">
         {answer.items.length} keys
         <PageButtons next={answer.next} />
@@ -111,3 +112,10 @@ const COLUMNS: readonly Column<EntryItem>[] = [
   { title: 'Key', cell: ({ key }) => <KeyLink>{key}</KeyLink> },
   { title: 'Revision', isNumber: true, width: 180, cell: ({ revision }) => <span class="code">{revision}</span> },
 ]
+
+const EXPIRY_COLUMN: Column<EntryItem> = {
+  title: 'Expires in',
+  isNumber: true,
+  width: 110,
+  cell: ({ ttl = 0 }) => <Span ms={ttl} />,
+}

@@ -8,15 +8,24 @@ import { readEvents } from '../api/events.ts'
 import { ApiError, send } from '../api/request.ts'
 import { Failed } from './failure.tsx'
 import { type Column, Table } from './table.tsx'
-import { Empty, State, Time } from './text.tsx'
+import { Empty, State, Time, type Tone } from './text.tsx'
 
 interface Seen extends EntryChange {
   readonly at: number
+  /** Tells the rows apart. An eventually consistent map has no revisions for that. */
+  readonly number: number
 }
 
 const KEPT = 200
+const TONES: Readonly<Record<EntryChange['type'], Tone>> = { set: 'good', delete: 'warning', expired: 'quiet' }
 
-export function Changes({ map, prefix }: { readonly map: string; readonly prefix: string }): VNode {
+interface ChangesProps {
+  readonly map: string
+  readonly kind: string
+  readonly prefix: string
+}
+
+export function Changes({ map, kind, prefix }: ChangesProps): VNode {
   const [changes, setChanges] = useState<readonly Seen[]>([])
   const [error, setError] = useState<ApiError>()
   useEffect(() => {
@@ -25,10 +34,10 @@ export function Changes({ map, prefix }: { readonly map: string; readonly prefix
     setChanges([])
     setError(undefined)
     const follow = async (): Promise<void> => {
-      const response = await send('GET', `watch?${queryText({ map, prefix })}`, { signal })
+      const response = await send('GET', `watch?${queryText({ map, kind, prefix })}`, { signal })
       for await (const change of readEvents(response, () => undefined)) {
         const seen = { ...(change as EntryChange), at: Date.now() }
-        setChanges((known) => [seen, ...known.slice(0, KEPT - 1)])
+        setChanges((known) => [{ ...seen, number: (known[0]?.number ?? 0) + 1 }, ...known.slice(0, KEPT - 1)])
       }
       throw new ApiError('CLOSED', 'The node has ended this watch. Watch again to continue.')
     }
@@ -37,7 +46,7 @@ export function Changes({ map, prefix }: { readonly map: string; readonly prefix
         setError(cause instanceof ApiError ? cause : new ApiError('UNREACHABLE', 'The watch was cut.'))
     })
     return () => stop.abort()
-  }, [map, prefix])
+  }, [map, kind, prefix])
   return (
     <section>
       <h2>Changes</h2>
@@ -45,12 +54,7 @@ export function Changes({ map, prefix }: { readonly map: string; readonly prefix
       {changes.length === 0 ? (
         <Empty>Nothing has changed since you watch.</Empty>
       ) : (
-        <Table
-          caption="Changes"
-          columns={COLUMNS}
-          items={changes}
-          keyOf={({ key, revision }) => `${revision} ${key}`}
-        />
+        <Table caption="Changes" columns={COLUMNS} items={changes} keyOf={({ number }) => `${number}`} />
       )}
     </section>
   )
@@ -58,6 +62,6 @@ export function Changes({ map, prefix }: { readonly map: string; readonly prefix
 
 const COLUMNS: readonly Column<Seen>[] = [
   { title: 'Key', cell: ({ key }) => <span class="code">{key}</span> },
-  { title: 'Change', width: 100, cell: ({ type }) => <State tone={type === 'set' ? 'good' : 'warning'}>{type}</State> },
+  { title: 'Change', width: 100, cell: ({ type }) => <State tone={TONES[type]}>{type}</State> },
   { title: 'Seen', width: 130, cell: ({ at }) => <Time at={at} /> },
 ]

@@ -2,10 +2,13 @@
 
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { EntryItem } from '../../src/tool/server/schema/answer.ts'
-import { type ApiError, call } from '../api/request.ts'
+import type { EntryItem, TouchedAnswer } from '../../src/tool/server/schema/answer.ts'
+import type { Query } from '../address.ts'
+import { ApiError, call } from '../api/request.ts'
+import { duration } from '../time.ts'
 import { type Action, ActionButton } from './action.tsx'
 import { announce } from './announce.tsx'
+import { type Expiry, ExpiryField, expiryQuery, firstChoice } from './expiry-field.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { Value } from './value.tsx'
 
@@ -67,11 +70,23 @@ export function Entry({ map, kind, entryKey, close }: EntryProps): VNode {
           {entry.others !== undefined && (
             <p class="note">This is the newest of {entry.others.length + 1} values in conflict. Saving replaces all.</p>
           )}
+          {entry.ttl !== undefined && <Countdown key={entry} ttl={entry.ttl} />}
           {kind !== 'eventual' && <p class="note">Revision {entry.revision}</p>}
         </>
       )}
     </section>
   )
+}
+
+/** Shows the remaining time of an entry that has just been read. */
+function Countdown({ ttl }: { readonly ttl: number }): VNode {
+  const [left, setLeft] = useState(ttl)
+  useEffect(() => {
+    const end = Date.now() + ttl
+    const timer = setInterval(() => setLeft(end - Date.now()), 1_000)
+    return () => clearInterval(timer)
+  }, [ttl])
+  return <p class="note">{left > 0 ? `Expires in ${duration(left)}` : 'The time of this value has ended.'}</p>
 }
 
 function deletionOf(
@@ -106,14 +121,16 @@ interface EditorProps {
 
 function Editor({ map, kind, entry, done }: EditorProps): VNode {
   const [key, setKey] = useState(entry?.key ?? '')
-  const [text, setText] = useState(entry === undefined ? '' : JSON.stringify(entry.value, null, 2))
+  const [text, setText] = useState(textOf(entry))
+  const first = firstChoice(kind, entry)
+  const [expiry, setExpiry] = useState<Expiry>({ choice: first, text: '' })
   // Keep the revision of the text in the editor, even if a newer entry arrives.
   const [ifRevision] = useState(entry?.revision ?? '0')
   const [error, setError] = useState<ApiError>()
-  const problem = problemOf(text)
+  const problem = problemOf(text, expiry)
   const save = async (): Promise<void> => {
     try {
-      await call('PUT', 'value', { map, kind, key, ...conditionOf(kind, ifRevision) }, { body: text })
+      await write({ map, kind, key }, { entry, ifRevision, text, expiry })
       announce(`${key} is saved.`)
       done()
     } catch (cause) {
@@ -138,6 +155,7 @@ function Editor({ map, kind, entry, done }: EditorProps): VNode {
         Value as JSON
         <textarea rows={14} value={text} spellcheck={false} onInput={(event) => setText(event.currentTarget.value)} />
       </label>
+      {kind !== 'paxos' && <ExpiryField expiry={expiry} first={first} change={setExpiry} />}
       <p class="note" role={problem === undefined ? undefined : 'alert'}>
         {problem ?? `Writes ${key === '' ? 'the key' : `“${key}”`} in the map “${map}”.`}
       </p>
@@ -154,7 +172,32 @@ function Editor({ map, kind, entry, done }: EditorProps): VNode {
   )
 }
 
-function problemOf(text: string): string | undefined {
+function textOf(entry: EntryItem | undefined): string {
+  return entry === undefined ? '' : JSON.stringify(entry.value, null, 2)
+}
+
+interface Edit {
+  readonly entry: EntryItem | undefined
+  readonly ifRevision: string
+  readonly text: string
+  readonly expiry: Expiry
+}
+
+async function write(
+  place: Query & { readonly kind: string },
+  { entry, ifRevision, text, expiry }: Edit,
+): Promise<void> {
+  const query = { ...place, ...expiryQuery(expiry) }
+  const isNewEnd = expiry.choice === 'after' || (expiry.choice === 'never' && entry?.ttl !== undefined)
+  if (!isNewEnd || text !== textOf(entry))
+    return call('PUT', 'value', { ...query, ...conditionOf(place.kind, ifRevision) }, { body: text })
+  // A touch needs no revision, so it also works on a counter that changes all the time.
+  const { changed } = await call<TouchedAnswer>('POST', 'value/touch', query)
+  if (changed === 0) throw new ApiError('NOT_FOUND', 'The key is not there any more.')
+}
+
+function problemOf(text: string, expiry: Expiry): string | undefined {
+  if (expiryQuery(expiry) === undefined) return 'Enter a time to live with its unit, such as 45s, 30m, 12h or 7d.'
   if (text.trim() === '') return 'Enter a value, such as "text" or {"name": "Ann"}.'
   try {
     JSON.parse(text)

@@ -130,6 +130,38 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     expect(entry?.value).toEqual({ name: 'Anne', account: 9007199254740993n })
   })
 
+  test('the console shows the remaining time of a key, keeps it when the value is edited, and can change it', async () => {
+    const sessions = client.map(defineMap('sessions'))
+    const edit = async (change: () => Promise<unknown>): Promise<void> => {
+      await page.getByRole('button', { name: 'Edit' }).click()
+      await change()
+      await page.getByRole('button', { name: 'Save' }).click()
+      await page.getByRole('button', { name: 'Edit' }).waitFor()
+    }
+    const choose = (label: string) => page.getByRole('combobox', { name: 'Expires' }).selectOption({ label })
+    await sessions.set('s1', 'ann', { ttl: 72 * 3_600_000 - 1 })
+    await go(page, 'map?map=sessions&key=s1')
+    await seen(page, 'Expires in 2 d 23 h')
+    await page.getByRole('cell', { name: '2 d 23 h' }).waitFor()
+    await edit(() => page.getByLabel('Value as JSON').fill('"bob"'))
+    await seen(page, '"bob"')
+    expect(await sessions.get('s1')).toMatchObject({ value: 'bob', ttl: expect.any(Number) })
+    await edit(() => choose('Never'))
+    expect(await sessions.get('s1')).not.toHaveProperty('ttl')
+    await edit(async () => {
+      await choose('After a time')
+      await page.getByLabel('Time to live').fill('4.5d')
+    })
+    await seen(page, 'Expires in 4 d 1')
+    await page.getByRole('button', { name: 'Watch changes' }).click()
+    const expireOne = async (): Promise<number> => {
+      await sessions.set('s2', 'eve', { ttl: 1 })
+      return page.getByRole('cell', { name: 'expired' }).count()
+    }
+    await expect.poll(expireOne, { interval: 1000, timeout: PATIENCE_MS }).toBeGreaterThan(0)
+    expect(errors).toEqual([])
+  })
+
   test('the console shows all values of a key that are in conflict, and keeps the one that the user chooses', async () => {
     const notes = client.map(defineMap<string>('notes', { consistency: 'eventual', merge: 'keep-both' }))
     for (const value of [SCRIPT, 'milk', 'tea']) await notes.set('todo', value)

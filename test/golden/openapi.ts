@@ -188,7 +188,8 @@ function parameter(name: string, { help, schema, isRequired }: Field<unknown>): 
   return { name, in: 'query', description: help, required: isRequired, schema }
 }
 
-function grantOf({ access: { right, kind, name, alsoReads } }: Route): string {
+function grantOf({ access: { right, kind, name, alsoReads, isInBody } }: Route): string {
+  if (isInBody === true) return 'read or write, for each dataset in the body'
   const grant = (each: string): string => [each, kind, ...(name === undefined ? [] : [`{${name}}`])].join(':')
   return alsoReads === true ? `${grant(right)} and ${grant('read')}` : grant(right)
 }

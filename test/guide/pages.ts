@@ -94,6 +94,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
     prints: ['to ann'],
     needs: 'nats',
   },
+  'docs/guide/data/from-redis.md': { end: CLOSE, prints: ['ann 7', 'bob', 'ann'] },
   'docs/guide/data/fencing.md': {
     reader: `
       import { createServer } from 'node:http'

@@ -11,6 +11,7 @@ import { KEY_COMMANDS } from './command/data/key-commands.ts'
 import { LOCK_COMMANDS } from './command/data/lock-commands.ts'
 import { MAP_COMMANDS } from './command/data/map-commands.ts'
 import { RATE_COMMANDS } from './command/data/rate-commands.ts'
+import { TRANSACTION_COMMAND } from './command/data/transaction-command.ts'
 import { MESSAGE_COMMANDS } from './command/message/message-commands.ts'
 import { QUEUE_COMMANDS } from './command/message/queue-commands.ts'
 import { SCHEDULE_COMMANDS } from './command/message/schedule-commands.ts'
@@ -51,6 +52,7 @@ export const COMMANDS: readonly Command[] = [
   ...CONVERT_COMMANDS,
   ...KEY_COMMANDS,
   ...CONFLICT_COMMANDS,
+  TRANSACTION_COMMAND,
   ...RATE_COMMANDS,
   ...MESSAGE_COMMANDS,
   WORK_COMMAND,

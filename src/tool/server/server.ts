@@ -169,7 +169,8 @@ async function noBody(): Promise<Uint8Array> {
 }
 
 function checkGrant({ access }: Pick<Route, 'access'>, { request, grants }: Pick<Asked, 'request' | 'grants'>): void {
-  const { right, kind, name, alsoReads } = access
+  const { right, kind, name, alsoReads, isInBody } = access
+  if (isInBody === true) return
   const dataset = name === undefined ? undefined : (request.query.get(name) ?? undefined)
   const need = { right, kind, name: dataset }
   checkGranted(grants, alsoReads === true ? [need, { ...need, right: 'read' }] : [need])
@@ -185,17 +186,16 @@ interface Action extends Found {
  * have smaller rights, would fill it with their daily work.
  */
 async function audited(ports: ApiPorts, action: Action, act: () => Promise<unknown>): Promise<unknown> {
-  const { route, place, identity, asked } = action
-  const { kind, name = '' } = route.access
-  const dataset = asked.request.query.get(name) ?? ''
-  const full = identity.namespace === '' ? dataset : `${identity.namespace}${NAMESPACE_MARK}${dataset}`
-  if (route.isAction !== true || !isGranted(identity.grants, { right: 'admin', kind, name: dataset })) return act()
-  const { audit, nodes, clock } = ports.services()
+  const { route, place, identity } = action
+  if (route.isAction !== true) return act()
   const add = async (result: Pick<AuditItem, 'changed' | 'error'>): Promise<void> => {
-    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, name: full }
-    await audit.add({ ...entry, ...result }).catch((error: unknown) => {
-      ports.failed(`the list of actions lacks ${place} on '${dataset}' by ${identity.name}`, error)
-    })
+    const { audit, nodes, clock } = ports.services()
+    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place }
+    const addFor = (name: string): Promise<void> =>
+      audit.add({ ...entry, name, ...result }).catch((error: unknown) => {
+        ports.failed(`the list of actions lacks ${place} on '${name}' by ${identity.name}`, error)
+      })
+    await Promise.all(administered(action).map(addFor))
   }
   try {
     const value = await act()
@@ -206,6 +206,15 @@ async function audited(ports: ApiPorts, action: Action, act: () => Promise<unkno
     await add({ error: isTroupeError(error) ? error.code : 'INTERNAL' })
     throw error
   }
+}
+
+/** Returns the full names of the datasets that an action changes, and on which its token has the right `admin`. */
+function administered({ route: { access }, identity: { grants, namespace }, asked }: Action): readonly string[] {
+  const inQuery = { ...access, name: asked.request.query.get(access.name ?? '') ?? '' }
+  const changed = asked.needs?.filter(({ right }) => right !== 'read') ?? [inQuery]
+  return changed
+    .filter((need) => isGranted(grants, { ...need, right: 'admin' }))
+    .map(({ name = '' }) => (namespace === '' ? name : `${namespace}${NAMESPACE_MARK}${name}`))
 }
 
 function reported(ports: ApiPorts, { signal }: Pick<HttpRequest, 'signal'>, error: unknown): unknown {

@@ -8,11 +8,12 @@ import { eventualMap, mapOfKind, settleConflict } from '../../../api/data/map/ma
 import { defined } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { ConflictItem, EntryChange, JsonValue } from '../schema/answer.ts'
+import { entryItem } from '../schema/entry.ts'
 import { integer, optionalText, textOrEmpty } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { KIND, MAP, notFound, PAYLOADS } from '../service/dataset.ts'
 import { meantMap, readKey, requestedMap } from '../service/map-handle.ts'
-import { EXPIRY, entryItem, IF_REVISION, KEY } from './key.ts'
+import { EXPIRY, IF_REVISION, KEY } from './key.ts'
 import { isListed, listFields, PageBuilder, pageOf } from './list.ts'
 import { type Call, type Routes, route } from './route.ts'
 

@@ -4,7 +4,7 @@ import { badArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import { decodeText } from '../../../base/value/encoding.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { type Grant, isGranted, type Kind, type Right } from '../access/grant.ts'
+import { checkGranted, type Grant, isGranted, type Kind, type Need, type Right } from '../access/grant.ts'
 import { checkJson } from '../access/guard.ts'
 import type { HttpRequest } from '../http/exchange.ts'
 import type { Answers, Streams } from '../schema/answer.ts'
@@ -28,6 +28,8 @@ export interface Access {
   readonly name?: string
   /** Whether the token also needs the right `read`, because the answer to a write shows a value. */
   readonly alsoReads?: true
+  /** Whether the body names the datasets. Then only the route's `needs` count. */
+  readonly isInBody?: true
 }
 
 /** A request that has passed all checks, for the function that answers it. */
@@ -58,6 +60,8 @@ interface Facts<Query extends Fields, Body, Answer> {
   readonly access: Access
   readonly query: Query
   readonly body?: BodyReader<Body>
+  /** Returns the rights that a request needs on the datasets in its body. */
+  readonly needs?: (body: Body) => readonly Need[]
   /** Default: `parseJson`. */
   readonly parse?: (text: string) => unknown
   /** Whether the audit lists each use of the route. */
@@ -81,6 +85,8 @@ export interface Asked {
   readonly read: (get: string) => Promise<unknown>
   /** See {@link Call.undo}. */
   undo?: (() => void) | undefined
+  /** The rights that the body needs, as soon as it is read. */
+  needs?: readonly Need[]
 }
 
 type AllAnswers = Answers & { readonly [Place in keyof Streams]: AsyncIterable<Streams[Place]> }
@@ -91,7 +97,7 @@ export type Routes = { readonly [Place in keyof AllAnswers]?: Route<AllAnswers[P
 export function route<Query extends Fields, Answer, Body = undefined>(
   facts: Facts<Query, Body, Answer>,
 ): Route<Answer> {
-  const { answer, body: readBody, parse = parseJson, ...rest } = facts
+  const { answer, body: readBody, needs, parse = parseJson, ...rest } = facts
   return {
     ...rest,
     takesBody: readBody !== undefined,
@@ -100,6 +106,10 @@ export function route<Query extends Fields, Answer, Body = undefined>(
       const { signal } = request
       const query = readQuery(facts.query, request.query)
       const body = readBody === undefined ? undefined : readBody(parse(await textOf(request)))
+      if (needs !== undefined) {
+        asked.needs = needs(body as Body)
+        checkGranted(grants, asked.needs)
+      }
       return answer(services, {
         query,
         body: body as Body,

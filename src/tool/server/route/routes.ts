@@ -12,12 +12,14 @@ import type { Route, Routes } from './route.ts'
 import { SCHEDULE_ROUTES } from './schedules.ts'
 import { TOPIC_ROUTES } from './topics.ts'
 import { TRACE_ROUTES } from './traces.ts'
+import { TRANSACTION_ROUTES } from './transaction.ts'
 import { VALUE_ROUTES } from './values.ts'
 
 const ALL: Routes = {
   ...CLUSTER_ROUTES,
   ...MAP_ROUTES,
   ...VALUE_ROUTES,
+  ...TRANSACTION_ROUTES,
   ...RATE_ROUTES,
   ...QUEUE_ROUTES,
   ...MESSAGE_ROUTES,

@@ -1,16 +1,15 @@
 /** Routes that read and change a key in one step, or that take many keys. */
 
-import type { TroupeMap } from '../../../api/data/map/map.ts'
 import { badArgument, defined, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { MANY_KEYS_LIMIT } from '../../../base/limit.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
-import type { EntryItem, JsonValue } from '../schema/answer.ts'
+import type { JsonValue } from '../schema/answer.ts'
+import { foundItem, readItems } from '../schema/entry.ts'
 import { type Field, optionalInteger, required } from '../schema/field.ts'
 import { fromJson } from '../schema/json-value.ts'
 import { KIND, MAP } from '../service/dataset.ts'
 import { requestedMap } from '../service/map-handle.ts'
-import { EXPIRY, foundItem, IF_REVISION, itemsWithinLimit, KEY, ttlField } from './key.ts'
+import { EXPIRY, IF_REVISION, KEY, ttlField } from './key.ts'
 import { members, type Routes, route } from './route.ts'
 import { sentValue } from './sent.ts'
 
@@ -18,8 +17,6 @@ const WRITE = { right: 'write', kind: 'map', name: 'map' } as const
 /** The answers of these routes show a value. */
 const READ_AND_WRITE = { ...WRITE, alsoReads: true } as const
 const ENTRY_MEMBERS: ReadonlySet<string> = new Set(['key', 'value'])
-/** How many keys are read at once. Each may have a megabyte. */
-const READ_AT_ONCE = 128
 
 export const VALUE_ROUTES: Routes = {
   'POST /api/value/touch': route({
@@ -35,7 +32,7 @@ export const VALUE_ROUTES: Routes = {
     isAction: true,
     answer: async ({ troupe }, call) => {
       const { key, ttl, ifRevision } = call.query
-      const map = await requestedMap(troupe, call)
+      const map = await requestedMap(troupe, call, 'write')
       const { existed, revision } = await map.touch(key, ttl, { ...call.options, ...defined({ ifRevision }) })
       return existed ? { changed: 1, revision: `${revision ?? 0}` } : { changed: 0, revision: '0' }
     },
@@ -55,7 +52,7 @@ export const VALUE_ROUTES: Routes = {
     isAction: true,
     answer: async ({ troupe }, call) => {
       const { key, by, min, max, ttl } = call.query
-      const map = await requestedMap(troupe, call)
+      const map = await requestedMap(troupe, call, 'write', 'read')
       return foundItem(key, await map.increment(key, by, { ...call.options, ...defined({ min, max, ttl }) }))
     },
   }),
@@ -68,7 +65,10 @@ export const VALUE_ROUTES: Routes = {
     answer: async ({ troupe }, call) => {
       const { key, ifRevision, ttl, keepTtl } = call.query
       const options = { ...call.options, ...defined({ ifRevision, ttl, keepTtl }) }
-      return foundItem(key, await (await requestedMap(troupe, call)).getAndSet(key, call.body, options))
+      return foundItem(
+        key,
+        await (await requestedMap(troupe, call, 'write', 'read')).getAndSet(key, call.body, options),
+      )
     },
   }),
   'POST /api/value/get-and-delete': route({
@@ -79,7 +79,7 @@ export const VALUE_ROUTES: Routes = {
     answer: async ({ troupe }, call) => {
       const { key, ifRevision } = call.query
       const options = { ...call.options, ...defined({ ifRevision }) }
-      return foundItem(key, await (await requestedMap(troupe, call)).getAndDelete(key, options))
+      return foundItem(key, await (await requestedMap(troupe, call, 'write', 'read')).getAndDelete(key, options))
     },
   }),
   'POST /api/values/get': route({
@@ -87,9 +87,14 @@ export const VALUE_ROUTES: Routes = {
     access: { ...WRITE, right: 'read' },
     query: { map: MAP, kind: KIND },
     body: (json) => listOf('keys', members<'POST /api/values/get'>('keys')(json).keys),
-    answer: async ({ troupe }, call) => ({
-      items: await itemsWithinLimit(readMany(await requestedMap(troupe, call, 'read'), call.body, call.options)),
-    }),
+    answer: async ({ troupe }, call) => {
+      const map = await requestedMap(troupe, call, 'read')
+      const items = await readItems(call.body, async (keys) => {
+        const found = await map.getMany(keys, call.options)
+        return keys.map((key, at) => foundItem(key, found[at]))
+      })
+      return { items }
+    },
   }),
   'POST /api/values/set': route({
     summary: 'Writes many keys. Each key is a write of its own.',
@@ -103,7 +108,10 @@ export const VALUE_ROUTES: Routes = {
         refuseUnknownOptions('each of the `entries`', entry, ENTRY_MEMBERS)
         return [entry.key, sentValue(entry, 'each of the `entries`')] as const
       })
-      await (await requestedMap(troupe, call)).setMany(entries, { ...call.options, ...defined({ ttl, keepTtl }) })
+      await (await requestedMap(troupe, call, 'write')).setMany(entries, {
+        ...call.options,
+        ...defined({ ttl, keepTtl }),
+      })
       return { changed: entries.length }
     },
   }),
@@ -114,7 +122,7 @@ export const VALUE_ROUTES: Routes = {
     body: (json) => listOf('keys', members<'POST /api/values/delete'>('keys')(json).keys),
     isAction: true,
     answer: async ({ troupe }, call) => ({
-      changed: await (await requestedMap(troupe, call)).deleteMany(call.body, call.options),
+      changed: await (await requestedMap(troupe, call, 'write')).deleteMany(call.body, call.options),
     }),
   }),
 }
@@ -128,16 +136,4 @@ function listOf<Item>(name: string, list: readonly Item[]): readonly Item[] {
   if (list.length <= MANY_KEYS_LIMIT) return list
   const message = `\`${name}\` may have at most ${MANY_KEYS_LIMIT} items, got ${list.length}: send several requests`
   throw new TroupeError('TOO_LARGE', message)
-}
-
-async function* readMany(
-  map: TroupeMap<unknown>,
-  keys: readonly string[],
-  options: CallOptions,
-): AsyncGenerator<EntryItem> {
-  for (let from = 0; from < keys.length; from += READ_AT_ONCE) {
-    const some = keys.slice(from, from + READ_AT_ONCE)
-    const found = await map.getMany(some, options)
-    yield* some.map((key, at) => foundItem(key, found[at]))
-  }
 }

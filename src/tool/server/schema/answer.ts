@@ -47,6 +47,7 @@ export interface Answers {
   'POST /api/values/get': FoundAnswer
   'POST /api/values/set': Changed
   'POST /api/values/delete': Changed
+  'POST /api/transaction': TransactionAnswer
   'POST /api/rate/take': Verdict
   'POST /api/rate/reset': Changed
   'GET /api/queues': Page<QueueItem>
@@ -282,6 +283,13 @@ export interface EntryItem {
 /** The entries of the keys that a request has named, in the same order. */
 export interface FoundAnswer {
   readonly items: readonly EntryItem[]
+}
+
+export interface TransactionAnswer {
+  /** The entries of the keys in `get`, in the same order, as they were before the changes. */
+  readonly items: readonly EntryItem[]
+  /** The number of writes, deletions, messages and records. */
+  readonly changed: number
 }
 
 export interface TouchedAnswer {

@@ -13,6 +13,7 @@ export interface Bodies {
   'POST /api/values/get': KeysBody
   'POST /api/values/set': EntriesBody
   'POST /api/values/delete': KeysBody
+  'POST /api/transaction': TransactionBody
   'POST /api/messages': MessageBody
   'POST /api/settle': SettleBody
   'POST /api/records': RecordBody
@@ -28,6 +29,46 @@ export interface KeysBody {
 export interface EntriesBody {
   /** At most 10,000 keys with their values. */
   readonly entries: readonly { readonly key: string; readonly value: JsonValue }[]
+}
+
+/** A transaction. It may have 1,023 keys, messages and records together, and may change each key once. */
+export interface TransactionBody {
+  /** The request fails with `CONFLICT` unless each of these keys has its revision. */
+  readonly if?: readonly Condition[]
+  /** The keys whose entries the answer has. */
+  readonly get?: readonly KeyOfMap[]
+  readonly set?: readonly KeyWrite[]
+  readonly delete?: readonly KeyOfMap[]
+  /** Each message arrives exactly once if the transaction commits, perhaps a moment later. */
+  readonly send?: readonly QueueMessage[]
+  readonly publish?: readonly TopicRecord[]
+}
+
+export interface KeyOfMap {
+  /** The name of a strong map. */
+  readonly map: string
+  readonly key: string
+}
+
+interface Condition extends KeyOfMap {
+  /** The `revision` of an entry; `"0"` if the key must be absent. */
+  readonly revision: string
+}
+
+interface KeyWrite extends KeyOfMap {
+  readonly value: JsonValue
+  /** The key expires this many milliseconds after the commit. Default: as programs define the map. */
+  readonly ttl?: number | 'never'
+  /** Whether a present key keeps its own end, or its lack of one. */
+  readonly keepTtl?: boolean
+}
+
+interface QueueMessage extends MessageBody {
+  readonly queue: string
+}
+
+interface TopicRecord extends RecordBody {
+  readonly topic: string
 }
 
 /** A message to send. The rules for the options are those of `TroupeQueue.send`. */

@@ -19,14 +19,18 @@ interface MapCall {
 /**
  * Returns the map that a request means. Refuses a name that is ambiguous.
  *
- * @param right the right that the request needs. The server has checked it only for the name as it was given.
+ * @param rights the rights that the request needs. The server has checked them only for the name as it was given.
  */
-export async function meantMap(troupe: Troupe, { query, options, may }: MapCall, right: Right): Promise<KnownMap> {
+export async function meantMap(
+  troupe: Troupe,
+  { query, options, may }: MapCall,
+  ...rights: readonly Right[]
+): Promise<KnownMap> {
   const { map: name, kind } = query
   const isOpen = (map: MapIdentity, needed: Right): boolean => name.startsWith(map.name) || may(needed, 'map', map.name)
   // A token learns nothing about the maps on which it has no right.
   const known = (await mapsMeant(troupe, { name, kind }, options)).filter(
-    (one) => isOpen(one, 'read') || isOpen(one, right),
+    (one) => isOpen(one, 'read') || rights.some((right) => isOpen(one, right)),
   )
   const [map = { name, kind: kind ?? 'strong' }, another] = known
   if (another !== undefined) {
@@ -34,17 +38,22 @@ export async function meantMap(troupe: Troupe, { query, options, may }: MapCall,
     const all = `${choices.join(' or ')}, or map=${name}@${HASH_PLACEMENT}`.replaceAll('+', '%2B')
     throw invalidArgument(`several maps have the name '${name}': pass ${all} for the plain one, which is empty`)
   }
-  if (!isOpen(map, right))
+  const missing = rights.find((right) => !isOpen(map, right))
+  if (missing !== undefined)
     throw new TroupeError(
       'FORBIDDEN',
-      `'${name}' means '${map.name}', so the token needs --grant ${right}:map:${map.name}`,
+      `'${name}' means '${map.name}', so the token needs --grant ${missing}:map:${map.name}`,
     )
-  return right === 'write' ? withLifetime(troupe, map, options) : map
+  return rights.includes('write') ? withLifetime(troupe, map, options) : map
 }
 
 /** Returns the library's handle of the map that a request means; see `handleOf`. */
-export async function requestedMap(troupe: Troupe, call: MapCall, right: Right = 'write'): Promise<TroupeMap<unknown>> {
-  return handleOf(troupe, await meantMap(troupe, call, right))
+export async function requestedMap(
+  troupe: Troupe,
+  call: MapCall,
+  ...rights: readonly Right[]
+): Promise<TroupeMap<unknown>> {
+  return handleOf(troupe, await meantMap(troupe, call, ...rights))
 }
 
 /** Reads a key. Tries the plain map first: if that has the key, the name means it, and no other shard is asked. */

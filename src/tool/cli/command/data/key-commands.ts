@@ -31,9 +31,11 @@ const touch: Command = {
     const key = line.parameter(1)
     const { ttl, ...options } = writeOptions(line)
     if (ttl === undefined) throw line.wrong(`'map touch' needs --ttl with a duration such as 30m, or with never`)
-    const { existed, revision = 0n, receipt } = await map.touch(key, ttl, options)
+    const touched = await map.touch(key, ttl, options)
+    // An eventually consistent map has no revisions.
+    const { existed, revision = 0n, receipt }: Partial<typeof touched> = touched
     const json = { map: map.name, key, existed, revision, receipt }
-    if (existed) return { json, text: revision === 0n ? 'written' : `revision ${revision}` }
+    if (touched.existed) return { json, text: revision === 0n ? 'written' : `revision ${revision}` }
     return { json, note: `'${key}' has no value in ${map.name}`, exitCode: EXIT.failed }
   }),
 }

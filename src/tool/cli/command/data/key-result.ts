@@ -24,7 +24,7 @@ export function valueResult(map: string, key: string, found: Found | undefined):
 }
 
 /** Prints a row with the key, the value, and the remaining time of a key that expires. */
-export function entryResult(entry: KindEntry & { readonly ttl?: Millis }): Result {
+export function entryResult(entry: KindEntry): Result {
   const { key, ttl } = entry
   const end = ttl === undefined ? [] : [expiresIn(ttl)]
   const note = conflictNote(entry)

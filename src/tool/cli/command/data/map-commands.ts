@@ -1,6 +1,7 @@
 /** `troupe maps` and `troupe map …`: list, read, write and watch maps. */
 
 import type { MapChange } from '../../../../api/data/map/map.ts'
+import { hasCrdtValue } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { KIND_FLAG } from '../../client/dataset.ts'
@@ -80,7 +81,7 @@ const set: Command = {
   ],
   notes: [
     'Prints the revision when a majority has the value on disk (or as the durability of the cluster says).',
-    'Without --ttl and --keep-ttl the key no longer expires. The `ttl` in the definition of a map counts only for programs.',
+    'Each write sets the end of its key anew, unless it has --keep-ttl. With --ttl never, the key does not expire.',
   ],
   run: withMap('change', setValue),
 }
@@ -199,7 +200,7 @@ async function* watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): As
   let seen = 0
   try {
     for await (const change of changes) {
-      yield { json: change, text: () => changeText(change) }
+      yield changeResult(change)
       if (++seen >= limit) break
     }
   } catch (error) {
@@ -207,6 +208,9 @@ async function* watchMap(map: AnyMap, line: CommandLine, terminal: Terminal): As
   }
 }
 
-function changeText(change: MapChange<unknown>): string {
-  return change.type === 'set' ? row('set', change.key, show(change.value)) : row(change.type, change.key)
+function changeResult(change: MapChange<unknown>): Result {
+  const { type, key } = change
+  if (change.type !== 'set') return { json: change, text: row(type, key) }
+  if (hasCrdtValue(change)) return { json: { type, key }, text: row(type, key, '(crdt value)') }
+  return { json: change, text: () => row(type, key, show(change.value)) }
 }

@@ -31,7 +31,7 @@ const importMap: Command = {
   notes: [
     'A key that exists gets the new value. The other keys of the map stay.',
     `A line with "expiresAt", such as "2031-12-24T18:00Z", writes a key that expires then. If this time has passed on the
-clock of this machine, the line is left out.`,
+clock of this machine, the line is left out. Other keys never expire, also in a map that has a \`ttl\`.`,
     'For an eventually consistent map, a line can also have "others": the values that are in conflict with its value.',
     LINES_NOTE,
     VALUES_NOTE,
@@ -42,8 +42,9 @@ clock of this machine, the line is left out.`,
       const meant = await meantMap(client, line, terminal, { name: line.parameter(0), isChanged: true })
       if (meant.kind === 'eventual') fields.push('others')
       const map = mapOfKind(client, meant)
+      const never = meant.ttl === undefined ? undefined : Number.POSITIVE_INFINITY
       return ({ value, others, expiresAt, options }) => {
-        const ttl = expiresAt === undefined ? undefined : expiresAt - Date.now()
+        const ttl = expiresAt === undefined ? never : expiresAt - Date.now()
         if (ttl !== undefined && ttl < 1) return undefined
         return map.set(options.key ?? '', value, { ...callOptions(line), ...defined({ others, ttl }) })
       }

@@ -17,8 +17,8 @@ export async function* timedScan(
   options: CallOptions & { readonly prefix?: string },
 ): AsyncGenerator<readonly [entry: KindEntry, end: WallMillis | undefined]> {
   const { prefix = '', ...call } = options
-  for (let entries: AsyncIterable<KindEntry & { readonly ttl?: Millis }> | undefined = map.scan(options); entries; ) {
-    const scan: typeof entries = entries
+  for (let entries: AsyncIterable<KindEntry> | undefined = map.scan(options); entries; ) {
+    const scan: AsyncIterable<KindEntry> = entries
     entries = undefined
     let begun: WallMillis | undefined
     for await (const entry of scan) {

@@ -75,7 +75,7 @@ test('one HTTP request writes, reads or deletes many keys', async () => {
 
 test('a read of many keys fails with TOO_LARGE if its answer would exceed 32 MiB', { tags: 'long' }, async () => {
   await time.until(api.troupe.map(defineMap('m')).set('k', 'x'.repeat(1_000_000)))
-  const keys = new Array<string>(10_000).fill('k')
+  const keys = Array.from({ length: 10_000 }, () => 'k')
   expect(await ask('POST /api/values/get?map=m', { keys })).toMatchObject(failure('TOO_LARGE', 'the first 33 fit'))
 })
 

@@ -103,5 +103,23 @@ test('a slow reader of an export does not move the end of any key', async () => 
     terminal.out.push(JSON.parse(line).expiresAt)
     await vi.advanceTimersByTimeAsync(HOUR)
   }
-  expect(await run('export map m --prefix a')).toEqual([0, ...new Array(3).fill('2031-01-02T00:00:00.000Z')])
+  expect(await run('export map m --prefix a')).toEqual([
+    0,
+    ...Array.from({ length: 3 }, () => '2031-01-02T00:00:00.000Z'),
+  ])
+})
+
+test('`troupe transaction` prints the keys from before its changes, and fails if a condition does not hold', async () => {
+  await run('map set m a one')
+  const [a, b] = ['a', 'b'].map((key) => ({ map: 'm', key }))
+  terminal.stdin = JSON.stringify({
+    if: [{ ...b, revision: '0' }],
+    get: [a, b],
+    set: [{ ...b, value: 2 }],
+    delete: [a],
+  })
+  expect(await run('transaction -')).toEqual([0, expect.stringMatching(/^m\ta\t\d+\t"one"$/), 'm\tb\t0'])
+  expect(await run('transaction -')).toEqual([1])
+  expect(terminal.errors[0]).toContain('CONFLICT')
+  expect(await run('map scan m')).toEqual([0, 'b\t2'])
 })

@@ -1,0 +1,64 @@
+/** The field of the editor that says when a key expires. */
+
+import type { VNode } from 'preact'
+import type { EntryItem } from '../../src/tool/server/schema/answer.ts'
+import type { Query } from '../address.ts'
+
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+export interface Expiry {
+  /** `default`: the key gets the `ttl` of its map. `keep`: it keeps its end. `after`: it gets the duration in `text`. */
+  readonly choice: 'default' | 'keep' | 'never' | 'after'
+  readonly text: string
+}
+
+/** Returns the choice that leaves the end of a key as it is. Paxos maps have no expiry, and refuse the other choices. */
+export function firstChoice(kind: string, entry: EntryItem | undefined): Expiry['choice'] {
+  if (entry === undefined || kind === 'paxos') return 'default'
+  return entry.ttl === undefined ? 'never' : 'keep'
+}
+
+/** Returns the parameters of a write with this expiry; undefined if the text is no duration. */
+export function expiryQuery({ choice, text }: Expiry): Query | undefined {
+  if (choice !== 'after') return { default: {}, keep: { keepTtl: true }, never: { ttl: 'never' } }[choice]
+  const [, digits, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*(ms|s|m|h|d)\s*$/.exec(text) ?? []
+  const ttl = Math.round(Number(digits) * (UNIT_MS[unit] ?? 0))
+  return ttl >= 1 ? { ttl } : undefined
+}
+
+interface ExpiryFieldProps {
+  readonly expiry: Expiry
+  /** The choice with which the editor has opened. */
+  readonly first: Expiry['choice']
+  readonly change: (expiry: Expiry) => void
+}
+
+export function ExpiryField({ expiry, first, change }: ExpiryFieldProps): VNode {
+  return (
+    <>
+      <label class="field">
+        Expires
+        <select
+          value={expiry.choice}
+          onChange={(event) => change({ ...expiry, choice: event.currentTarget.value as Expiry['choice'] })}
+        >
+          {first === 'default' && <option value="default">As the map defines</option>}
+          {first === 'keep' && <option value="keep">As before</option>}
+          <option value="never">Never</option>
+          <option value="after">After a time</option>
+        </select>
+      </label>
+      {expiry.choice === 'after' && (
+        <label class="field">
+          Time to live
+          <input
+            value={expiry.text}
+            placeholder="30m"
+            spellcheck={false}
+            onInput={(event) => change({ ...expiry, text: event.currentTarget.value })}
+          />
+        </label>
+      )}
+    </>
+  )
+}

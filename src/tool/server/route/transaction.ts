@@ -1,0 +1,24 @@
+/** The route that runs a transaction over any keys as one request. */
+
+import { meantMap } from '../service/map-handle.ts'
+import { type MapFinder, runPlan } from '../service/transaction.ts'
+import { needsOf, readPlan } from '../service/transaction-plan.ts'
+import { type Routes, route } from './route.ts'
+import { tracedHeaders } from './sent.ts'
+
+export const TRANSACTION_ROUTES: Routes = {
+  'POST /api/transaction': route({
+    summary: 'Reads and changes any keys of strong maps at one moment, and sends messages: all happens, or nothing.',
+    access: { right: 'write', kind: 'map', isInBody: true },
+    query: {},
+    body: readPlan,
+    needs: needsOf,
+    isAction: true,
+    answer: ({ troupe }, { body, header, options, may }) => {
+      const send = body.send.map((item) => ({ ...item, ...tracedHeaders(item, header) }))
+      const publish = body.publish.map((item) => ({ ...item, ...tracedHeaders(item, header) }))
+      const findMap: MapFinder = (map, rights) => meantMap(troupe, { query: { map }, options, may }, ...rights)
+      return runPlan(troupe, { ...body, send, publish }, findMap, options)
+    },
+  }),
+}

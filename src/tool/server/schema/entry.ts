@@ -1,0 +1,55 @@
+/** Writes the entries of maps as JSON, and reads their revisions back. */
+
+import { hasCrdtValue, type KindEntry } from '../../../api/data/map/map-kind.ts'
+import { badArgument, defined } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { MANY_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { EntryItem } from './answer.ts'
+import { toJson } from './json-value.ts'
+
+/** How many keys are read at once. Each may have a megabyte. */
+const READ_AT_ONCE = 128
+
+/** An entry or a change. Those of an eventually consistent map have no revision. */
+type AnyEntry = Partial<KindEntry> & Pick<KindEntry, 'key'>
+
+export function entryItem(entry: AnyEntry, payloads: boolean): EntryItem {
+  const item = { key: entry.key, revision: `${entry.revision ?? 0}`, ...defined({ ttl: entry.ttl }) }
+  if (!payloads || hasCrdtValue(entry)) return item
+  const others = entry.others?.map((other) => toJson(other))
+  return { ...item, value: toJson(entry.value), ...(others && { others }) }
+}
+
+/** Describes a key that was read. An absent key has the revision 0, and no value. */
+export function foundItem(key: string, found: Omit<AnyEntry, 'key'> | undefined): EntryItem {
+  return found === undefined ? { key, revision: '0' } : entryItem({ key, ...found }, true)
+}
+
+/**
+ * Reads the entries of an answer that has no pages. Throws `TOO_LARGE` as soon as they are too large together.
+ *
+ * @param read reads some of the keys
+ */
+export async function readItems<Key>(
+  keys: readonly Key[],
+  read: (some: readonly Key[]) => Promise<readonly EntryItem[]>,
+): Promise<readonly EntryItem[]> {
+  const items: EntryItem[] = []
+  let characters = 0
+  for (let from = 0; from < keys.length; from += READ_AT_ONCE) {
+    for (const item of await read(keys.slice(from, from + READ_AT_ONCE))) {
+      characters += JSON.stringify(item).length
+      if (characters > MANY_LIMIT_BYTES) {
+        const message = `the entries of one answer may have at most ${MANY_LIMIT_BYTES} characters as JSON, and only the first ${items.length} fit: ask for fewer keys`
+        throw new TroupeError('TOO_LARGE', message)
+      }
+      items.push(item)
+    }
+  }
+  return items
+}
+
+export function readRevision(name: string, given: unknown): bigint {
+  if (typeof given === 'string' && /^\d{1,19}$/.test(given)) return BigInt(given)
+  throw badArgument(name, 'the `revision` of an answer', given)
+}

@@ -1,0 +1,80 @@
+/** Checks a transaction that a tool has received as JSON, and tells which rights it needs. */
+
+import { badArgument, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { TRANSACTION_LIMIT } from '../../../base/limit.ts'
+import type { Kind, Need, Right } from '../access/grant.ts'
+import type { TransactionBody } from '../schema/body.ts'
+
+/** A transaction whose lists are all there, and whose items have the right members. */
+export type Plan = Required<TransactionBody>
+
+/** The members that the items of each list must have, and those that they may have. */
+const MEMBERS: Readonly<Record<keyof Plan, readonly [needed: readonly string[], optional?: readonly string[]]>> = {
+  if: [['map', 'key', 'revision']],
+  get: [['map', 'key']],
+  set: [
+    ['map', 'key', 'value'],
+    ['ttl', 'keepTtl'],
+  ],
+  delete: [['map', 'key']],
+  send: [
+    ['queue', 'value'],
+    ['key', 'headers', 'delay', 'at', 'ttl', 'priority', 'deduplicate'],
+  ],
+  publish: [
+    ['topic', 'value'],
+    ['key', 'headers'],
+  ],
+}
+const LISTS: ReadonlySet<string> = new Set(Object.keys(MEMBERS))
+
+/** Checks the shape of a transaction. The calls of the cluster check its options. */
+export function readPlan(json: unknown): Plan {
+  checkObject('a transaction', json)
+  refuseUnknownOptions('a transaction', json, LISTS)
+  const lists = Object.entries(MEMBERS).map(([name, [needed, optional = []]]) => {
+    const { [name]: list = [] } = json
+    if (!Array.isArray(list)) throw badArgument(name, 'an array', list)
+    if (list.length > TRANSACTION_LIMIT)
+      throw invalidArgument(`\`${name}\` may have at most ${TRANSACTION_LIMIT} items, got ${list.length}: divide it`)
+    const known = new Set([...needed, ...optional])
+    for (const [at, item] of list.entries()) checkItem(`${name}[${at}]`, item, needed, known)
+    return [name, list]
+  })
+  return Object.fromEntries(lists)
+}
+
+function checkObject(what: string, json: unknown): asserts json is Readonly<Record<string, unknown>> {
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw badArgument(what, 'an object', json)
+}
+
+function checkItem(what: string, item: unknown, needed: readonly string[], known: ReadonlySet<string>): void {
+  checkObject(what, item)
+  refuseUnknownOptions(what, item, known)
+  for (const name of needed) {
+    if (item[name] === undefined) throw invalidArgument(`${what} must have the member \`${name}\``)
+    if (name !== 'value' && typeof item[name] !== 'string') throw badArgument(`${what}.${name}`, 'a string', item[name])
+  }
+}
+
+/** Returns one right for each dataset. Like `ifRevision`, a condition needs no further right on a map that is changed. */
+export function needsOf(plan: Plan): readonly Need[] {
+  const changed = new Set([...plan.set, ...plan.delete].map(({ map }) => map))
+  const read = [...plan.get, ...plan.if.filter(({ map }) => !changed.has(map))].map(({ map }) => map)
+  const needs = (right: Right, kind: Kind, names: Iterable<string>): readonly Need[] =>
+    Array.from(new Set(names), (name) => ({ right, kind, name }))
+  return [
+    ...needs('read', 'map', read),
+    ...needs('write', 'map', changed),
+    ...needs(
+      'write',
+      'queue',
+      plan.send.map(({ queue }) => queue),
+    ),
+    ...needs(
+      'write',
+      'topic',
+      plan.publish.map(({ topic }) => topic),
+    ),
+  ]
+}

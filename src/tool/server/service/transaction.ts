@@ -1,0 +1,102 @@
+/** Runs a transaction that a tool has received as JSON. */
+
+import type { KnownMap } from '../../../api/data/map/catalogue.ts'
+import type { MapDefinition } from '../../../api/data/map/map.ts'
+import { toolDefinition } from '../../../api/data/map/map-kind.ts'
+import type { TopicDefinition } from '../../../api/message/topic.ts'
+import type { Transaction } from '../../../api/message/transaction.ts'
+import type { TransactionRun } from '../../../api/message/transaction-run.ts'
+import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { defined, invalidArgument, shown } from '../../../base/argument.ts'
+import { required } from '../../../base/assert.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import type { Right } from '../access/grant.ts'
+import type { TransactionAnswer } from '../schema/answer.ts'
+import type { KeyOfMap } from '../schema/body.ts'
+import { foundItem, readItems, readRevision } from '../schema/entry.ts'
+import { fromJson } from '../schema/json-value.ts'
+import { queueNamed, topicNamed } from './dataset.ts'
+import { needsOf, type Plan } from './transaction-plan.ts'
+
+/** Finds the map that a name means, on which the transaction needs these rights. */
+export type MapFinder = (name: string, rights: readonly Right[]) => Promise<KnownMap>
+
+interface Datasets {
+  readonly map: (name: string) => MapDefinition<unknown>
+  readonly topic: (name: string) => TopicDefinition<unknown>
+}
+
+/** Checks the conditions, reads the keys of `get` as they are before the changes, and commits all changes or none. */
+export async function runPlan(
+  troupe: Pick<Troupe, 'transaction' | 'cluster'>,
+  plan: Plan,
+  findMap: MapFinder,
+  options: CallOptions,
+): Promise<TransactionAnswer> {
+  const conditions = plan.if.map((item, at) => ({ ...item, wanted: readRevision(`if[${at}].revision`, item.revision) }))
+  const changes = [...plan.set, ...plan.delete]
+  const maps = [...changes, ...plan.if, ...plan.get].map(({ map }) => map)
+  const needs = needsOf(plan).filter(({ kind }) => kind === 'map')
+  const rightsOn = (map: string): readonly Right[] => needs.filter(({ name }) => name === map).map(({ right }) => right)
+  const topics = plan.publish.map(({ topic }) => topic)
+  const datasets: Datasets = {
+    map: await findAll(maps, async (name) => toolDefinition(await findMap(name, rightsOn(name)))),
+    topic: await findAll(topics, (name) => topicNamed(troupe, name, options)),
+  }
+  refuseRepeats(changes, datasets)
+  const items = await troupe.transaction(async (transaction) => {
+    // Only the class has `entry`: programs need no revisions in a transaction.
+    const entryOf = ({ map, key }: KeyOfMap) => (transaction as TransactionRun).entry(datasets.map(map), key)
+    const [revisions, found] = await Promise.all([
+      Promise.all(conditions.map(async (item) => (await entryOf(item))?.revision ?? 0n)),
+      readItems(plan.get, (some) => Promise.all(some.map(async (item) => foundItem(item.key, await entryOf(item))))),
+    ])
+    for (const [at, item] of conditions.entries()) if (revisions[at] !== item.wanted) throw unmet(item, revisions[at])
+    addChanges(transaction, plan, datasets)
+    return found
+  }, options)
+  return { items, changed: changes.length + plan.send.length + plan.publish.length }
+}
+
+/** Finds the dataset of each name once, and returns a function that looks it up. */
+async function findAll<Dataset>(
+  names: readonly string[],
+  find: (name: string) => Promise<Dataset>,
+): Promise<(name: string) => Dataset> {
+  const found = new Map(
+    await Promise.all(Array.from(new Set(names), async (name) => [name, await find(name)] as const)),
+  )
+  return (name) => required(found.get(name), 'a dataset of the transaction')
+}
+
+function refuseRepeats(changes: readonly KeyOfMap[], datasets: Datasets): void {
+  const seen = new Set<string>()
+  for (const { map, key } of changes) {
+    const name = `${datasets.map(map).name}\0${key}`
+    if (seen.has(name))
+      throw invalidArgument(
+        `a transaction may change each key once, got ${shown(key)} of '${map}' twice: leave one out`,
+      )
+    seen.add(name)
+  }
+}
+
+function addChanges(transaction: Transaction, plan: Plan, datasets: Datasets): void {
+  for (const { map, key, value, ttl, keepTtl } of plan.set) {
+    const expiry = defined({ ttl: ttl === 'never' ? Number.POSITIVE_INFINITY : ttl, keepTtl })
+    transaction.set(datasets.map(map), key, fromJson(value), expiry)
+  }
+  for (const { map, key } of plan.delete) transaction.delete(datasets.map(map), key)
+  for (const { queue, value, ...more } of plan.send) transaction.emit(queueNamed(queue), fromJson(value), more)
+  for (const { topic, value, ...more } of plan.publish)
+    transaction.publish(datasets.topic(topic), fromJson(value), more)
+}
+
+function unmet({ map, key, revision: wanted }: Plan['if'][number], revision: bigint | undefined): TroupeError {
+  return new TroupeError(
+    'CONFLICT',
+    `the key ${shown(key)} of '${map}' has the revision ${revision}, not ${wanted}, so the transaction has changed nothing: read the key again`,
+    { details: { map, key, revision } },
+  )
+}
