@@ -222,6 +222,14 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     expect(await sql('SELECT count(*) FROM @.uses')).toBe('0')
   })
 
+  test('old changes are deleted, also if there are more than one statement takes', async () => {
+    const sql = await session()
+    await connect()
+    await sql(`INSERT INTO @.changes SELECT 'counts', n, '', NULL, 0 FROM generate_series(1, 25000) n`)
+    await until(async () => (await sql('SELECT count(*) FROM @.changes')) === '0')
+    expect(await sql('SELECT revision FROM @.compactions')).toBe('25000')
+  })
+
   test('entities are refused at once', async () => {
     const cart = defineEntity('cart', { state: () => 0, handlers: { add: () => 1 } })
     const troupe = (await connect()) as unknown as Troupe

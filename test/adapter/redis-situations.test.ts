@@ -291,7 +291,8 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     await Promise.all(Array.from({ length: 1200 }, (_each, at) => writer.map(notes).set(`${at}`, 'a', { ttl: 1500 })))
     await writer.close()
     await connect(server.address, options)
-    await until(() => !/values|keys|ends|expiring/.test(server.control('keys', '*')))
+    await until(() => !server.control('keys', '*').includes('expiring'))
+    expect(server.control('keys', '*')).not.toMatch(/values|keys|ends/)
   })
 
   test('different writes of one turn to a key in Redis take effect in the order of their calls', async () => {

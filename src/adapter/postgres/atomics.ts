@@ -3,7 +3,7 @@
 import type { Millis } from '../../base/time.ts'
 import type {
   Absent,
-  Atomics,
+  Atomics as AtomicsFacet,
   CallOptions,
   Counted,
   CountOptions,
@@ -21,7 +21,7 @@ import type { PostgresParts } from './parts.ts'
 import { wholeOf } from './sending.ts'
 import type { PostgresWrites } from './writes.ts'
 
-export class PostgresAtomics implements Expiry, Atomics {
+export class PostgresAtomics implements Expiry, AtomicsFacet {
   readonly #parts: PostgresParts
   readonly #writes: PostgresWrites
 

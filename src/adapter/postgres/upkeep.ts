@@ -9,10 +9,11 @@ import type { PostgresParts } from './parts.ts'
 import { REMOVAL_KEYS } from './schema/expiry-tables.ts'
 
 const ROUND_MS: Millis = 1000
-/** The pause between two removals while many keys have expired. */
+/** The pause between two removals while many keys have expired, or many changes are too old. */
 const REMOVAL_GAP_MS: Millis = 10
 const CLEAN: Statement = {
-  text: 'SELECT @.end_leases(), @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches()',
+  text: `SELECT @.end_leases(), @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches(),
+    (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
   isWrite: false,
 }
 const EXPIRED: Statement = { text: 'SELECT * FROM @.expired()', isWrite: false }
@@ -23,8 +24,13 @@ export function keepUp(parts: PostgresParts, historyMs: Millis): void {
   const { database, notifier, caches } = parts
   const { closing } = database.calls
   void inRounds(closing, async () => {
-    await database.attempt(CLEAN, [Math.ceil(historyMs)], closing)
-    await notifier.findOthers()
+    // Programs can add more changes in a round than one statement deletes.
+    for (;;) {
+      const [row] = await database.attempt<{ isBehind: boolean | null }>(CLEAN, [Math.ceil(historyMs)], closing)
+      await notifier.findOthers()
+      if (row?.isBehind !== true) return
+      await pause(REAL_TIME, REMOVAL_GAP_MS, closing)
+    }
   })
   void inRounds(closing, () => caches.report(closing))
   void inRounds(closing, async () => {

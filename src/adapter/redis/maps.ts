@@ -5,7 +5,7 @@ import { compareKeys } from '../../base/key/key-order.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
-  Atomics,
+  Atomics as AtomicsFacet,
   CallOptions,
   Counted,
   CountOptions,
@@ -42,7 +42,7 @@ interface Answer {
   readonly more: readonly Reply[]
 }
 
-export class RedisMaps implements Maps, Expiry, Atomics {
+export class RedisMaps implements Maps, Expiry, AtomicsFacet {
   readonly #parts: RedisParts
   /** The maps that had keys with a `ttl` at their last read. Their reads need the clock of Redis, and so a script. */
   readonly #timed = new Set<string>()
@@ -176,11 +176,9 @@ export class RedisMaps implements Maps, Expiry, Atomics {
     const revision = BigInt(answer.slice(1))
     if (answer[0] === 'c') throw wrongRevision(options.ifRevision ?? 0n, revision)
     if (answer[0] === 'm') throw memoryFull()
-    return { revision, isChange: answer[0] === 'w', more: Array.isArray(reply) ? reply.slice(1) : NOTHING }
+    return { revision, isChange: answer[0] === 'w', more: listOf(reply).slice(1) }
   }
 }
-
-const NOTHING: readonly Reply[] = []
 
 function conditionOf({ ifRevision }: WriteOptions): string {
   return ifRevision === undefined ? '' : `${ifRevision}`
