@@ -19,8 +19,6 @@ export const REVISION_DIGITS = 16
 const LOG_BYTES = 16_777_216
 const PART_BYTES = LOG_BYTES / 64
 
-/** `values` has this field while keys of its map expire. It is no key, because it is no UTF-8. */
-export const TIMED_FIELD: Buffer = Buffer.of(255)
 /** The most expired keys that one script removes. Redis does nothing else meanwhile. */
 const REMOVAL_KEYS = 500
 
@@ -28,6 +26,7 @@ const LIBRARY = `${COMMANDS}${WHOLE}
 local base = KEYS[1]
 local function key(name) return base .. ':' .. name end
 local values, keys, ends, log, meta = key('values'), key('keys'), key('ends'), key('log'), key('meta')
+-- 'values' has this field while keys of its map expire. It is no key, because it is no UTF-8.
 local TIMED = '\\255'
 local clock = call('TIME')
 local now = clock[1] * 1000000 + clock[2]
@@ -194,10 +193,10 @@ if isFull and not FREEING[given[2]] then return 'm0' end
 return operations[given[2]](given, stored, ending)`)}
 return done(answers)`,
 
-  /** Reads a key: `key`. Answers with its stored value, its remaining time, and whether keys of the map expire. */
+  /** Reads a key: `key`. Answers with its stored value, or with a list of that and its remaining time. */
   get: `${READING}${forEachCall(`
 local stored, ending = live(given[1])
-return { stored or false, ttlOf(ending), present[TIMED] }`)}
+return ending and { stored, ttlOf(ending) } or stored or false`)}
 return answers`,
 
   /** Removes the keys that have expired first. Returns the milliseconds until the next end, or nothing if there is none. */

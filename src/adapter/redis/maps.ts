@@ -1,8 +1,7 @@
 /** Provides the facets `maps`, `expiry` and `atomics` in Redis. */
 
-import { performance } from 'node:perf_hooks'
 import { compareKeys } from '../../base/key/key-order.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
   Atomics as AtomicsFacet,
@@ -26,13 +25,11 @@ import { mostDebt, notCounter, outOfBounds, verdictOf } from '../../contract/con
 import { wrongRevision } from '../../contract/errors.ts'
 import type { Absent } from '../../contract/facet/map.ts'
 import { type Argument, listOf, numberOf, type Reply, textOf } from './link.ts'
-import { MAP_SCRIPTS, REVISION_DIGITS, TIMED_FIELD } from './map-script.ts'
+import { MAP_SCRIPTS, REVISION_DIGITS } from './map-script.ts'
 import type { RedisParts } from './parts.ts'
 import { memoryFull } from './refusal.ts'
 
 const PAGE = 200
-/** The most maps of which a program remembers that their keys expire. */
-const MOST_TIMED_MAPS = 1000
 
 /** The answer of the script `write` to a call. */
 interface Answer {
@@ -44,31 +41,17 @@ interface Answer {
 
 export class RedisMaps implements Maps, Expiry, AtomicsFacet {
   readonly #parts: RedisParts
-  /** The maps that had keys with a `ttl` at their last read. Their reads need the clock of Redis, and so a script. */
-  readonly #timed = new Set<string>()
 
   constructor(parts: RedisParts) {
     this.#parts = parts
   }
 
   async get(map: string, key: string, options: ReadOptions): Promise<StoredValue | Absent> {
-    const { link, names } = this.#parts
-    let found: readonly Reply[] | undefined
-    let call: CallOptions = options
-    if (!this.#timed.has(map)) {
-      const values = `${names.map(map)}:values`
-      const begunAt = performance.now()
-      const { reply } = await link.calls.run(options, (signal) =>
-        link.execute((client) => client.hmgetBuffer(values, key, TIMED_FIELD), signal, true),
-      )
-      const both = listOf(reply)
-      if (both[0] === null || both[1] === null) found = both
-      else call = { ...options, timeout: (options.timeout ?? DEFAULT_TIMEOUT_MS) - (performance.now() - begunAt) }
-    }
-    found ??= await this.#getTimed(map, key, call)
+    const shared = { script: MAP_SCRIPTS.get, key: this.#parts.names.map(map), isRepeatable: true }
+    const { reply } = await this.#parts.batches.run(shared, [key], options)
     const isLocal = options.read !== undefined && options.read !== 'linearizable'
     const receipt: Receipt = isLocal ? { ...this.#parts.receipt(), guarantee: 'local' } : this.#parts.receipt()
-    return foundOf(found[0], found[1], receipt)
+    return Array.isArray(reply) ? foundOf(reply[0], reply[1], receipt) : foundOf(reply, undefined, receipt)
   }
 
   async set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {
@@ -139,17 +122,6 @@ export class RedisMaps implements Maps, Expiry, AtomicsFacet {
       if (options.reverse) high = last
       else low = last
     }
-  }
-
-  /** Returns the stored value of a key, and its remaining time. */
-  async #getTimed(map: string, key: string, options: CallOptions): Promise<readonly Reply[]> {
-    const shared = { script: MAP_SCRIPTS.get, key: this.#parts.names.map(map), isRepeatable: true }
-    const { reply } = await this.#parts.batches.run(shared, [key], options)
-    const found = listOf(reply)
-    if (this.#timed.size >= MOST_TIMED_MAPS) this.#timed.clear()
-    if (found[2] === null) this.#timed.delete(map)
-    else this.#timed.add(map)
-    return found
   }
 
   async #read(map: string, given: readonly Argument[], options: CallOptions): Promise<Reply> {
