@@ -80,8 +80,12 @@ export function isEventual(kind: Kind): boolean {
   return 'consistency' in OPTIONS[kind]
 }
 
+export function defineLedMap(kind: LedKind, name: string): MapDefinition<unknown> {
+  return defineMap(name, OPTIONS[kind])
+}
+
 export function ledMap(troupe: Troupe, kind: LedKind, name: string): TroupeMap<unknown> {
-  return troupe.map(defineMap(name, OPTIONS[kind]))
+  return troupe.map(defineLedMap(kind, name))
 }
 
 export class KindMap {

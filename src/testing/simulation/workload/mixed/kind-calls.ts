@@ -4,9 +4,9 @@
  */
 
 import { isTroupeError } from '../../../../base/error.ts'
-import { EVENTUAL_KINDS, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from '../map-kinds.ts'
+import { defineLedMap, EVENTUAL_KINDS, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from '../map-kinds.ts'
 import type { Actor } from './actor.ts'
-import { chooseNamed } from './choice.ts'
+import { chooseNamed, TTL_MS } from './choice.ts'
 import { markOf } from './things.ts'
 
 const KEYS = ['a/ann', 'b/bob'] as const
@@ -32,6 +32,8 @@ export class KindCalls {
       mark,
       resume,
       unread,
+      count,
+      exchange,
       scan: (): Promise<unknown> => mapOf(actor, pick(actor, VALUE_KINDS)).keys(CALL),
       merge: (): Promise<unknown> => this.#merge(actor),
       again: (): Promise<unknown> => this.#merge(actor),
@@ -102,10 +104,38 @@ async function clear(actor: Actor): Promise<unknown> {
   const map = mapOf(actor, kind)
   const clearing = ledMap(actor.troupe, kind, `kinds.${kind}`)
   actor.note(`${kind}: write ${KEYS[0]}, clear, and write ${KEYS[1]} without waiting`)
-  const [, count] = await Promise.all([map.write(KEYS[0], 1, CALL), clearing.clear(CALL), map.write(KEYS[1], 2, CALL)])
+  const [, deleted] = await Promise.all([
+    map.write(KEYS[0], 1, CALL),
+    clearing.clear(CALL),
+    map.write(KEYS[1], 2, CALL),
+  ])
   const keys = await map.keys(CALL)
   if (keys.join() !== KEYS[1]) actor.broken(`[${keys.join()}] are left of a map that was cleared between two writes`)
-  return count
+  return deleted
+}
+
+/** Counts in a key that expires. */
+function count(actor: Actor): Promise<unknown> {
+  const [kind, key, ttl] = [pick(actor, LED_KINDS), actor.pick(...KEYS), actor.pick(...TTL_MS)]
+  actor.note(`${kind}: increment ${key} with a ttl of ${ttl}`)
+  return ledMap(actor.troupe, kind, `kinds.${kind}`).increment(key, 1, { ttl, ...CALL })
+}
+
+/** Exchanges the values of two keys in maps of any kinds, in one transaction. */
+function exchange(actor: Actor): Promise<unknown> {
+  const places = KEYS.map((key) => {
+    const kind = pick(actor, LED_KINDS)
+    return { map: defineLedMap(kind, `kinds.${kind}`), key }
+  })
+  actor.note(`exchange ${places.map(({ map, key }) => `${key} of ${map.name}`).join(' and ')}`)
+  return actor.troupe.transaction(async ({ get, set, delete: remove }) => {
+    const found = await Promise.all(places.map(({ map, key }) => get(map, key)))
+    for (const [at, { map, key }] of places.toReversed().entries()) {
+      if (found[at] === undefined) remove(map, key)
+      else set(map, key, found[at], { keepTtl: true })
+    }
+    return found
+  }, CALL)
 }
 
 /** Deletes a key with the context of a read. A value that was written since must stay. */

@@ -12,7 +12,7 @@ import type {
   UpdateOptions,
 } from '../../../../api/data/map/map.ts'
 import { isTroupeError } from '../../../../base/error.ts'
-import type { ReadLevel, ReadOptions, WriteOptions, Written } from '../../../../contract/contract.ts'
+import type { ExpiryOptions, ReadLevel, ReadOptions, WriteOptions, Written } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { show } from './show.ts'
 import { contentOf, countOf, delicateOf, keyOf, keysOf, MAPS, mapOf, ttlOf } from './things.ts'
@@ -23,7 +23,8 @@ const READ: OptionsOf<ReadOptions> = {
 }
 const FENCED = { fence: fenceOf }
 const CONDITIONS: OptionsOf<SwapOptions> = { ...FENCED, ifRevision: revisionOf }
-const MANY: OptionsOf<ManyWriteOptions> = { ...FENCED, ttl: ttlOf, keepTtl: (actor) => actor.pick(true, false) }
+export const EXPIRY: OptionsOf<ExpiryOptions> = { ttl: ttlOf, keepTtl: (actor) => actor.pick(true, false) }
+const MANY: OptionsOf<ManyWriteOptions> = { ...FENCED, ...EXPIRY }
 const WRITE: OptionsOf<WriteOptions> = { ...CONDITIONS, ...MANY }
 const UPDATE: OptionsOf<UpdateOptions> = { ...FENCED, ttl: ttlOf }
 const INCREMENT: OptionsOf<IncrementOptions> = {

@@ -16,6 +16,7 @@ import { SeededRandom } from '../../../../base/random.ts'
 import type { Sent } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { chooseNamed, PATIENCE_MS, WORK_MS } from './choice.ts'
+import { EXPIRY } from './map-calls.ts'
 import { CHILD, EMITTED, FLOW, PUBLISH, SEND, timeOf } from './message-options.ts'
 import { show } from './show.ts'
 import {
@@ -235,7 +236,7 @@ const CONTEXT: Doings<Omit<HandlerContext, 'idempotencyKey'>> = {
   // Use one definition of each queue: handlers run at the same time, so with several definitions the order of the
   // queue's rules would be random.
   emit: (actor, { emit }) => emit(actor.pick(...EVERYTHING.queues), contentOf(actor), actor.some(EMITTED)),
-  set: (actor, { set }) => set(mapOf(actor), keyOf(actor), contentOf(actor)),
+  set: (actor, { set }) => set(mapOf(actor), keyOf(actor), contentOf(actor), actor.some(EXPIRY)),
   delete: (actor, context) => context.delete(mapOf(actor), keyOf(actor)),
   publish: (actor, { publish }) => publish(topicFor(actor), contentOf(actor), { ...actor.some(PUBLISH), key: 'ann' }),
   children: async (actor, { children }) => actor.note('the results of its children are', await children()),

@@ -14,10 +14,11 @@ import { isTroupeError } from '../../../../base/error.ts'
 import type { Fence } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
 import { chooseNamed, choosePosition, PATIENCE_MS, UNIT_MS } from './choice.ts'
-import { fenceOf, MAP_CALLS } from './map-calls.ts'
+import { EXPIRY, fenceOf, MAP_CALLS } from './map-calls.ts'
 import { timeOf } from './message-options.ts'
 import { QUEUE_CALLS } from './queue-calls.ts'
-import { contentOf, countOf, headersOf, keyOf, mapOf, nameFor, queueFor } from './things.ts'
+import { show } from './show.ts'
+import { contentOf, countOf, headersOf, keyOf, keysOf, mapOf, nameFor, queueFor } from './things.ts'
 import { noteRecords, TOPIC_CALLS } from './topic-calls.ts'
 
 const ttl = (actor: Actor): number => actor.mostly([1000, 13_000], [999, 2 ** 31, 2 ** 42, 2 ** 42 + 1])
@@ -117,6 +118,7 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCa
     })
   },
   transaction: (actor) => {
+    if (actor.random.below(3) > 0) return transactAnywhere(actor)
     const [first, second] = [mapOf(actor), mapOf(actor)]
     const [key, content, queue] = [keyOf(actor), contentOf(actor), queueFor(actor)]
     const use = async ({ get, set, delete: remove, emit }: Transaction): Promise<unknown> => {
@@ -255,6 +257,29 @@ function held<Held, Result>(actor: Actor, all: Held[], use: (held: Held) => Resu
 
 function latch(actor: Actor): Latch {
   return actor.call(actor.troupe, 'latch', nameFor(actor), actor.mostly([1, 2], [0]))
+}
+
+/** Reads and changes a few keys, which may be in any shards. */
+function transactAnywhere(actor: Actor): Promise<unknown> {
+  const draw = (key: string) => {
+    const action = actor.pick('get', 'set', 'delete')
+    return { action, map: mapOf(actor), key, content: contentOf(actor), expiry: actor.some(EXPIRY) }
+  }
+  const steps = [...keysOf(actor), ...keysOf(actor)].map(draw)
+  const [queue, message] = actor.pick(true, false) ? [queueFor(actor), contentOf(actor)] : []
+  const options = actor.options<{ readonly fence?: Fence }>({ fence: fenceOf })
+  const use = async ({ get, set, delete: remove, emit }: Transaction): Promise<unknown> => {
+    const found: unknown[] = []
+    for (const { action, map, key, content, expiry } of steps) {
+      if (action === 'get') found.push(await get(map, key))
+      else if (action === 'set') set(map, key, content, expiry)
+      else remove(map, key)
+    }
+    if (queue !== undefined) emit(queue, message)
+    return found
+  }
+  actor.note(`transaction(${show({ steps, queue, message, ...options })})`)
+  return actor.troupe.transaction(use, options)
 }
 
 function limiter(actor: Actor): RateLimiter {
