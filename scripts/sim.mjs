@@ -6,16 +6,17 @@
  *
  *   --seeds N, --from N    the number of seeds (20), and the first one (1)
  *   --workload NAME        map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
- *                          entity, deploy, eventual, range, tenant, maps, transfer, backup, space, removal, register (like
- *                          map, with Paxos registers), differing (a program of the campaign differ) or emptied (on one
- *                          node, unless --nodes says otherwise). Without this option, every second seed is one of
- *                          differing, and the others take the other workloads in turn
+ *                          entity, deploy, eventual, range, tenant, maps, transfer, accounts, expiry, backup, space, removal,
+ *                          register (like map, with Paxos registers), differing (a program of the campaign differ) or
+ *                          emptied (on one node, unless --nodes says otherwise). Without this option, every second seed is
+ *                          one of differing, and the others take the other workloads in turn
  *   --nodes N, --shards N, --clients N
  *                          the size of the cluster
  *   --seconds N            the virtual time of a seed
  *   --faults a,b           lets only these faults happen
  *   --small                sets small limits, so that shards refuse some calls
- *   --history FILE         writes the calls of the clients; scripts/porcupine/README.md has the format
+ *   --history FILE         writes the calls of the clients; scripts/porcupine/README.md has the format. {seed} in
+ *                          the name stands for the seed
  *   --jobs N               the number of threads
  *   --first-failure        stops at the first failure, and does not report uncalled functions
  *   --dist FOLDER          runs this build instead of dist
@@ -29,7 +30,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads'
 import { countFunctions, summarizeFunctions } from './sim/coverage.mjs'
-import { hasRegisters, runSeed, workloadInTurn, workloadsOf } from './sim/run.mjs'
+import { hasRegisters, historyText, runSeed, workloadInTurn, workloadsOf } from './sim/run.mjs'
 import { readOptions } from './usage.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
@@ -164,21 +165,11 @@ async function runOne({ seed, workload }, data) {
     { ...data.choice, ...(print === undefined ? {} : { print }) },
   )
   const lines = hasRegisters(workload) ? result.history.operations : result.history
-  if (data.history !== undefined) writeFileSync(data.history, text(workload, result.history))
+  if (data.history !== undefined)
+    writeFileSync(data.history.replace('{seed}', String(seed)), await historyText(data.dist, workload, result.history))
   const { ok, failure, scenario, traceHash, virtualMs, events, faults, coverage } = result
   const told = { ok, failure, scenario, traceHash, virtualMs, events, faults, coverage }
   return { seed, workload, operations: lines.length, ...told }
-}
-
-/**
- * @param {string} workload
- * @param {any} history
- */
-function text(workload, history) {
-  if (hasRegisters(workload)) return history.toJsonLines()
-  /** @type {(_: string, value: unknown) => unknown} */
-  const plain = (_, value) => (typeof value === 'bigint' ? String(value) : value)
-  return history.map((/** @type {object} */ event) => `${JSON.stringify(event, plain)}\n`).join('')
 }
 
 /**

@@ -35,6 +35,24 @@ export function hasRegisters(workload) {
 }
 
 /**
+ * Writes the history of a run with one line of JSON for each call or event.
+ * @param {string} dist
+ * @param {string} workload
+ * @param {any} history
+ * @returns {Promise<string>}
+ */
+export async function historyText(dist, workload, history) {
+  if (hasRegisters(workload)) return history.toJsonLines()
+  if (workload === 'accounts') {
+    const { transactionsOf } = await load(dist, 'testing/simulation/check/accounts.js')
+    return (await load(dist, 'testing/simulation/check/serializability.js')).toJsonLines(transactionsOf(history))
+  }
+  /** @type {(_: string, value: unknown) => unknown} */
+  const plain = (_, value) => (typeof value === 'bigint' ? String(value) : value)
+  return history.map((/** @type {object} */ event) => `${JSON.stringify(event, plain)}\n`).join('')
+}
+
+/**
  * The workload of a seed when none is chosen. Every second seed compares the drivers, which costs least and executes
  * most; the other workloads take turns.
  * @param {readonly string[]} workloads

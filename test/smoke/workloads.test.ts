@@ -1,21 +1,24 @@
-/** Two seeds of each workload of `npm run sim`. `test/simulation` has more. */
+/** One or two seeds of each workload of `npm run sim`. `test/simulation` has more. */
 
 import { describe, expect, test } from 'vitest'
-import { simulate, simulateWorkload, WORKLOADS } from '../../src/simulation.ts'
+import { simulate, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/simulation.ts'
 import { compare, describeDifference, drawProgram } from '../../src/testing/simulation/run/differing.ts'
 import { simulateFounding } from '../../src/testing/simulation/run/founding.ts'
 
 /** Both seeds draw three nodes with power cuts and partitions. Seeds with five nodes cost several times as much. */
 const SEEDS = [1, 3]
 const SECONDS = 12
+/** These workloads add groups as they move keys. They get one short run, of a seed that begins with one shard. */
+const COSTLY: readonly WorkloadName[] = ['accounts', 'expiry']
 
 describe.each(WORKLOADS)('the workload %s', (workload) => {
   // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.
   const size = workload === 'emptied' ? { nodes: 1 } : {}
+  const [seeds, seconds] = COSTLY.includes(workload) ? [[5], 6] : [SEEDS, SECONDS]
 
-  test.each(SEEDS)(`the workload ${workload} finds no broken promise under the faults of seed %i`, async (seed) => {
-    const { failure, history } = await simulateWorkload({ workload, seed, virtualSeconds: SECONDS, ...size })
-    expect(failure, `npm run sim -- --workload ${workload} --seed ${seed} --seconds ${SECONDS}`).toBeUndefined()
+  test.each(seeds)(`the workload ${workload} finds no broken promise under the faults of seed %i`, async (seed) => {
+    const { failure, history } = await simulateWorkload({ workload, seed, virtualSeconds: seconds, ...size })
+    expect(failure, `npm run sim -- --workload ${workload} --seed ${seed} --seconds ${seconds}`).toBeUndefined()
     expect(history.length).toBeGreaterThan(0)
   })
 })

@@ -41,6 +41,8 @@ export interface ProgramContext {
   readonly sleep: (duration: Millis) => Promise<void>
   /** Blocks the program's event loop, as a computation does. Its other threads continue. */
   readonly block: (duration: Millis) => Promise<void>
+  /** Kills or suspends the program after `delay`, for `duration`. Does nothing once the faults are over. */
+  readonly interrupt: (fault: 'kill' | 'stall', delay: Millis, duration: Millis) => void
   /** Opens another Troupe, which runs these entities. */
   readonly open: (entities: readonly EntityDefinition[]) => Troupe
 }
@@ -154,12 +156,24 @@ export class SimulatedPrograms {
       now: () => queue.now(),
       sleep: (duration) => new Promise((resolve) => void computer.at(computer.now() + duration, resolve)),
       block: (duration) => computer.block(duration),
+      interrupt: (fault, delay, duration) =>
+        void queue.at(queue.now() + delay, () => {
+          if (state.computer === computer && !this.#isClosing) this.interrupt(name, fault, duration)
+        }),
       open: (definitions) => {
         const ports = { clock: computer, scheduler: computer, random: random.fork() }
         return createTroupe({ driver: this.#cluster.connect(computer, state.beside), ...ports, entities: definitions })
       },
     }
     computer.defer(() => void this.#run(state, computer, () => state.program.run(troupe, context)))
+  }
+
+  /** Kills or suspends a program, and lets it run again after a while. */
+  interrupt(name: string, fault: 'kill' | 'stall', duration: Millis): void {
+    const { queue } = this.#cluster
+    if (fault === 'kill') this.kill(name)
+    else this.stall(name)
+    queue.at(queue.now() + duration, () => (fault === 'kill' ? this.restart(name) : this.resume(name)))
   }
 
   /** Suspends a program, as when its computer sleeps. */
@@ -232,19 +246,13 @@ export class ProgramNemesis {
   }
 
   #inject(): void {
-    const { queue, random } = this.#ports
+    const { random } = this.#ports
     const { victims } = this.#programs
     const kind = this.#kinds[random.below(this.#kinds.length)]
     const name = victims[random.below(victims.length)]
     if (kind === undefined || name === undefined) return
     this.faults++
-    const isKill = kind === 'kill'
-    if (isKill) this.#programs.kill(name)
-    else this.#programs.stall(name)
-    queue.at(queue.now() + 50 + random.next() * (isKill ? LONGEST_ABSENCE_MS : LONGEST_STALL_MS), () => {
-      if (isKill) this.#programs.restart(name)
-      else this.#programs.resume(name)
-    })
+    this.#programs.interrupt(name, kind, 50 + random.next() * (kind === 'kill' ? LONGEST_ABSENCE_MS : LONGEST_STALL_MS))
   }
 }
 

@@ -8,6 +8,7 @@ import { describeFailure, Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
 import { ProgramNemesis, SimulatedPrograms } from '../cluster/program.ts'
 import { Nemesis } from '../fault/nemesis.ts'
+import { accountsWorkload } from '../workload/accounts/accounts.ts'
 import { actorWorkload } from '../workload/actor.ts'
 import { backupWorkload } from '../workload/backup.ts'
 import { bankWorkload } from '../workload/bank.ts'
@@ -16,6 +17,7 @@ import { deployWorkload } from '../workload/deploy.ts'
 import { drainWorkload } from '../workload/drain.ts'
 import { entityWorkload } from '../workload/entity.ts'
 import { eventualWorkload } from '../workload/eventual.ts'
+import { expiryWorkload } from '../workload/expiry/expiry.ts'
 import { lifetimeWorkload } from '../workload/lifetime.ts'
 import { lockWorkload } from '../workload/lock.ts'
 import { mapsWorkload } from '../workload/maps.ts'
@@ -78,6 +80,8 @@ export const WORKLOADS = [
   'maps',
   'actor',
   'space',
+  'accounts',
+  'expiry',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -107,6 +111,8 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   removal: removalWorkload,
   actor: actorWorkload,
   space: spaceWorkload,
+  accounts: accountsWorkload,
+  expiry: expiryWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -197,7 +203,7 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
   if (cluster.failure === undefined) judge(cluster, workload)
   for (const backup of workload.backups?.() ?? [])
     cluster.failure ??= await checkRestoration(scenario, backup, queue.now())
-  if (workload.backups !== undefined) cluster.failure ??= await checkRescue(scenario)
+  if (options.workload === 'backup') cluster.failure ??= await checkRescue(scenario)
   return {
     ok: cluster.failure === undefined,
     failure: describeFailure(cluster.failure),
