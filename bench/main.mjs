@@ -66,8 +66,9 @@ Modes that measure sizes and failures
                        eventually consistent and a Paxos map; default 5 rounds
 
 Options
-  --workload NAME,…    map.set, map.set eventual, map.get linearizable, queue.send, queue.receive+ack, queue.roundtrip,
-                       topic.publish, topic.consume, lock; default: all but map.set eventual
+  --workload NAME,…    map.set, map.get linearizable, queue.send, queue.receive+ack, queue.roundtrip, topic.publish,
+                       topic.consume and lock, which are the default; map.set eventual, map.get cached, map.increment
+                       (all of one key), transaction (reads and writes two keys in different shards)
   --inflight 1,64,256  the number of calls in flight
   --seconds 5          the duration of each measurement
   --rounds 1           the number of measurements, of which the median counts
@@ -98,8 +99,8 @@ const WORKLOADS = [
   'topic.consume',
   'lock',
 ]
-/** Versions without eventually consistent maps cannot run this workload, so it is no default. */
-const EVENTUAL = 'map.set eventual'
+/** Older versions cannot run these workloads, so they are no default. */
+const NEWER = ['map.set eventual', 'map.get cached', 'map.increment', 'transaction']
 const EMBEDDED = {
   systems: ['embedded', 'inline', 'disk', 'append'],
   workloads: ['queue.send', 'queue.sendAll'],
@@ -216,7 +217,7 @@ function readOptions() {
       Number,
     )
     const rounds = Number(values.rounds ?? usualRounds(values))
-    refuse(workloads, [...WORKLOADS, EVENTUAL, ...EMBEDDED.workloads], 'workload')
+    refuse(workloads, [...WORKLOADS, ...NEWER, ...EMBEDDED.workloads], 'workload')
     refuse(systems, [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'before'], 'system')
     const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, scan + 1, groups + 1].filter(
       (number) => !(number > 0),

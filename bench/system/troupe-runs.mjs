@@ -8,9 +8,10 @@ import { Inbox, Roundtrips, repeat } from '../harness/inbox.mjs'
 /** @typedef {Awaited<ReturnType<typeof import('./programs.mjs').start>>['entity']} BenchEntity */
 
 const ROUNDTRIP_CONCURRENCY = 256
+const HOT_KEYS = 1000
 const value = new Uint8Array(VALUE_BYTES)
 
-/** @type {Record<import('../harness/system.d.ts').WorkloadName, (parts: Parts, inflight: number) => Run>} */
+/** @type {Record<import('../harness/system.d.ts').WorkloadName, (parts: Parts, inflight: number) => Run | Promise<Run>>} */
 const runs = {
   'map.set': ({ map }) => ({ operation: (worker, sequence) => map.set(keyOf(worker, sequence), value) }),
   'map.set eventual': ({ eventual }) => {
@@ -18,6 +19,12 @@ const runs = {
     return { operation: (worker, sequence) => map.set(keyOf(worker, sequence), value) }
   },
   'map.get linearizable': ({ map }) => ({ operation: (worker, sequence) => map.get(keyOf(worker, sequence)) }),
+  'map.get cached': readCached,
+  'map.increment': ({ troupe, defineMap }) => {
+    const counters = troupe.map(defineMap('bench-counters'))
+    return { operation: () => counters.increment('all') }
+  },
+  transaction: transfer,
   'queue.send': ({ queue }) => {
     const sent = queue('bench-send')
     return { operation: () => sent.send(value), end: async () => void (await sent.purge('all')) }
@@ -48,6 +55,7 @@ export const workloads = /** @type {import('../harness/system.d.ts').WorkloadNam
 /**
  * @typedef {object} Parts
  * @property {Troupe} troupe
+ * @property {typeof import('../../src/index.ts').defineMap} defineMap
  * @property {import('../../src/index.ts').TroupeMap<Uint8Array>} map
  * @property {() => { set(key: string, value: Uint8Array): Promise<unknown> }} eventual opens an eventually consistent map
  * @property {(name: string) => import('../../src/index.ts').TroupeQueue<unknown>} queue
@@ -67,6 +75,7 @@ export function runsOf(troupe, { defineMap, defineQueue, defineTopic }, entity) 
   const definition = defineMap('bench')
   const parts = {
     troupe,
+    defineMap,
     map: troupe.map(definition),
     eventual: () => troupe.map(defineMap('bench-eventual', { consistency: 'eventual', merge: 'last-writer-wins' })),
     queue: (/** @type {string} */ name) => troupe.queue(defineQueue(name)),
@@ -75,6 +84,46 @@ export function runsOf(troupe, { defineMap, defineQueue, defineTopic }, entity) 
     consumed: { published: 0, groups: 0 },
   }
   return { begin: ({ workload, inflight }) => runs[workload](parts, inflight), close: () => troupe.close() }
+}
+
+/**
+ * Reads hot keys, which nobody changes.
+ * @param {Parts} parts
+ * @returns {Promise<Run>}
+ */
+async function readCached({ troupe, defineMap }) {
+  const map = troupe.map(defineMap('bench-cached', { cache: true }))
+  await map.setMany(Array.from({ length: HOT_KEYS }, (_, at) => [keyOf(0, at), value]))
+  return { operation: (worker, sequence) => map.get(keyOf(0, (worker + sequence) % HOT_KEYS)) }
+}
+
+/**
+ * Moves an amount between two accounts in different shards. No two workers share an account.
+ * @param {Parts} parts
+ * @param {number} inflight
+ * @returns {Promise<Run>}
+ */
+async function transfer({ troupe, defineMap }, inflight) {
+  /** @type {import('../../src/index.ts').MapDefinition<number>} */
+  const accounts = defineMap('bench-accounts')
+  /** @param {string} key */
+  const shardOf = async (key) => (await troupe.map(accounts).set(key, 0)).receipt.shard
+  /** @param {number} worker */
+  const partnerOf = async (worker) => {
+    const own = await shardOf(keyOf(worker, 0))
+    for (let at = 1; at < 1000; at++) if ((await shardOf(keyOf(worker, at))) !== own) return keyOf(worker, at)
+    throw new Error('the workload transaction needs two shards')
+  }
+  const partners = await Promise.all(Array.from({ length: inflight }, (_, worker) => partnerOf(worker)))
+  return {
+    operation: (worker) =>
+      troupe.transaction(async ({ get, set }) => {
+        const [from, to] = [keyOf(worker, 0), partners[worker] ?? '']
+        const [paid = 0, received = 0] = await Promise.all([get(accounts, from), get(accounts, to)])
+        set(accounts, from, paid - 1)
+        set(accounts, to, received + 1)
+      }),
+  }
 }
 
 /**
