@@ -32,8 +32,9 @@ export function setMany<Input, Result>(
   const encoded = pairs.map(([key, value]) => ({ key, value: encode(key, value) }))
   const values = encoded.map(({ value }) => value)
   // With an asynchronous schema, each key takes its place in line now, and waits until all values have passed.
-  const passed = values.some((value) => value instanceof Promise) ? Promise.all(values).then(checkTotal) : undefined
-  if (passed === undefined) checkTotal(values as Uint8Array[])
+  const isLate = values.some((value) => value instanceof Promise)
+  const passed = isLate ? Promise.all(values.map((value) => Promise.resolve(value))).then(checkTotal) : undefined
+  if (!isLate) checkTotal(values as Uint8Array[])
   return inSteps((step) =>
     allEnded(encoded.map(({ key, value }) => step(write(key, passed?.then(() => value) ?? value)))),
   )

@@ -96,7 +96,7 @@ describe('expiry in eventually consistent maps', () => {
   })
 
   test('a driver with the first calls of eventually consistent maps refuses `ttl` and `watch`, and can clear', async () => {
-    const { eventualMaps: maps, close } = realDriver() as { eventualMaps: EventualMaps; close(): Promise<void> }
+    const { eventualMaps: maps, close } = realDriver() as { eventualMaps: EventualMaps; close: () => Promise<void> }
     const eventualMaps: EventualMaps = {
       read: (...args) => maps.read(...args),
       write: (...args) => maps.write(...args),
