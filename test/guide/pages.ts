@@ -166,7 +166,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
     end: `
       console.log((await notes.get('todo'))?.values.length)
       ${CLOSE}`,
-    prints: ['1', '1'],
+    prints: ['bob room 7', '2', '1', '1'],
   },
   'docs/guide/data/expiry-and-counters.md': { end: CLOSE, prints: ['7 4711', 'true 4 0'] },
   'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
