@@ -15,9 +15,8 @@ interface Invoice {
   readonly total: number
 }
 
-// Datasets with the same `placement` have equal keys in the same shard, so one log entry can change them together.
-const orders = defineQueue<Order>('orders', { placement: 'shop', maxAttempts: 2, retry: fixedDelay(20) })
-const totals = defineMap<number>('totals', { placement: 'shop' })
+const orders = defineQueue<Order>('orders', { maxAttempts: 2, retry: fixedDelay(20) })
+const totals = defineMap<number>('totals')
 const invoices = defineQueue<Invoice>('invoices')
 
 const troupe = await open()

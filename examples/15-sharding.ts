@@ -29,8 +29,8 @@ await troupe.cluster.placeTenant('acme', { on: 'n1' })
 for (const { tenant, node } of await troupe.cluster.placements())
   console.log(`${tenant} has a shard of its own on ${node}`)
 
-// The keys of a tenant stay together, so one transaction can change any of them.
-await troupe.tenantTransaction('acme', async ({ get, set, delete: remove }) => {
+// The keys of a tenant stay together, so a transaction over them takes one log entry.
+await troupe.transaction(async ({ get, set, delete: remove }) => {
   set(invoices, 'acme/2026-07', (await get(carts, 'acme/cart-1')) ?? 0)
   remove(carts, 'acme/cart-1')
 })

@@ -1,9 +1,9 @@
 /** The errors and warnings that every driver gives in the same words. */
 
-import { badArgument, invalidArgument, shown } from '../base/argument.ts'
+import { badArgument, invalidArgument } from '../base/argument.ts'
 import { TroupeError } from '../base/error.ts'
 import { CHILD_RESULT_LIMIT_BYTES, LOCK_SHARES, PAYLOAD_LIMIT_BYTES } from '../base/limit.ts'
-import type { InspectedMessage, OutgoingMessage, Place } from './contract.ts'
+import type { InspectedMessage, OutgoingMessage } from './contract.ts'
 import type { Fence, Revision } from './facet/call.ts'
 
 export function closed(): TroupeError {
@@ -61,20 +61,6 @@ export function staleDelivery(id: string): TroupeError {
 /** The error for a cursor that does not belong to a watch of this cluster. */
 export function invalidCursor(given: string): TroupeError {
   return badArgument('from', 'the cursor of a change from this cluster', given)
-}
-
-/** The error for a handler's change of a key that lies in another shard than its message. */
-export function otherShard(map: string, key: string, queue: string): TroupeError {
-  return invalidArgument(
-    `key ${shown(key)} of '${map}' must lie in the shard of this message: define '${map}' and '${queue}' with the same \`placement\`, and send the message with this key`,
-  )
-}
-
-/** The error for a transaction without a message, if its keys lie in different shards. */
-export function otherPlace(map: string, key: string, place: Place): TroupeError {
-  return invalidArgument(
-    `key ${shown(key)} of '${map}' must lie in the shard of key ${shown(place.key)} of '${place.map}': give both definitions (\`defineMap\`, \`defineEntity\`) the same \`placement\`, and use equal keys`,
-  )
 }
 
 /** Throws `CONFLICT` when any count is above 0. The keys of `users` are plural nouns, such as `workers`. */

@@ -47,18 +47,16 @@ test('transactions over three keys of a tenant commit once each, while the tenan
   expect(await scene.settled(balances(one))).toEqual([-done, done, done])
 })
 
-test('the transaction of a tenant refuses other tenants and other maps, and changes nothing', async () => {
+test('the transaction of a tenant also changes other tenants and other maps', async () => {
   const { troupe } = scene.application()
-  const run = (use: (transaction: TenantTransaction) => unknown): Promise<unknown> =>
-    scene.settled(
-      troupe.tenantTransaction('acme', (transaction) => {
-        transaction.set(accounts, 'acme/a', 1)
-        return use(transaction)
-      }),
-    )
-  await expect(run(({ set }) => set(accounts, 'acme-2/a', 1))).rejects.toThrow("a key that begins with 'acme/'")
-  await expect(run(({ get }) => get(defineMap('plain'), 'acme/a'))).rejects.toThrow("sharding: 'directory'")
-  expect(await scene.count(accounts)).toBe(0)
+  const plain = defineMap<number>('plain')
+  await scene.settled(
+    troupe.tenantTransaction('acme', ({ set }) => {
+      for (const key of ['acme/a', 'acme-2/a']) set(accounts, key, 1)
+      set(plain, 'a', 1)
+    }),
+  )
+  expect([await scene.count(accounts), await scene.count(plain)]).toEqual([2, 1])
 })
 
 test('the keys that a transaction only reads count towards its limit, and the error says so', async () => {

@@ -68,6 +68,11 @@ function denialRetryOf(parts: MessageParts): DenialRetry {
   return new DenialRetry(parts, { limitMs: DENIAL_MS, pauseMs: AGAIN_MS, report }).admitted()
 }
 
+/** A conflict without a revision is not about a key, and would come again, such as a wrong number of partitions. */
+export function isKeyConflict(error: unknown): boolean {
+  return isTroupeError(error, 'CONFLICT') && error.details.revision !== undefined
+}
+
 /** Acknowledges a message once. Rejects if the driver throws. */
 export function acknowledge(delivered: Delivery): Promise<void> {
   try {

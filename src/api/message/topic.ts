@@ -36,8 +36,8 @@ export interface TopicDefinition<Value, Input = Value> {
  */
 export interface TopicOptions {
   /**
-   * Maps, queues and topics with the same placement have their equal keys in the same shard, so that one transaction
-   * can change them together. 1 to 128 characters, as in a name.
+   * Maps, queues and topics with the same placement have their equal keys in the same shard, which makes transactions
+   * over them faster. 1 to 128 characters, as in a name.
    */
   readonly placement?: string
   /**

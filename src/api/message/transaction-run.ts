@@ -13,7 +13,7 @@ import { validate } from '../data/schema.ts'
 import { type CallEnd, within } from '../data/waiting.ts'
 import { checkEntry, EffectBuffer, entryName } from './effects.ts'
 import type { MessageParts } from './parts.ts'
-import { tracedEffects } from './settlement.ts'
+import { isKeyConflict, tracedEffects } from './settlement.ts'
 import type { Transaction } from './transaction.ts'
 
 export type TransactionParts = HandleParts &
@@ -266,11 +266,6 @@ export class TransactionRun implements Transaction {
       `a transaction may have at most ${TRANSACTION_LIMIT} keys, messages and records together, got more: divide it, or read some keys outside it`,
     )
   }
-}
-
-/** A conflict without a revision is not about a key, and would come again, such as a wrong number of partitions. */
-export function isKeyConflict(error: unknown): boolean {
-  return isTroupeError(error, 'CONFLICT') && error.details.revision !== undefined
 }
 
 function revisionOf({ found }: Read): bigint {

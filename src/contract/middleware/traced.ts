@@ -89,7 +89,7 @@ function traced(operation: Operation, call: Method, tracer: Tracer): Method {
 }
 
 function startOf({ kind, operation }: Measured, subject: string, more?: SpanAttributes): SpanStart {
-  const name = `${operation} ${subject}`
+  const name = subject === '' ? operation : `${operation} ${subject}`
   if (kind === 'lock') return { name, kind: 'client', attributes: { 'troupe.lock.name': subject } }
   if (kind === 'map') {
     const attributes = { 'db.system.name': 'troupe', 'db.collection.name': subject, 'db.operation.name': operation }

@@ -73,8 +73,8 @@ export interface MapOptions {
    */
   readonly onPartition?: OnPartition
   /**
-   * Maps, queues and topics with the same placement have their equal keys in the same shard, so that one transaction
-   * can change them together. 1 to 128 characters, as in a name.
+   * Maps, queues and topics with the same placement have their equal keys in the same shard, which makes transactions
+   * over them faster. 1 to 128 characters, as in a name.
    */
   readonly placement?: string
   /**

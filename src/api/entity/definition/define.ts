@@ -38,8 +38,8 @@ export interface EntityOptions<State, Handlers, Queries, Event = never> {
    */
   readonly upgrade?: (state: never, from: number) => NoInfer<State>
   /**
-   * Entities, maps and queues with the same placement have their equal keys in the same shard, so that a handler can
-   * change them together. 1 to 128 characters, as in a name.
+   * Entities, maps and queues with the same placement have their equal keys in the same shard, where a handler
+   * changes them faster. 1 to 128 characters, as in a name.
    */
   readonly placement?: string
   /** After how many milliseconds without a call an entity leaves the memory. Default 60,000. */

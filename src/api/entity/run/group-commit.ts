@@ -5,9 +5,12 @@
 
 import { isTroupeError } from '../../../base/error.ts'
 import type { Fence, Revision, TransactionEffect, Transactions } from '../../../contract/contract.ts'
+import { isKeyConflict } from '../../message/settlement.ts'
 
 const MOST_CHANGES = 256
 const MOST_BYTES = 256 * 1024
+/** How often a commit of several keys is sent while it ends in a conflict, because another transaction may cause that. */
+const CONFLICT_ATTEMPTS = 3
 
 type Change = Extract<TransactionEffect, { type: 'set' }>
 
@@ -35,7 +38,7 @@ export class GroupCommit {
   /** Adds changes to the transaction of this turn of the event loop. Resolves with the new revision of the entity. */
   async commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
     const [change] = effects
-    if (effects.length !== 1 || change?.type !== 'set') return this.#commit(id, effects)
+    if (effects.length !== 1 || change?.type !== 'set') return this.#commitAlone(id, effects)
     const group = this.#open ?? this.#begin(id)
     const { changes } = group
     const place = changes.push(change)
@@ -47,6 +50,17 @@ export class GroupCommit {
       // If one change is refused, none is made. So commit each change by itself.
       if (changes.length > 1 && isTroupeError(error, 'CONFLICT')) return this.#commit(id, effects)
       throw error
+    }
+  }
+
+  /** Changes of other keys join no group, so that a key that is held or refused delays only its own entity. */
+  async #commitAlone(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
+    for (let left = CONFLICT_ATTEMPTS; ; left--) {
+      try {
+        return await this.#commit(id, effects)
+      } catch (error) {
+        if (left === 1 || !isKeyConflict(error) || effects.filter((effect) => 'map' in effect).length < 2) throw error
+      }
     }
   }
 

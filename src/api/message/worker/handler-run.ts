@@ -19,6 +19,7 @@ import type { QueueMessage } from '../queue.ts'
 import {
   acknowledge,
   commit,
+  isKeyConflict,
   noEffects,
   progress,
   settlementSpan,
@@ -29,7 +30,7 @@ import { overrunError } from './attempt-limit.ts'
 import type { BatchContext, HandlerContext } from './handler.ts'
 
 const DAY_MS: Millis = 24 * 3_600_000
-/** How long an acknowledgement waits for room in a full queue that the handler emitted to. */
+/** How long an acknowledgement waits for room in a full queue that the handler emitted to, or for its keys. */
 const ROOM_MS: Millis = 10_000
 
 /**
@@ -261,8 +262,9 @@ export class HandlerRun implements HandlerContext {
       (all === undefined ? delivered.acknowledge(call) : commit(delivered, tracedEffects(tracer, all), call))
     let end: Millis | undefined
     const settled = settleReliably(this.#parts, delivered, settle, (error) => {
-      if (!isTroupeError(error, 'FULL')) return false
-      this.full = error
+      if (isTroupeError(error, 'FULL')) this.full = error
+      // The changes of a handler have no conditions, so only another transaction can be in their way.
+      else if (!isKeyConflict(error) || all?.some((effect) => 'map' in effect) !== true) return false
       end ??= clock.now() + ROOM_MS
       return clock.now() < end
     })
