@@ -10,7 +10,7 @@ import { type CachePorts, MapCache } from './map-cache.ts'
 /** A program with more cached maps follows its calls on all maps, and needs no further names. */
 const NAMES_LIMIT = 10_000
 /** A hit needs no turn of the event loop. After this many, readers wait for one, so that invalidations can arrive. */
-const HITS_PER_TURN = 4096
+const HITS_PER_TURN = 16_384
 
 export interface CachesPorts extends Pick<CachePorts, 'clock' | 'scheduler' | 'random' | 'closed' | 'codec'> {
   readonly driver: CompleteDriver

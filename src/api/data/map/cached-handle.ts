@@ -112,7 +112,7 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
     options: GetOptions,
     calledAt: Millis,
   ): Answer<Value> | Promise<Answer<Value>> {
-    if (entry.revision === 0n) return options.receipt === true ? (entry as Versioned<undefined>) : undefined
+    if (entry.value === undefined) return options.receipt === true ? (entry as Versioned<undefined>) : undefined
     const { schema } = this.#definition
     if (schema === undefined) return entry as Versioned<Value>
     const value = validate(schema, entry.value, `the stored value of '${key}'`)

@@ -172,11 +172,11 @@ describe('cached reads', () => {
     const { map, pass } = await warm()
     let hits = 0
     const loop = async (): Promise<void> => {
-      for (; hits < 5000; hits++) await map.get('a')
+      for (; hits < 17_000; hits++) await map.get('a')
     }
     const ended = loop()
     await settle()
-    expect(hits).toBeLessThan(5000)
+    expect(hits).toBeLessThan(17_000)
     await pass(0)
     await ended
   })

@@ -46,5 +46,5 @@ test('a kept value does not change with the buffer that has brought it', () => {
 
 test('the size of a value counts its decoded objects', () => {
   const encoded = codec.encode(Array.from({ length: 100 }, () => []))
-  expect(new KeptValue(encoded, codec).bytes).toBeGreaterThan(20 * encoded.length)
+  expect(new KeptValue(encoded, codec).bytes).toBeGreaterThan(50 * encoded.length)
 })
