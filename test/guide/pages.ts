@@ -169,6 +169,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
     prints: ['bob room 7', '2', '1', '1'],
   },
   'docs/guide/data/expiry-and-counters.md': { end: CLOSE, prints: ['7 4711', 'true 4 0'] },
+  'docs/guide/data/caching.md': { end: CLOSE, prints: ['90 cached', '<h1>/about</h1>'] },
   'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
   'docs/guide/data/network-partitions.md': {
     end: CLOSE,

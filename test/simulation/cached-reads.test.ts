@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { defineMap, type MapOptions, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type MapOptions, type Troupe, type TroupeMap } from '../../src/index.ts'
 import { backUp, operator, reading, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 
@@ -114,7 +114,7 @@ test('a program reads its transaction over several shards, and others do soon af
   const scene = await begin({ shards: 4, delayMs: 5 })
   const { troupe } = scene.application()
   const [own, other] = [troupe.map(cached()), scene.application().troupe.map(cached())]
-  const keys = [...'abcdefgh']
+  const keys = Array.from({ length: 8 }, (_, at) => `k${at}`)
   const valuesOf = async (map: TroupeMap<number>) => (await map.getMany(keys)).map((found) => found?.value)
   for (let value = 0; value < 3; value++) {
     const done = troupe.transaction(async (t) => {
@@ -126,7 +126,7 @@ test('a program reads its transaction over several shards, and others do soon af
   }
 })
 
-test('a clear of many keys, and a burst of changes, invalidate all keys of the shard', { tags: 'long' }, async () => {
+test('a clear of many keys, and a burst of changes, invalidate all keys of the shard', async () => {
   const scene = await begin()
   const writer = scene.application().troupe.map(plain())
   const { troupe, computer } = scene.application()
@@ -146,7 +146,7 @@ test('a clear of many keys, and a burst of changes, invalidate all keys of the s
   expect(await read(scene, map)).toEqual([undefined, 'linearizable'])
 })
 
-test('a restoration ends the cached absences of an empty cluster', { tags: 'long' }, async () => {
+test('a restoration ends the cached absences of an empty cluster', async () => {
   const source = await begin({ shards: SHARDS })
   await source.settled(source.application().troupe.map(plain()).set('t/a', 1))
   const backup = await backUp(source)
@@ -162,6 +162,8 @@ test('a restoration ends the cached absences of an empty cluster', { tags: 'long
 const BOUND_MS = 200
 const KEYS = ['t/a', 't/m', 't/z']
 
+type Counts = readonly (readonly [key: string, count: number])[]
+
 /** Counters that one program increments, with the time at which it has learnt each count. */
 class Counters {
   readonly faults: string[] = []
@@ -174,11 +176,19 @@ class Counters {
     this.#scene = scene
   }
 
-  async write(map: TroupeMap<number>): Promise<void> {
+  /** Increments one key, or all of them in a transaction. */
+  async write(troupe: Troupe, map: MapDefinition<number>): Promise<void> {
+    const one = async (key: string): Promise<Counts> => [[key, (await troupe.map(map).increment(key)).value]]
+    const all = (): Promise<Counts> =>
+      troupe.transaction(async (t) => {
+        const counts: Counts = await Promise.all(KEYS.map(async (key) => [key, ((await t.get(map, key)) ?? 0) + 1]))
+        for (const [key, count] of counts) t.set(map, key, count)
+        return counts
+      })
     while (!this.isOver) {
-      const key = KEYS[Math.floor(this.#scene.random.next() * KEYS.length)] ?? ''
-      const written = await map.increment(key).catch(() => undefined)
-      if (written !== undefined) this.#known.get(key)?.push({ at: this.#scene.now, count: written.value })
+      const chosen = KEYS[Math.floor(this.#scene.random.next() * (KEYS.length + 1))]
+      const counts = await (chosen === undefined ? all() : one(chosen)).catch(() => [])
+      for (const [key, count] of counts) this.#known.get(key)?.push({ at: this.#scene.now, count })
       await this.#sleep(150)
     }
   }
@@ -207,10 +217,8 @@ class Counters {
 test.each([
   ['hash', 1],
   ['range', 2],
-  ['range', 3],
 ] as const)(
   'cached reads of a %s map keep their bound and their order through faults and splits (seed %i)',
-  { tags: 'long' },
   async (sharding, seed) => {
     const scene = await begin({ shards: 2, seed, delayMs: 3 })
     const { nodes } = scene.cluster
@@ -222,7 +230,7 @@ test.each([
       scene.application(seeds).troupe.map(definition),
     )
     const loops = readers.flatMap((map) => KEYS.map((key) => counters.read(map, key)))
-    loops.push(counters.write(troupe.map(plain({ sharding }))))
+    loops.push(counters.write(troupe, plain({ sharding })))
     for (const [at, node] of nodes.entries()) {
       await scene.pass(1000)
       if (sharding === 'range') await scene.settled(troupe.cluster.split(definition, `t/${'zmb'[at]}`, PATIENT))

@@ -6,6 +6,7 @@ import type { Driver, FacetDriver, FacetName, Feature } from '../../contract/con
 import { facetDriver } from '../../contract/first-contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { lackingDriver } from '../../contract/middleware/lacking.ts'
+import { CACHE_CASES } from './cache-case.ts'
 import { type Case, ConformanceError } from './case.ts'
 import { MAP_DELETES, QUEUE_DELETES } from './delete-case.ts'
 import { EVENTUAL_CASES } from './eventual-case.ts'
@@ -58,6 +59,7 @@ export const MAP_CASES: readonly Case[] = [
   ...SCAN_CASES,
   ...WATCH_CASES,
   ...MAP_DELETES,
+  ...CACHE_CASES,
   ...CALL_CASES,
 ]
 

@@ -102,7 +102,7 @@ export class Invalidations {
     this.#through = this.#machine.revision
     if (this.#heldCount === 0 || this.#through === before) return
     const changed = this.#changesAfter(before, this.#held)
-    for (const map of [...(changed ?? this.#held).keys()]) {
+    for (const map of (changed ?? this.#held).keys()) {
       const answer = this.#encode(changed?.get(map)?.keys)
       for (const question of this.#held.get(map) ?? []) this.#reply(map, question, REPLY.answered, answer)
     }

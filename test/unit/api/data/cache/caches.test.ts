@@ -139,7 +139,7 @@ describe('cached reads', () => {
     let gate: Promise<void> | undefined
     let open = (): void => {}
     const { map, other, pass } = await warm((maps) => ({
-      get: (...args: Parameters<Maps['get']>) => maps.get(...args).finally(() => gate),
+      get: (...args: Parameters<Maps['get']>) => Promise.all([maps.get(...args), gate]).then(([found]) => found),
     }))
     gate = new Promise((resolve) => {
       open = resolve
