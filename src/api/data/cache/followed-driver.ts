@@ -49,6 +49,7 @@ const FOLLOWED: { readonly [Name in FacetName]?: { readonly [Method in keyof Fac
       call(args[0], args[1], args[2], (found: Found) => (args[3] as Method)(shown(caches, args, found))),
     set: writesKey,
     delete: writesKey,
+    convey: writesKey,
     writeWithAck: (caches, call, args, facet) => {
       const [map, key, value, { ack, ...plain }] = args as [string, string, Uint8Array | undefined, AckOptions]
       // A read could overtake a write that only the leader has. So the write waits for a majority.

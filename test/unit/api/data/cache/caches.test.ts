@@ -4,11 +4,22 @@ import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { Maps } from '../../../../../src/contract/contract.ts'
-import { defineMap, defineQueue, type MapOptions, type Troupe, type TroupeMap } from '../../../../../src/index.ts'
+import {
+  defineEntity,
+  defineMap,
+  defineQueue,
+  type MapOptions,
+  type Troupe,
+  type TroupeMap,
+} from '../../../../../src/index.ts'
 import { allocateMeters } from '../../../../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../../../../src/telemetry/metric/meters.ts'
 import { openWorld, settle, type World } from '../../message/world.ts'
 
+const shop = defineEntity('shop', {
+  state: () => ({}),
+  handlers: { price: (self, value: number) => self.set(plain, 'a', value) },
+})
 const plain = defineMap<number>('prices', { placement: 'shop' })
 const cached = defineMap<number>('prices', { placement: 'shop', cache: true })
 
@@ -29,7 +40,11 @@ const deaf: Replace = (maps) => ({
     args[2].since === undefined ? maps.changedKeys?.(...args) : new Promise(() => {}),
 })
 
-function setUp(replace: Replace = () => ({}), options: MapOptions = { cache: true }): Setup {
+function setUp(
+  replace: Replace = () => ({}),
+  options: MapOptions = { cache: true },
+  entities = [] as (typeof shop)[],
+): Setup {
   const world = openWorld()
   const { driver, time } = world
   const replaced = replace(driver.maps)
@@ -50,7 +65,7 @@ function setUp(replace: Replace = () => ({}), options: MapOptions = { cache: tru
   const counting = { meters: new Meters(memory), regularly: () => {} }
   const metrics = { memories: [memory], origin: {}, usage: () => ({ residentBytes: 0, cpuSeconds: 0 }), counting }
   const ports = { clock: time, scheduler: time, random: new SeededRandom(8) }
-  const reader = createTroupe({ driver: { ...driver, maps }, ...ports, metrics })
+  const reader = createTroupe({ driver: { ...driver, maps }, ...ports, metrics, entities })
   const map = reader.map(defineMap<number>('prices', { placement: 'shop', ...options }))
   return { ...world, reader, map, other: world.troupe.map(plain), questions: () => questions }
 }
@@ -237,6 +252,18 @@ describe('a program without invalidations', () => {
     const setup = await warm(deaf)
     await write(setup)
     expect(await read(setup.map)).toEqual([value, 'linearizable'])
+  })
+
+  test('reads what its entity has written', async () => {
+    const { reader, map, pass } = setUp(deaf, { cache: { maxStalenessMs: 60_000 } }, [shop])
+    await map.get('a')
+    expect(await read(map)).toEqual([undefined, 'cached'])
+    const found = reader
+      .entity(shop, 'x')
+      .price(2)
+      .then(() => read(map))
+    await pass(5000)
+    expect(await found).toEqual([2, 'linearizable'])
   })
 
   test('reads a write whose outcome is unknown, also one that takes effect later', async () => {
