@@ -17,8 +17,8 @@ import { ActorsPage } from './page/actors.tsx'
 import { AuditPage } from './page/audit.tsx'
 import { LocksPage } from './page/locks.tsx'
 import { LogsPage } from './page/logs.tsx'
-import { MapPage } from './page/map.tsx'
 import { MapsPage } from './page/maps.tsx'
+import { NamedMapPage } from './page/named-map.tsx'
 import { OverviewPage } from './page/overview.tsx'
 import { QueuePage } from './page/queue.tsx'
 import { QueuesPage } from './page/queues.tsx'
@@ -34,7 +34,7 @@ const PAGES: Readonly<Record<string, ComponentType>> = {
   queues: QueuesPage,
   queue: QueuePage,
   maps: MapsPage,
-  map: MapPage,
+  map: NamedMapPage,
   topics: TopicsPage,
   topic: TopicPage,
   locks: LocksPage,

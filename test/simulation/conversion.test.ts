@@ -54,7 +54,9 @@ async function printed(line: string): Promise<string> {
 async function interrupt(to: MapDefinition<number>, phase: string): Promise<void> {
   const stop = new AbortController()
   const onProgress = (progress: { readonly phase: string }): void => void (progress.phase === phase && stop.abort())
-  await expect(scene.settled(troupe.cluster.convert(plain, to, { signal: stop.signal, onProgress }))).rejects.toThrow()
+  await expect(scene.settled(troupe.cluster.convert(plain, to, { signal: stop.signal, onProgress }))).rejects.toThrow(
+    'abort',
+  )
 }
 
 test('a program that only reads under a changed definition is warned once, and is a problem while it runs', async () => {
@@ -71,6 +73,13 @@ test('a program that only reads under a changed definition is warned once, and i
   await scene.settled(reader.close())
   await scene.pass(31_000)
   expect(await problems()).toEqual([])
+})
+
+test('a definition that only transactions use is compared too', async () => {
+  await fill(plain)
+  await scene.settled(program().transaction((t) => t.get(placed, 'a')))
+  await scene.pass(1000)
+  expect(warnings).toHaveLength(1)
 })
 
 test('two maps with one name are a problem until somebody accepts them', async () => {
@@ -91,6 +100,7 @@ test('tools apply the `ttl` of a definition, which an empty cluster does not sto
   expect(await scene.settled(troupe.cluster.maps())).toEqual([
     { name: 'sessions', kind: 'strong', keys: 1, ttl: 600_000 },
   ])
+  expect(await printed('maps')).toContain('ttl=600000')
   await printed('map set sessions b 2')
   expect((await scene.settled(sessions.get('b')))?.ttl).toBeGreaterThan(590_000)
   program().map(defineMap('sessions'))
@@ -160,6 +170,32 @@ test('an interrupted conversion is a problem, outlasts restarts, and ends when t
   expect(await printed('map convert counts --placement shop')).toContain('has all keys already')
   expect(await printed('map convert counts --sharding hash')).toContain('moved 40 keys from counts@shop to counts')
   expect([await scene.count(plain), await problems()]).toEqual([40, []])
+})
+
+test('a converted map stays barred on nodes that start from a snapshot', async () => {
+  scene.close()
+  scene = await Scene.begin({ logBytes: 64 * 1024 })
+  troupe = scene.application().troupe
+  await fill(plain)
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  for (let round = 0; round < 100; round++)
+    await scene.settled(troupe.map(defineMap('other')).set('a', 'x'.repeat(8000)))
+  for (const node of scene.cluster.nodes) await scene.restart(node, 100)
+  await expect(scene.settled(troupe.map(plain).set('a', 1))).rejects.toMatchObject({ code: 'CONVERTED' })
+})
+
+test('of two runs of one conversion, the later one fences the earlier one', async () => {
+  await fill(plain)
+  const runs: Promise<unknown>[] = []
+  const convert = (onProgress: () => void): void =>
+    void runs.push(troupe.cluster.convert(plain, placed, { onProgress }).catch((error: unknown) => error))
+  let reports = 0
+  convert(() => ++reports === 2 && convert(() => {}))
+  await scene.until(scene.now + 10_000, () => runs.length === 2)
+  expect(await scene.settled(Promise.all(runs))).toEqual(
+    expect.arrayContaining([expect.objectContaining({ code: 'FENCED' }), { keys: 40 }]),
+  )
+  expect([await scene.count(placed), await problems()]).toEqual([40, []])
 })
 
 test('a converted map stays barred in a shard that a split creates', async () => {

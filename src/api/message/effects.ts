@@ -22,7 +22,7 @@ const RESULT_KEEP_MS: Millis = 24 * 3_600_000
 /** How long the result of a request is kept at least, so that its caller can still read it. */
 const REQUESTED_KEEP_MS: Millis = 60_000
 
-export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer'>
+export type EffectParts = Pick<MessageParts, 'codec' | 'clock' | 'driver' | 'trimmer' | 'definitions'>
 
 /** Throws for a key that transactions and handlers cannot use. */
 export function checkEntry(map: Pick<MapDefinition<unknown>, 'kind' | 'name' | 'consistency'>, key: string): void {
@@ -75,6 +75,7 @@ export class EffectBuffer {
 
   set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options: ExpiryOptions): void {
     checkEntry(map, key)
+    this.#parts.definitions?.use(map)
     refuseUnknownOptions('set', options, EXPIRY_OPTIONS)
     checkExpiry(options)
     const expiry = expiryOf(map, options, this.#parts.driver)

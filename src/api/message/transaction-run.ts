@@ -17,7 +17,7 @@ import { isKeyConflict, tracedEffects } from './settlement.ts'
 import type { Transaction } from './transaction.ts'
 
 export type TransactionParts = HandleParts &
-  Pick<MessageParts, 'tracer' | 'random'> & { readonly updates: UpdateQueues }
+  Pick<MessageParts, 'tracer' | 'random' | 'definitions'> & { readonly updates: UpdateQueues }
 
 /** The parts of a transaction that all its runs share. */
 export interface TransactionCall {
@@ -246,6 +246,7 @@ export class TransactionRun implements Transaction {
 
   #forKey<Value, Input>(map: MapDefinition<Value, Input>, key: string): EffectBuffer {
     checkEntry(map, key)
+    this.#call.parts.definitions?.use(map)
     const name = entryName(map.name, key)
     this.#checkRoom(this.#keys.has(name) ? 0 : 1)
     this.#keys.add(name)

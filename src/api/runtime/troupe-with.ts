@@ -59,6 +59,7 @@ export interface FacetNeeds {
     readonly split: 'nodes'
     readonly merge: 'nodes'
     readonly resize: 'nodes'
+    readonly convert: 'maps' | 'nodes'
     readonly maps: 'maps'
     readonly queues: 'queueAdmin'
     readonly queueStats: 'queueAdmin'

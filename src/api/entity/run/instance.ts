@@ -14,6 +14,7 @@ import { tracedEffects } from '../../message/settlement.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { copyTree, findParts, freeze, frozenCopy, type GivenObjects, type View } from '../state/frozen.ts'
 import { readState } from '../state/journal.ts'
+import type { PlacementCheck } from '../state/placement.ts'
 import { type EntityRecord, isPresent, isStored, KEEP_MS, STEP_KEEP_MS, type StoredCall } from '../state/record.ts'
 import {
   type Found,
@@ -47,7 +48,8 @@ const NO_EFFECTS: readonly TransactionEffect[] = Object.freeze([])
 /** The place where an entity runs: its shard in this program. */
 export interface EntityShard {
   readonly definition: EntityDefinition
-  readonly parts: RunParts & TimePorts & { readonly driver: CompleteDriver; readonly codec: ValueCodec }
+  readonly parts: RunParts &
+    TimePorts & { readonly driver: CompleteDriver; readonly codec: ValueCodec; readonly placement: PlacementCheck }
   /** Commits changes under the lock by which this program owns the entity. */
   readonly commits: GroupCommit
   /** Whether this program certainly still has the lock, so that no other one runs the entity. */
@@ -384,12 +386,12 @@ export class Instance implements Before {
   }
 
   #load(): Promise<StoredEntity> {
-    const { parts, definition } = this.#shard
+    const { parts } = this.#shard
     const { clock } = parts
     if (this.#quarantine !== undefined && clock.now() < this.#quarantine.until)
       return Promise.reject(this.#quarantine.error)
     const forgotten = this.#forgotten
-    this.#loading ??= parts.driver.maps.get(definition.map, this.id, NO_OPTIONS).then(
+    this.#loading ??= parts.placement.load(this.id, NO_OPTIONS).then(
       (found) => this.#take(found, forgotten === this.#forgotten),
       (error: unknown) => this.#notLoaded(error, forgotten === this.#forgotten),
     )

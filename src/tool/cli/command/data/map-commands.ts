@@ -1,5 +1,6 @@
 /** `troupe maps` and `troupe map …`: list, read, write and watch maps. */
 
+import type { Lifetime } from '../../../../api/data/map/expiry.ts'
 import type { MapChange } from '../../../../api/data/map/map.ts'
 import { hasCrdtValue } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
@@ -41,8 +42,9 @@ which has no options; if that is empty, give the full name or --kind. The full n
   run: onCluster(async (client, line) => {
     const found = await client.cluster.maps(callOptions(line))
     const shown = found.filter(({ name }) => line.has('own') || !name.startsWith('troupe/'))
-    const rows = shown.map(({ name, keys, kind }) => [name, String(keys), kind])
-    return listing(shown, 'there are no maps', [['MAP', 'KEYS', 'KIND'], ...rows])
+    const hasOptions = shown.some((map) => optionsText(map) !== '')
+    const rows = shown.map((map) => [map.name, String(map.keys), map.kind, ...(hasOptions ? [optionsText(map)] : [])])
+    return listing(shown, 'there are no maps', [['MAP', 'KEYS', 'KIND', ...(hasOptions ? ['OPTIONS'] : [])], ...rows])
   }),
 }
 
@@ -161,6 +163,13 @@ const watch: Command = {
 }
 
 export const MAP_COMMANDS: readonly Command[] = [list, get, set, remove, clear, scan, watch]
+
+function optionsText({ ttl, limit }: Lifetime): string {
+  const options = defined({ ttl, 'limit.keys': limit?.keys, 'limit.bytes': limit?.bytes })
+  return Object.entries(options)
+    .map(([name, value]) => `${name}=${value}`)
+    .join(' ')
+}
 
 async function getValue(map: AnyMap, line: CommandLine): Promise<Result> {
   const key = line.parameter(1)
