@@ -132,7 +132,7 @@ test('a get and a scan right after a commit see its changes in every shard', asy
     const values = []
     const options = { reverse: false, limit: 10 }
     for await (const entry of driver.maps.scan('m', { from: '', until: '' }, options)) values.push(decode(entry))
-    return values.toSorted()
+    return values.toSorted((one = 0, other = 0) => one - other)
   }
   expect(await scene.settled(Promise.all([get(driver, B), scan()]))).toEqual([2, [1, 2]])
 })

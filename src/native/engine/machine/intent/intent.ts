@@ -38,7 +38,6 @@ import { type Locks, lockOf, locksOf, writesIn } from './locks.ts'
 import { IntentState } from './snapshot.ts'
 
 const INTENT_MICROS: LeaderMicros = INTENT_MS * 1000
-const NO_TICKETS: readonly number[] = []
 const PREPARE: CommandHead = { kind: INTENT_COMMAND.prepare, session: 0, sequence: 0, acknowledged: 0 }
 const DELETE: CommandHead = { ...PREPARE, kind: COMMAND.delete }
 /** The parts of a `prepare` that name keys. None of them can fail when it is applied later. */
@@ -93,16 +92,16 @@ export class IntentTable implements Table, IntentView {
       return this.#awaitedBy(new ByteReader(query))
     } catch (error) {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-      return NO_TICKETS
+      return []
     }
   }
 
   #awaitedBy(query: ByteReader): readonly number[] {
     const kind = query.u8()
-    if (tableOf(kind) !== TABLE.map || kind === QUERY.usage) return NO_TICKETS
+    if (tableOf(kind) !== TABLE.map || kind === QUERY.usage) return []
     if (kind === QUERY.get) {
       const holder = this.#claims.holderOf(lockOf(query.text(), query.text()))
-      return holder === undefined ? NO_TICKETS : [holder.ticket]
+      return holder === undefined ? [] : [holder.ticket]
     }
     const selection = kind === QUERY.scan ? { map: query.text(), from: query.text(), until: query.text() } : undefined
     return [...this.#claims.all.values()]
@@ -260,7 +259,7 @@ export class IntentTable implements Table, IntentView {
     reader.skipBlob()
     if (reader.u53() % 2 === 0 || present.end === NO_END) return
     const lifetime = new ByteWriter(8)
-    lifetime.u53(2 * (present.end - time) + 1)
+    lifetime.u53(Math.min(2 * (present.end - time) + 1, Number.MAX_SAFE_INTEGER))
     // A frozen copy of the table may share the body of a claim that has waited.
     if (claim.body.buffer === reader.bytes.buffer) claim.body = new Uint8Array(claim.body)
     claim.body.set(lifetime.bytes, reader.bytes.byteOffset + end - lifetime.length)

@@ -17,6 +17,7 @@ import { expectVersion, type FrozenTable, type Renewal, TABLE, type Table, type 
 const LANE_SHARE = 16
 /** The longest body of an emitted command: a value with its key and headers. */
 const BODY_LIMIT_BYTES: number = VALUE_LIMIT_BYTES + 262_144
+const SHORT_BYTES = 200
 /** The formats of a section. Version 3 adds sequences that all lanes share, and is written once there are some. */
 const [VERSION, SHARED_VERSION] = [2, 3]
 /** The length that a section does not exceed. A larger record has a section of its own. */
@@ -92,6 +93,8 @@ export class OutboxTable implements Table, OutboxView {
    */
   readonly #settled: Map<number, number> = new Map()
   #settledAt = 0
+  /** Encodes short commands, because a new writer costs more than a copy. */
+  readonly #scratch: ByteWriter = new ByteWriter()
   #count = 0
   #bytes = 0
 
@@ -205,10 +208,10 @@ export class OutboxTable implements Table, OutboxView {
    * @param time the sequence is above it. So it is new to the target, even after `troupe recover` has lost earlier ones.
    */
   emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL, time: LeaderMicros = 0): void {
-    const writer = new ByteWriter()
+    const writer = this.#scratch
     writer.u8(kind)
     encode(writer)
-    this.#emit(shard, writer.take(0), level, Math.min(time, LATEST_SHARED))
+    this.#emit(shard, writer.copy(), level, Math.min(time, LATEST_SHARED))
   }
 
   /**
@@ -224,7 +227,7 @@ export class OutboxTable implements Table, OutboxView {
     const lane = this.#laneOf({ shard, name: laneNameOf(command[0] ?? 0, new ByteReader(command, 1)) })
     const isShared = level >= CORRECTED_LEVEL
     const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
-    const writer = new ByteWriter(16 + command.length)
+    const writer = command.length < SHORT_BYTES ? this.#scratch : new ByteWriter(16 + command.length)
     writer.u53(sequence)
     if (isShared) {
       writer.u53(lane.last)
@@ -232,7 +235,7 @@ export class OutboxTable implements Table, OutboxView {
       lane.last = sequence
     }
     writer.raw(command)
-    this.#keep(lane, { sequence, body: writer.take(0) })
+    this.#keep(lane, { sequence, body: writer === this.#scratch ? writer.copy() : writer.take(0) })
     this.version++
     return sequence
   }
