@@ -1,13 +1,13 @@
 /** Asks for the outcome of a write whose caller got no answer. The answer is final: a late write is cancelled. */
 
-import { badArgument } from '../../base/argument.ts'
-import type { SessionId } from '../../base/identity.ts'
-import type { CallOptions, OperationOutcome } from '../../contract/contract.ts'
-import { COMMAND, decodeCommandReply, encodeResolve, NO_SESSION, RESOLUTIONS } from '../format/command/command.ts'
-import { idempotentVerb } from './route/body.ts'
-import { refusal } from './route/failure.ts'
-import { Operation } from './route/operation.ts'
-import type { Router } from './route/router.ts'
+import { badArgument } from '../../../base/argument.ts'
+import type { SessionId } from '../../../base/identity.ts'
+import type { CallOptions, OperationOutcome } from '../../../contract/contract.ts'
+import { COMMAND, decodeCommandReply, encodeResolve, NO_SESSION, RESOLUTIONS } from '../../format/command/command.ts'
+import { idempotentVerb } from './body.ts'
+import { refusal } from './failure.ts'
+import { Operation } from './operation.ts'
+import type { Router } from './router.ts'
 
 /**
  * The request for an outcome carries the session and sequence of the write that is asked about, and has none of its
