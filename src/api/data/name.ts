@@ -1,7 +1,6 @@
 /** Checks names, definitions and schemas of maps, queues and topics. */
 
 import { badArgument } from '../../base/argument.ts'
-import type { TroupeError } from '../../base/error.ts'
 
 const NAME_PATTERN = /^[A-Za-z0-9._:/-]{1,128}$/
 
@@ -42,12 +41,6 @@ export function checkStrongMap(
   if (definition.consistency === 'strong') return
   const remedy = 'define it without `consistency` and `consensus`'
   throw badArgument(name, 'a strongly consistent map with leaders', definition.name, { remedy })
-}
-
-/** The error for a map whose shards have intervals of keys, where that cannot be. */
-export function rangedRefusal(name: string, map: string): TroupeError {
-  const remedy = 'define it without `sharding`, because its keys lie in other shards than leases'
-  return badArgument(name, 'a map that is sharded by hash', map, { remedy })
 }
 
 /** The full name of a map, queue or topic. Those with the same placement have their equal keys in the same shard. */

@@ -5,6 +5,7 @@ import type { SpanExchange } from '../../contract/facet/nodes.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { Backup } from './backup/backup.ts'
 import { Restoration } from './backup/restore.ts'
+import { GuardedWrites } from './commit/guarded.ts'
 import { NativeLeases } from './lease/lease.ts'
 import { NativeEventualMaps } from './map/eventual.ts'
 import { NativeMaps } from './map/maps.ts'
@@ -51,7 +52,7 @@ export interface NativeDriver extends CompleteDriver {
  */
 export function nativeDriver(options: NativeDriverOptions): NativeDriver {
   const router = new Router(options)
-  const maps = new NativeMaps(router)
+  const maps = new NativeMaps(router, new GuardedWrites(router))
   if (router.invariants !== undefined) new ReadBackCheck(router, router.invariants)
   const topics = new NativeTopics(router)
   const queues = new NativeQueues(router, options, (name, call) => topics.prepare(name, call))

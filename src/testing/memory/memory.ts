@@ -65,7 +65,8 @@ export function memoryDriver(options: MemoryDriverOptions = {}, ports?: MemoryPo
   const calls = new MemoryCalls()
   const places = new MemoryPlaces(options.shards ?? 16)
   const locks = ports && new MemoryLeases(ports, calls, places)
-  const checkFence = (fence: Fence, map: string, key: string): void => locks?.checkFence(fence, places.ofKey(map, key))
+  const checkFence = (fence: Fence, map: string, key: string): void =>
+    locks?.checkFence(fence, places.ofFence(fence.name, map, key))
   const maps = new MemoryKeyValue(options.history ?? 65_536, calls, checkFence, ports)
   locks?.keepKeysIn(maps)
   return {

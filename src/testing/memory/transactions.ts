@@ -49,13 +49,15 @@ export class MemoryTransactions implements Transactions {
     return this.#calls.answer(options, () => {
       const { keyValue, queue, places, checkFence } = this.#stores
       checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
-      const home = place.map === '' ? (effects.find((effect) => 'map' in effect) ?? place) : place
-      const shard = places.ofKey(home.map, home.key)
+      const shard = places.ofKey(place.map, place.key)
       const { fence } = options
       if (fence !== undefined) {
-        checkFence(fence, shard)
+        checkFence(
+          fence,
+          place.map === '' ? places.ofLock(fence.name) : places.ofFence(fence.name, place.map, place.key),
+        )
         for (const effect of effects)
-          if (effect.type === 'set' || effect.type === 'delete') checkFence(fence, places.ofKey(effect.map, effect.key))
+          if ('map' in effect) checkFence(fence, places.ofFence(fence.name, effect.map, effect.key))
       }
       this.#count++
       const origin = { shard, number: this.#count }

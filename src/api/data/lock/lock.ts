@@ -1,16 +1,15 @@
 /** Locks, semaphores, and leases with attached keys. */
 
 import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../base/argument.ts'
-import { isRanged } from '../../../base/key/ranged-name.ts'
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import type { CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
-import { checkBound, checkKey, checkValue } from '../key.ts'
+import { checkBound, checkKey, checkKeyOf, checkValue } from '../key.ts'
 import type { MapDefinition } from '../map/map.ts'
-import { checkStrongMap, rangedRefusal } from '../name.ts'
+import { checkStrongMap } from '../name.ts'
 import { unreadable, whenValid } from '../schema.ts'
 import { afterwards } from '../waiting.ts'
 
@@ -94,9 +93,9 @@ export interface Lease extends AsyncDisposable {
   /** Aborts with `LEASE_LOST` when the lease is lost, before its keys are deleted. */
   readonly signal: AbortSignal
   /**
-   * Writes a key and attaches it to the lease: the key is deleted when the lease ends. A later write without a lease
-   * keeps the key, and a write by another lease attaches it to that one. Rejects with `LEASE_LOST` when the lease is
-   * lost.
+   * Writes a key of any strong map and attaches it to the lease: the key is deleted when the lease ends, and has no
+   * `ttl`. A later write without a lease keeps the key, and a write by another lease attaches it to that one. Rejects
+   * with `LEASE_LOST` when the lease is lost.
    */
   set<Value, Input>(map: MapDefinition<Value, Input>, key: string, value: Input, options?: CallOptions): Promise<void>
   /** Ends the lease and deletes its keys. Resolves even if the lease was lost before. */
@@ -212,8 +211,7 @@ export async function openLease(
     },
     set: async (map, key, value, setOptions = NO_OPTIONS) => {
       checkStrongMap('map', map)
-      if (isRanged(map.name)) throw rangedRefusal('map', map.name)
-      checkKey(key)
+      checkKeyOf(map.name, key)
       checkCall('lease.set', setOptions, CALL_OPTIONS)
       checkValue(key, value)
       const { name, schema } = map

@@ -12,7 +12,6 @@ import {
 } from '../../../base/argument.ts'
 import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
@@ -285,7 +284,6 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     checkKeyOf(this.name, key)
     checkFunction('change', change)
     checkWrite('map.update', given)
-    if (given.fence !== undefined) refuseFence(this.name)
     const { fence, ttl, ...options } = given
     const fresh = expiryOf(this.#definition, given, this.#parts.driver)
     const end = endOfCall(this.#parts, options)
@@ -386,7 +384,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     send: (value: Bytes, options: AnyWriteOptions) => Promise<Result>,
   ): Promise<Result> {
     const { writes } = this.#parts
-    const options = plainWrite(this.name, given)
+    const options = plainWrite(given)
     if (!(value instanceof Promise) && writes.isFree(this.name, key)) return send(value, options)
     return writes.enter({ map: this.name, key, value, options }, this.#parts, send)
   }
@@ -433,7 +431,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   /** Writes a key, or deletes it if `value` is undefined. */
   #write(key: string, value: Uint8Array | undefined, given: AnyWriteOptions): Promise<Accepted> {
     const map = this.name
-    const options = plainWrite(map, given)
+    const options = plainWrite(given)
     if (hasAck(options)) return writeWithAck(this.#parts.driver, { map, key, value }, options)
     return value === undefined ? this.#maps.delete(map, key, options) : this.#maps.set(map, key, value, options)
   }
@@ -565,20 +563,9 @@ function ttlOf({ ttl }: { readonly ttl?: Millis }): { readonly ttl?: Millis } {
 }
 
 /** Replaces a lock that was passed as the option `fence` by its name and token. Copies the options only then. */
-function plainWrite(map: string, options: AnyWriteOptions): AnyWriteOptions {
+function plainWrite(options: AnyWriteOptions): AnyWriteOptions {
   if (options.fence === undefined) return options
-  refuseFence(map)
   return { ...options, ...plainFence(options.fence) }
-}
-
-/**
- * Refuses a fence for a map whose shards have intervals of keys: they could not divide what they know about fences.
- */
-function refuseFence(map: string): void {
-  if (!isRanged(map)) return
-  throw invalidArgument(
-    `\`fence\` cannot be used with '${map}', which is not sharded by hash: define the map without \`sharding\``,
-  )
 }
 
 /** Returns the option `onMissing` for one loop. A shard can have several parts of a scan, and is reported once. */

@@ -4,6 +4,7 @@ import { badArgument } from '../../../base/argument.ts'
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { RecentNames } from '../../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Scheduler } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
@@ -42,9 +43,10 @@ import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import { ASK, commandVerb, TRANSACTION } from '../route/body.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
-import { changePart, tokenNumber } from '../route/parts.ts'
+import { type ChangeEffect, changePart, tokenNumber } from '../route/parts.ts'
 import { ENDLESS, type Router, type Subscriber } from '../route/router.ts'
 import { watch } from '../stream/watch.ts'
+import { RangedKeys } from './ranged-keys.ts'
 import { SessionLease } from './session-lease.ts'
 
 const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
@@ -371,6 +373,7 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
   readonly #controller = new AbortController()
   readonly #leases = new Map<number, Promise<SessionLease>>()
   readonly #granted: SessionLease[] = []
+  #rangedKeys: RangedKeys | undefined
   #isOver = false
 
   constructor(router: Router, ttl: Millis) {
@@ -395,15 +398,12 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
   async set(map: string, key: string, value: Uint8Array, options: CallOptions): Promise<void> {
     this.lost.throwIfAborted()
     if (this.#isOver) throw new TroupeError('FENCED', 'the lease has ended: create a new one with `troupe.lease`')
-    const shard = this.#router.shardOf(map, key)
+    // Range shards keep no leases. Any hash shard will do, but all leases must choose the same one for a key.
+    const shard = this.#router.shardOf(isRanged(map) ? '' : map, key)
     const lease = await this.#leaseOf(shard, options)
     lease.lost.throwIfAborted()
-    const body = this.#router.bodies.transaction([
-      changePart({ type: 'set', map, key, value }),
-      attachPart(map, key, lease.id),
-    ])
     try {
-      await this.#router.submit(new Operation(TRANSACTION, { shard, value: body }), options)
+      await this.#write({ type: 'set', map, key, value }, lease, options)
     } catch (error) {
       if (!isTroupeError(error, 'FENCED')) throw error
       lease.ended()
@@ -419,6 +419,17 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
     const leases = await Promise.allSettled(this.#leases.values())
     const granted = leases.flatMap((lease) => (lease.status === 'fulfilled' ? [lease.value] : []))
     await Promise.all(granted.map((lease) => lease.end(options)))
+    if (!this.#controller.signal.aborted) await this.#rangedKeys?.deleteAll(options)
+  }
+
+  #write(change: ChangeEffect, lease: SessionLease, options: CallOptions): Promise<unknown> {
+    const { map, key } = change
+    if (isRanged(map)) {
+      this.#rangedKeys ??= new RangedKeys(this.#router)
+      return this.#rangedKeys.set(change, lease, options)
+    }
+    const value = this.#router.bodies.transaction([changePart(change), attachPart(map, key, lease.id)])
+    return this.#router.submit(new Operation(TRANSACTION, { shard: lease.shard, value }), options)
   }
 
   #leaseOf(shard: number, options: CallOptions): Promise<SessionLease> {

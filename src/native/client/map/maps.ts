@@ -1,6 +1,7 @@
 /** The maps that have a leader, and their watches. */
 
 import { defined } from '../../../base/argument.ts'
+import { required } from '../../../base/assert.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
@@ -19,12 +20,14 @@ import type {
   CountOptions,
   Demand,
   Expiry,
+  Fence,
   KeyRange,
   KeyReadOptions,
   MapLimit,
   MapMark,
   MapSize,
   Maps,
+  Place,
   ScannedEntry,
   ScanOptions,
   StoredValue,
@@ -36,7 +39,7 @@ import type {
 } from '../../../contract/contract.ts'
 import { COMMAND, encodeHead } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
-import { encodeTransaction } from '../../format/command/transaction.ts'
+import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
@@ -54,13 +57,23 @@ import { DELETE, explained, GET, GET_OR_STALE, LOCAL_GET, maxAgeOf, onAll, onLea
 import { PagedScan, scan } from './scan.ts'
 import { trim } from './trim.ts'
 
+/** Sends a write to this shard, in a transaction whose first part is `first`. */
+export type GuardedWrite<Answer> = (first: Part, shard: number, options: CallOptions) => Promise<Answer>
+
+/** Checks the fences of writes to range shards, which keep no tokens. */
+export interface FencedWrites {
+  fenced<Answer>(stored: Place, fence: Fence, options: CallOptions, send: GuardedWrite<Answer>): Promise<Answer>
+}
+
 export class NativeMaps implements Maps, Watches, Expiry, Atomics {
   readonly #router: Router
   readonly #ranged: RangedMaps
+  readonly #guarded: FencedWrites
 
-  constructor(router: Router) {
+  constructor(router: Router, guarded: FencedWrites) {
     this.#router = router
     this.#ranged = new RangedMaps(router)
+    this.#guarded = guarded
   }
 
   /** Submits an operation with a key. */
@@ -181,12 +194,14 @@ export class NativeMaps implements Maps, Watches, Expiry, Atomics {
     const asked = { map, key: keyIn(map, key), value, ifRevision: revisionNumber(options.ifRevision), lifetime }
     const { fence } = options
     if (fence === undefined) return this.#submit(new Operation(verb, asked), options)
-    const encode: Verb<Answer>['encode'] = (writer, operation) => {
-      encodeHead(writer, COMMAND.transaction, operation)
-      const part = { kind: verb.kind, encode: (): void => encodePut(writer, operation) }
-      encodeTransaction(writer, [fenceOf(this.#router, fence, operation.shard), part])
+    if (!isRanged(map)) {
+      const fenced = withFirstPart(verb, (shard) => fenceOf(this.#router, fence, shard))
+      return this.#submit(new Operation(fenced, asked), options)
     }
-    return this.#submit(new Operation({ ...verb, encode }, asked), options)
+    return this.#guarded.fenced(asked, fence, options, (first, shard, call) => {
+      const guarded = withFirstPart(verb, () => first)
+      return this.#router.submit(new Operation(guarded, { ...asked, shard }), call)
+    })
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
@@ -197,29 +212,27 @@ export class NativeMaps implements Maps, Watches, Expiry, Atomics {
 
   /** Writes a change of a map in one transaction with its fence, before the writes that are called later. */
   #fenced(
-    change: ChangeEffect,
+    given: ChangeEffect,
     options: WriteOptions,
     verbs = FENCED,
   ): Promise<Written & { readonly existed: boolean }> {
-    return new Promise((resolve, reject) =>
-      this.#router.onReady(() => resolve(this.#sendFenced(change, options, verbs)), reject, options),
-    )
-  }
-
-  async #sendFenced(
-    change: ChangeEffect,
-    options: WriteOptions,
-    verbs: typeof FENCED,
-  ): Promise<Written & { readonly existed: boolean }> {
-    const { fence } = options
-    const shard = this.#router.shardOf(change.map, change.key)
-    const guard = fence === undefined ? [] : [fenceOf(this.#router, fence, shard)]
-    const value = this.#router.bodies.transaction([...guard, changePart(change)])
-    const done = await this.#router.submit(
-      new Operation(verbs[change.type], { map: change.map, key: change.key, shard, value }),
-      options,
-    )
-    return { existed: done.status === 'ok', revision: BigInt(done.revision), receipt: done.receipt }
+    const router = this.#router
+    const fence = required(options.fence, 'the fence of a fenced write')
+    const change = isHashRanged(given.map) ? { ...given, key: storedKey(given.key) } : given
+    const { map, key } = change
+    const send: GuardedWrite<Written & { readonly existed: boolean }> = async (first, shard, call) => {
+      const value = router.bodies.transaction([first, changePart(change)])
+      const done = await router.submit(new Operation(verbs[change.type], { map, key, shard, value }), call)
+      return { existed: done.status === 'ok', revision: BigInt(done.revision), receipt: done.receipt }
+    }
+    if (isRanged(map)) return this.#guarded.fenced(change, fence, options, send)
+    return new Promise((resolve, reject) => {
+      const sendNow = (): void => {
+        const shard = router.shardOf(map, key)
+        resolve(send(fenceOf(router, fence, shard), shard, options))
+      }
+      router.onReady(sendNow, reject, options)
+    })
   }
 
   async clear(map: string, options: CallOptions): Promise<number> {
@@ -258,6 +271,16 @@ const FENCED_ON_ALL = { set: onAll(FENCED.set), delete: onAll(FENCED.delete) }
 const WITH_ACK = {
   leader: { set: onLeader(SET), delete: onLeader(DELETE) },
   all: { set: onAll(SET), delete: onAll(DELETE) },
+}
+
+/** Makes a verb send its command in a transaction, behind the part that `firstOf` returns for the shard. */
+function withFirstPart<Answer>(verb: KeyVerb<Answer>, firstOf: (shard: number) => Part): Verb<Answer> {
+  const encode: Verb<Answer>['encode'] = (writer, operation) => {
+    encodeHead(writer, COMMAND.transaction, operation)
+    const part = { kind: verb.kind, encode: (): void => encodePut(writer, operation) }
+    encodeTransaction(writer, [firstOf(operation.shard), part])
+  }
+  return { ...verb, encode }
 }
 
 /** Returns a key as its map stores it. */

@@ -28,6 +28,8 @@ export class WriteOrder {
   readonly #held = new Map<Operation<unknown>, number>()
   /** The writes that are sent at the end of this turn. */
   readonly #released = new Set<Operation<unknown>>()
+  /** The operations whose keys stay busy after their end; see `keep`. */
+  readonly #kept = new Set<Operation<unknown>>()
   readonly #sendReleased = (): void => {
     const now = this.#time.clock.now()
     for (const operation of takeAll(this.#released)) this.#send(operation, now)
@@ -59,9 +61,21 @@ export class WriteOrder {
     return true
   }
 
+  /**
+   * Lets the keys of a new operation stay busy after its turn, for a write that takes several requests. Returns the
+   * function that frees them. Call it only after the operation has ended.
+   */
+  keep(operation: Operation<unknown>): () => void {
+    this.#kept.add(operation)
+    return () => {
+      if (this.#kept.delete(operation) && operation.isAdmitted) this.ended(operation, operation.ordered ?? [])
+    }
+  }
+
   /** Removes an operation that has ended, whether it was sent or held. */
   ended(operation: Operation<unknown>, keys: readonly string[]): void {
-    this.#held.delete(operation)
+    if (this.#held.delete(operation)) this.#kept.delete(operation)
+    else if (this.#kept.has(operation)) return
     for (const key of keys) {
       const later = this.#busy.get(key)
       if (later?.delete(operation) === true) continue

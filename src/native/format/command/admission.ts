@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../base/error.ts'
+import { BINDING_COMMAND } from './binding.ts'
 import { COMMAND, COMMAND_HEAD_BYTES } from './command.ts'
 import { INTENT_COMMAND, readPreparation } from './intent.ts'
 import { INTERVAL_COMMAND } from './interval.ts'
@@ -26,6 +27,7 @@ const ENGINES: ReadonlySet<number> = new Set([
   QUEUE_COMMAND.childLost,
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
+  BINDING_COMMAND.errandsDone,
   SCHEDULE_COMMAND.schedulePlan,
   INTENT_COMMAND.finish,
   INTENT_COMMAND.giveUp,

@@ -21,6 +21,8 @@ import type { Part } from './transaction.ts'
  *   outbox carries `sweep` to the participant, behind each `finish` that was decided before.
  * - `sweep` `[isRanged u8, ticket u53]` drops the intents of the sending home up to this ticket.
  * - `drain` `[ms u32]` refuses new intents for so long. Number: how many intents and waiting commands are left.
+ * - `redeem` `[id u53]` is the first part of a transaction that uses the keys of an intent in its own shard. It drops the
+ *   intent without applying it. `busy`: the intent has ended.
  */
 export const INTENT_COMMAND = {
   prepare: 192,
@@ -30,6 +32,7 @@ export const INTENT_COMMAND = {
   giveUp: 196,
   sweep: 197,
   drain: 198,
+  redeem: 207,
 } as const
 
 /** How long after the arrival of a `prepare` the participant asks the home to give the transaction up. */
@@ -89,6 +92,10 @@ export function decidePart(id: number, tickets: readonly Ticket[]): Part {
       for (const ticket of tickets) writeTicket(writer, ticket)
     },
   }
+}
+
+export function redeemPart(id: number): Part {
+  return { kind: INTENT_COMMAND.redeem, encode: (writer) => writer.u53(id) }
 }
 
 /** Makes a `finish` with an id, or a `sweep` with a ticket. */

@@ -9,6 +9,7 @@ import {
   isBefore,
   type KeyInterval,
   type KeyPoint,
+  pointOf,
 } from '../../../base/key/key-interval.ts'
 
 /** A node with which a group began. With another data directory, a node of the same name has none of the group's data. */
@@ -76,6 +77,11 @@ export function partsOf(
     parts.push({ shard, from: first, until: isLast ? whole.until : end })
   }
   return parts
+}
+
+/** Returns the shard that has a stored key; undefined while there are no range shards. */
+export function rangeShardOf(ranges: Ranges | undefined, map: string, key: string): ShardId | undefined {
+  return ranges?.shards[indexOfPoint(ranges.shards, pointOf(map, key))]?.shard
 }
 
 /** Returns the intervals that one shard owns. */

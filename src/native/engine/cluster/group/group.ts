@@ -43,6 +43,8 @@ export interface GroupPorts extends TimePorts {
   readonly images?: ImageFiles | undefined
   /** Sends a command to the leader of a shard, on whichever node that is. */
   sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
+  /** The range shard that has this key now, as far as this node knows. */
+  rangeShardOf(map: string, key: string): number | undefined
   /** The level that the members have agreed on. */
   level(): Level
   send(to: NodeId, group: GroupId, message: RaftMessage): void
@@ -141,7 +143,11 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     return new ShardReplica(machine, {
       clock: ports.clock,
       scheduler: this.#containment,
-      shards: { shard, send: (to, command, target, id) => ports.sendToLeader(to, command, target, id) },
+      shards: {
+        shard,
+        send: (to, command, target, id) => ports.sendToLeader(to, command, target, id),
+        rangeShardOf: (map, key) => ports.rangeShardOf(map, key),
+      },
       isNamed,
       isActive: () => this.#isActive() && !machine.isClosed,
       core: this.core,

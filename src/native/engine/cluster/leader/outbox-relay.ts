@@ -14,6 +14,8 @@ export interface ShardSender {
   readonly shard: number
   /** Sends a command to a shard's leader, on whichever node that is. */
   send(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
+  /** The range shard that has this key now, as far as this node knows. */
+  rangeShardOf(map: string, key: string): number | undefined
 }
 
 export interface OutboxRelayPorts extends TimePorts {

@@ -11,6 +11,7 @@ import type { Source } from '../stream/source.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
 import { Division } from './division.ts'
+import { ErrandRunner } from './errands.ts'
 import { IntentKeeper } from './intents.ts'
 import type { LeaderPorts } from './leader-time.ts'
 import { LeaseKeeper } from './leases.ts'
@@ -31,6 +32,7 @@ export class LeaderTasks {
   readonly #ports: LeaderTaskPorts
   readonly deliveries: Deliveries
   readonly leases: LeaseKeeper
+  readonly #errands: ErrandRunner
   readonly #candidates: Candidates
   readonly #subscriptions: Subscriptions
   readonly #planner: Planner
@@ -45,6 +47,7 @@ export class LeaderTasks {
     const { machine } = ports
     this.deliveries = new Deliveries({ queues: () => machine.view.queues, ...ports })
     this.leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
+    this.#errands = new ErrandRunner({ leases: () => machine.view.leases, ...ports })
     this.#candidates = new Candidates({ leases: () => machine.view.leases, ...ports })
     this.#subscriptions = new Subscriptions({ topics: () => machine.view.topics, ...ports })
     this.#planner = new Planner({ schedules: () => machine.view.schedules, ...ports })
@@ -84,6 +87,7 @@ export class LeaderTasks {
   advance(): void {
     this.deliveries.advance()
     this.leases.advance()
+    this.#errands.advance()
     this.#candidates.advance()
     this.#subscriptions.advance()
     this.#planner.advance()
@@ -106,6 +110,7 @@ export class LeaderTasks {
   stepDown(): void {
     this.deliveries.stepDown()
     this.leases.stepDown()
+    this.#errands.stepDown()
     this.#candidates.stepDown()
     this.#subscriptions.stepDown()
     this.#planner.stepDown()

@@ -8,6 +8,7 @@ import type { Millis } from '../../../../base/time.ts'
 import type { MemberProgress } from '../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../contract/model/status.ts'
 import { LEVEL } from '../../../format/command/level.ts'
+import { rangeShardOf } from '../../../format/sharding/ranges.ts'
 import type { Channel } from '../../../format/wire/channel.ts'
 import { DEFAULT_COPIES } from '../../wire/member.ts'
 import type { Group, GroupEvent } from '../group/group.ts'
@@ -130,6 +131,7 @@ export class ClusterNode {
       send: (to, group, message) => this.#parts.transport.send(to, group, message),
       sendSnapshot: (group, to, term) => this.#parts.storage.exchange.send(group.id, to, term),
       sendToLeader: (shard, command, target, id) => this.#parts.router.sendToLeader(shard, command, target, id),
+      rangeShardOf: (map, key) => rangeShardOf(this.#parts.groups.shardMap?.ranges, map, key),
       ask: (to, shard, question) => this.#parts.requests.ask(to, shard, question),
       commonLevel: (lost) => this.#parts.introductions.commonLevel(lost),
       decided: (shardMap, level, members) => this.#parts.introductions.decided(shardMap, level, members),

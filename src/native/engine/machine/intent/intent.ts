@@ -118,7 +118,9 @@ export class IntentTable implements Table, IntentView {
     const copy = this.#claims.withSequence(head.session, head.sequence)
     if (copy !== undefined) return answer(outcome, STATUS.held, copy.ticket)
     if (tableOf(kind) !== TABLE.map && kind !== COMMAND.transaction) return false
-    const decided = decidedId(task)
+    // The intent of this transaction holds its keys, or else the transaction fails.
+    if (leadingId(task, INTENT_COMMAND.redeem) !== undefined) return false
+    const decided = leadingId(task, INTENT_COMMAND.decide)
     // A transaction that has waited in line for the keys of its home holds them already.
     if (decided !== undefined && this.#drop(this.#claims.withId(decided))) return false
     const locks = locksOf(kind, reader, end)
@@ -183,12 +185,18 @@ export class IntentTable implements Table, IntentView {
   check(task: Task): void {
     const { refused } = this.#state
     const isRefused = ({ shard, number }: Ticket): boolean => number <= (refused.get(shard) ?? 0)
-    if (task.kind !== INTENT_COMMAND.decide) answer(task.outcome, STATUS.unsupported)
+    if (task.kind === INTENT_COMMAND.redeem)
+      answer(task.outcome, this.#redeemed(task)?.state === 'holding' ? STATUS.ok : STATUS.busy)
+    else if (task.kind !== INTENT_COMMAND.decide) answer(task.outcome, STATUS.unsupported)
     else answer(task.outcome, readDecision(task).tickets.some(isRefused) ? STATUS.busy : STATUS.ok)
   }
 
   /** Ignores the limits of the outbox, because those of the participants bound the unfinished transactions. */
   apply(task: Task): void {
+    if (task.kind === INTENT_COMMAND.redeem) {
+      this.#drop(this.#redeemed(task))
+      return
+    }
     const { id, tickets } = readDecision(task)
     for (const ticket of tickets)
       this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.finish, ticket, id), task.level, task.time)
@@ -207,6 +215,12 @@ export class IntentTable implements Table, IntentView {
 
   load(section: ByteReader, renewal?: Renewal): void {
     this.#state.load(section, renewal)
+  }
+
+  #redeemed({ reader, end }: Task): Claim | undefined {
+    const id = reader.u53()
+    expectEnd(reader, end)
+    return this.#claims.withId(id)
   }
 
   #prepare(task: Task): void {
@@ -344,11 +358,11 @@ function forEachStored({ body }: Claim, { time, outcome, level }: Task, visit: (
   })
 }
 
-/** Returns the id in the `decide` with which a transaction begins; undefined for any other command. */
-function decidedId({ kind, reader: { bytes, at }, end }: Task): number | undefined {
+/** Returns the id in the first part of a transaction, if that has this kind; undefined for any other command. */
+function leadingId({ kind, reader: { bytes, at }, end }: Task, part: number): number | undefined {
   const first = at + FIRST_PART_AT
-  const isDecision = kind === COMMAND.transaction && first < end && bytes[first] === INTENT_COMMAND.decide
-  return isDecision ? new ByteReader(bytes, first + 1, end).u53() : undefined
+  const isLeading = kind === COMMAND.transaction && first < end && bytes[first] === part
+  return isLeading ? new ByteReader(bytes, first + 1, end).u53() : undefined
 }
 
 function readDecision({ reader, end }: Task): { readonly id: number; readonly tickets: readonly Ticket[] } {

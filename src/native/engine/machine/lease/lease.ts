@@ -3,8 +3,10 @@
 import { required } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
+import { isRanged } from '../../../../base/key/ranged-name.ts'
 import { KEY_LIMIT_BYTES, LOCK_DELAY_LIMIT_MS, LOCK_VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { BINDING_COMMAND, type Binding, readBinding } from '../../../format/command/binding.ts'
 import { expectEnd, expectQueryEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
 import { FORGOTTEN, GRANT_MAP, LEASE_COMMAND, LEASE_MAP, LEASE_QUERY, LOCK_MAP } from '../../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../../format/command/level.ts'
@@ -36,6 +38,7 @@ interface Lease {
 export class LeaseTable implements Table, LeaseView {
   readonly type: number = TABLE.lease
   version = 0
+  readonly errands: Map<number, Binding> = new Map()
   readonly #services: ShardServices
   readonly #limits: MachineLimits
   readonly #leases: Map<number, Lease> = new Map()
@@ -108,6 +111,10 @@ export class LeaseTable implements Table, LeaseView {
     else if (kind === LEASE_COMMAND.leaseRemaining) this.#noteRemaining(task)
     else if (kind === LEASE_COMMAND.fence) settle(task.outcome, STATUS.unsupported, 0)
     else if (kind === LEASE_COMMAND.attach) this.#attach(task)
+    else if (kind === BINDING_COMMAND.bind) this.#bind(task)
+    else if (kind === BINDING_COMMAND.unbind) this.#unbind(task)
+    else if (kind === BINDING_COMMAND.errandsDone) this.#removeErrands(task)
+    else if (kind === BINDING_COMMAND.leased) settle(task.outcome, STATUS.unsupported, 0)
     else this.apply(task)
   }
 
@@ -118,6 +125,7 @@ export class LeaseTable implements Table, LeaseView {
     else if (kind === LEASE_COMMAND.letGo) readLetGo(reader)
     else if (kind === LEASE_COMMAND.fence) this.#checkFence(task)
     else if (kind === LEASE_COMMAND.attach) this.#checkAttach(task)
+    else if (kind === BINDING_COMMAND.leased) this.#checkLeased(task)
     else {
       settle(outcome, STATUS.unsupported, 0)
       return
@@ -131,6 +139,7 @@ export class LeaseTable implements Table, LeaseView {
     else if (kind === LEASE_COMMAND.letGo) this.#letGo(task)
     else if (kind === LEASE_COMMAND.fence) this.#fence(task)
     else if (kind === LEASE_COMMAND.attach) this.#applyAttach(task)
+    else if (kind === BINDING_COMMAND.leased) this.#applyLeased(task)
     else settle(task.outcome, STATUS.unsupported, 0)
   }
 
@@ -167,6 +176,7 @@ export class LeaseTable implements Table, LeaseView {
         this.#known(id).leftMs = leftMs
       },
       attached: (lease, key) => this.#attachTo(this.#known(lease), key),
+      errand: (number, errand) => void this.errands.set(number, errand),
       lock: (lock) => this.#loadLock({ ...lock, shutUntil: lock.shutUntil && lock.shutUntil + age }),
       claim: (name, claim, held) => this.#loadClaim(name, claim, held),
       fence: (name, token, touched) => this.#fences.load(name, token, touched + age),
@@ -225,7 +235,8 @@ export class LeaseTable implements Table, LeaseView {
     }
     for (const [name, { map, key, revision }] of lease.keys) {
       this.#attached.delete(name)
-      this.#services.deleteKey(map, key, revision, time)
+      if (isRanged(map)) this.#addErrand({ map, key, revision, lease: 0, home: 0 }, time)
+      else this.#services.deleteKey(map, key, revision, time)
     }
     this.#services.leaseEnded(id, time)
     return this.#announce(LEASE_MAP, String(id), NO_BYTES, time)
@@ -338,7 +349,52 @@ export class LeaseTable implements Table, LeaseView {
     this.#attached.get(name)?.keys.delete(name)
     this.#attached.set(name, lease)
     lease.keys.set(name, attached)
-    this.#services.reportNextChange(attached.map, attached.key, attached.revision)
+    if (!isRanged(attached.map)) this.#services.reportNextChange(attached.map, attached.key, attached.revision)
+  }
+
+  #checkLeased({ reader, outcome }: Task): void {
+    if (readBinding(reader).lease === 0) throw malformed('the id of a lease must be positive')
+    if (this.errands.size >= this.#limits.attachedKeys) settle(outcome, STATUS.full, 0)
+  }
+
+  /** The outcome is still that of the `set` before this part. */
+  #applyLeased({ reader, outcome, time }: Task): void {
+    this.#addErrand({ ...readBinding(reader), revision: outcome.revision }, time)
+  }
+
+  #bind({ reader, end, outcome, time }: Task): Outcome {
+    const { map, key, revision, lease } = readBinding(reader)
+    expectEnd(reader, end)
+    if (!isRanged(map)) throw malformed('only a key of a range shard can be bound to a lease')
+    const name = attachedName(map, key)
+    const owner = this.#leases.get(lease)
+    const bound = this.#attached.get(name)?.keys.get(name)
+    const used = this.#attached.size + this.errands.size - (bound === undefined ? 0 : 1)
+    if (revision === 0 && owner === undefined) return settle(outcome, STATUS.fenced, 0)
+    // Keys that have passed the check are written already, so they get more room.
+    if (used >= this.#limits.attachedKeys * (revision === 0 ? 1 : 2)) return settle(outcome, STATUS.full, 0)
+    if (revision <= (bound?.revision ?? 0)) return settle(outcome, STATUS.ok, 0)
+    if (owner === undefined) this.#addErrand({ map, key, revision, lease: 0, home: 0 }, time)
+    else this.#attachTo(owner, { map, key, revision })
+    return settle(outcome, STATUS.ok, 0)
+  }
+
+  #unbind({ reader, end, outcome }: Task): void {
+    const { map, key, revision } = readBinding(reader)
+    expectEnd(reader, end)
+    const name = attachedName(map, key)
+    if (this.#attached.get(name)?.keys.get(name)?.revision === revision) this.keyChanged(map, key)
+    settle(outcome, STATUS.ok, 0)
+  }
+
+  /** An errand's number is a revision of this shard, so no number comes twice. */
+  #addErrand(errand: Binding, time: LeaderMicros): void {
+    this.errands.set(this.#services.revise(time), errand)
+  }
+
+  #removeErrands({ reader, end, outcome }: Task): void {
+    while (reader.at + 8 <= end) this.errands.delete(reader.u53())
+    settle(outcome, STATUS.ok, 0)
   }
 
   #create(name: string, of: number): Lock {
@@ -448,6 +504,7 @@ export class LeaseTable implements Table, LeaseView {
   #state(): LeaseState {
     return {
       leases: [...this.#leases.values()],
+      errands: this.errands,
       locks: this.#locks.values(),
       fences: this.#fences.all,
       forgotten: this.#fences.forgotten,

@@ -1,6 +1,7 @@
 import { type ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { KEY_LIMIT_BYTES, LOCK_VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type Binding, readBinding, writeBinding } from '../../../format/command/binding.ts'
 import { expectVersion } from '../table/table.ts'
 import type { Claim, Lock } from './lock.ts'
 
@@ -15,7 +16,17 @@ const FULL_BYTES = 44_000
  * The kinds of records, which are their first bytes. Leases come before their keys and claims, and locks before their
  * claims.
  */
-const RECORD = { lease: 1, attached: 2, lock: 3, holder: 4, waiter: 5, fence: 6, forgotten: 7, remaining: 8 } as const
+const RECORD = {
+  lease: 1,
+  attached: 2,
+  lock: 3,
+  holder: 4,
+  waiter: 5,
+  fence: 6,
+  forgotten: 7,
+  remaining: 8,
+  errand: 9,
+} as const
 
 export interface AttachedKey {
   readonly map: string
@@ -31,6 +42,7 @@ export interface LeaseState {
     readonly leftMs: number
     readonly keys: ReadonlyMap<string, AttachedKey>
   }[]
+  readonly errands: ReadonlyMap<number, Binding>
   readonly locks: Iterable<Lock>
   readonly fences: Iterable<readonly [string, { readonly token: number; readonly touched: LeaderMicros }]>
   readonly forgotten: { readonly token: number; readonly touched: LeaderMicros }
@@ -40,6 +52,7 @@ export interface LeaseSink {
   lease(id: number, ttlMs: number): void
   remaining(id: number, leftMs: number): void
   attached(lease: number, key: AttachedKey): void
+  errand(number: number, errand: Binding): void
   lock(lock: Pick<Lock, 'name' | 'of' | 'shutUntil' | 'revision'>): void
   claim(lock: string, claim: Claim, held: boolean): void
   fence(name: string, token: number, touched: LeaderMicros): void
@@ -50,7 +63,7 @@ export function encodeLeases(state: LeaseState): readonly Uint8Array[] {
   const sections: Uint8Array[] = []
   const isCorrected = state.forgotten.token > 0 || state.leases.some(({ ttlMs, leftMs }) => leftMs < ttlMs)
   const writer = new ByteWriter()
-  for (const encode of records(state)) {
+  for (const encode of [...records(state), ...errandRecords(state)]) {
     if (writer.length > FULL_BYTES) sections.push(writer.copy())
     if (writer.length === 0) writer.u8(isCorrected ? CORRECTED_VERSION : VERSION)
     encode(writer)
@@ -102,6 +115,16 @@ function* records({ leases, locks, fences, forgotten }: LeaseState): Generator<(
   }
 }
 
+function* errandRecords({ errands }: LeaseState): Generator<(writer: ByteWriter) => void> {
+  for (const [number, errand] of errands) {
+    yield (writer) => {
+      writer.u8(RECORD.errand)
+      writer.u53(number)
+      writeBinding(writer, errand)
+    }
+  }
+}
+
 function encodeLock(writer: ByteWriter, lock: Lock): void {
   writer.u8(RECORD.lock)
   writer.text(lock.name)
@@ -136,6 +159,7 @@ export function readLeases(reader: ByteReader, sink: LeaseSink): void {
     else if (record === RECORD.waiter) sink.claim(reader.text(KEY_LIMIT_BYTES), readClaim(reader), false)
     else if (record === RECORD.fence) sink.fence(reader.text(KEY_LIMIT_BYTES), reader.u53(), reader.u53())
     else if (record === RECORD.forgotten) sink.forgotten(reader.u53(), reader.u53())
+    else if (record === RECORD.errand) sink.errand(reader.u53(), readBinding(reader))
     else throw malformed(`the part of a snapshot with leases has a record of the unknown kind ${record}`)
   }
 }

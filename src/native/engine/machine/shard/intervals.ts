@@ -17,6 +17,7 @@ import {
   withoutInterval,
   writeInterval,
 } from '../../../../base/key/key-interval.ts'
+import { BINDING_COMMAND } from '../../../format/command/binding.ts'
 import { COMMAND, expectEnd, type Outcome, QUERY, readCondition, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
 import {
@@ -52,6 +53,9 @@ const NO_STEP: CopyStep = { handover: 0, attempt: 0, step: 0 }
 const OF_SESSIONS: ReadonlySet<number> = new Set([COMMAND.resolve, COMMAND.endSession])
 /** The commands that are for the whole shard, and not for a single key. */
 const KEYLESS: ReadonlySet<number> = new Set([COMMAND.refuse, COMMAND.clear, KEY_COMMAND.evict])
+
+/** The parts of a transaction that only accompany the change of a key. */
+const BESIDE_KEYS: ReadonlySet<number> = new Set([INTENT_COMMAND.redeem, BINDING_COMMAND.leased])
 
 /** An interval that the shard has taken at its revision `at`. It had not changed since the other's revision `sealed`. */
 interface Arrival {
@@ -161,9 +165,11 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
    */
   admission(kind: number, reader: ByteReader, end: number): number {
     if (OF_SESSIONS.has(kind) && this.version > 0) return STATUS.ok
+    if (kind === BINDING_COMMAND.errandsDone) return STATUS.ok
     const start = reader.at
     let status: number = this.#isOpen ? STATUS.ok : STATUS.moved
     const check = (part: number): void => {
+      if (kind === COMMAND.transaction && BESIDE_KEYS.has(part)) return
       if (!isKeyed(part)) status = STATUS.unsupported
       else if (status === STATUS.ok && !this.#ownsNextKey(reader)) status = STATUS.moved
     }

@@ -2,6 +2,7 @@
 
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { BINDING_COMMAND } from '../../../format/command/binding.ts'
 import { STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
@@ -51,7 +52,10 @@ const LEVEL_3_KINDS: ReadonlySet<number> = new Set([
   ...Object.values(INTERVAL_COMMAND),
 ])
 /** The kinds of commands that came with level 4. */
-const LEVEL_4_KINDS: ReadonlySet<number> = new Set(Object.values(INTENT_COMMAND))
+const LEVEL_4_KINDS: ReadonlySet<number> = new Set([
+  ...Object.values(INTENT_COMMAND),
+  ...Object.values(BINDING_COMMAND),
+])
 /** The level that introduced each kind of command, indexed by kind. */
 const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_, kind) => {
   if (LEVEL_4_KINDS.has(kind)) return LOSSLESS_LEVEL

@@ -3,6 +3,7 @@
 import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import type { QueueCounts, QueueTraffic } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import type { Binding } from '../../../format/command/binding.ts'
 import type { Handover, Tally } from '../../../format/command/interval.ts'
 import type { NamedMark } from '../../../format/command/mark.ts'
 
@@ -85,6 +86,8 @@ export interface LeaseView {
   /** `leftMs`: how long a lease lasts under a new leader. Less than `ttlMs` if its client has been silent. */
   leases(): Iterable<{ readonly id: number; readonly ttlMs: number; readonly leftMs: number }>
   has(lease: number): boolean
+  /** The commands that other shards must still execute, by their numbers: see `BINDING_COMMAND`. */
+  readonly errands: ReadonlyMap<number, Binding>
   readonly hasWaiters: boolean
   waiters(): Iterable<{ readonly lease: number; readonly lock: string }>
   /** A number that changes whenever a lease begins or ends. */

@@ -38,6 +38,7 @@ function world(...answers: readonly (readonly Answer[])[]) {
     }),
     shards: {
       shard: 0,
+      rangeShardOf: () => undefined,
       send: (_, command, target, id) => {
         underWay.push({ target, id })
         if (underWay.length === 1) batches.push([])

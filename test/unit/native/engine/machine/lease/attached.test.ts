@@ -25,7 +25,8 @@ function attached(shard: Shard): string[] {
     records: nothing,
     piece: nothing,
     section: (type, section) => {
-      if (type === TABLE.lease) readLeases(section, { ...sink, attached: (_, { key }) => keys.push(key) })
+      if (type === TABLE.lease)
+        readLeases(section, { ...sink, errand: nothing, attached: (_, { key }) => keys.push(key) })
       else section.raw(section.remaining)
     },
   })

@@ -3,6 +3,7 @@ import { ByteReader } from '../../../../../../src/base/binary/bytes.ts'
 import { LeaseTable } from '../../../../../../src/native/engine/machine/lease/lease.ts'
 import { MACHINE_LIMITS } from '../../../../../../src/native/engine/machine/table/limits.ts'
 import type { Task } from '../../../../../../src/native/engine/machine/table/table.ts'
+import { BINDING_COMMAND, writeBinding } from '../../../../../../src/native/format/command/binding.ts'
 import { STATUS } from '../../../../../../src/native/format/command/command.ts'
 import { attachPart, fencePart, LEASE_COMMAND } from '../../../../../../src/native/format/command/lease.ts'
 import type { Part } from '../../../../../../src/native/format/command/transaction.ts'
@@ -38,6 +39,43 @@ function transact(table: LeaseTable, command: Part, time = 1, level = 1): number
 }
 
 const acquire = (lock: string, lease: number) => part(acquiring(lock, lease))
+
+function binding(name: 'bind' | 'unbind', key: string, revision: number, lease = 1): Part {
+  const bound = { map: 'm@+range', key, revision, lease, home: 0 }
+  return { kind: BINDING_COMMAND[name], encode: (writer) => writeBinding(writer, bound) }
+}
+
+describe('keys of range shards', () => {
+  test('a shard with its limit of bound keys refuses more, until the present revision of one is unbound', () => {
+    const table = tableWith(1)
+    for (const key of ['a', 'b']) run(table, binding('bind', key, 5))
+    run(table, binding('unbind', 'a', 4))
+    expect(run(table, binding('bind', 'c', 0))).toBe(STATUS.full)
+    run(table, binding('unbind', 'a', 5))
+    expect(run(table, binding('bind', 'c', 0))).toBe(STATUS.ok)
+  })
+
+  test('a binding that arrives late does not take a key from a later lease, and that of an ended lease deletes it', () => {
+    const table = tableWith(1, 2)
+    run(table, binding('bind', 'a', 9, 2))
+    run(table, binding('bind', 'a', 5))
+    run(table, revokePart(1))
+    expect(run(table, binding('bind', 'b', 0))).toBe(STATUS.fenced)
+    run(table, binding('bind', 'b', 7))
+    expect([...table.errands.values()]).toMatchObject([{ key: 'b', revision: 7, lease: 0 }])
+  })
+
+  test('a snapshot keeps the bound keys and the errands', () => {
+    const table = tableWith(1)
+    run(table, binding('bind', 'a', 5))
+    run(table, binding('bind', 'b', 6, 2))
+    const loaded = tableWith()
+    for (const section of table.freeze().sections()) loaded.load(new ByteReader(section))
+    expect(loaded.errands).toEqual(table.errands)
+    run(loaded, revokePart(1), 1_000_000)
+    expect([...loaded.errands.values()].map(({ key }) => key)).toEqual(['b', 'a'])
+  })
+})
 
 describe('limits of leases', () => {
   test('a shard refuses more leases than its limit, until one ends', () => {
