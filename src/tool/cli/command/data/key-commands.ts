@@ -31,11 +31,11 @@ const touch: Command = {
     const key = line.parameter(1)
     const { ttl, ...options } = writeOptions(line)
     if (ttl === undefined) throw line.wrong(`'map touch' needs --ttl with a duration such as 30m, or with never`)
-    const touched = await map.touch(key, ttl, options)
+    const { existed, receipt, ...written } = await map.touch(key, ttl, options)
     // An eventually consistent map has no revisions.
-    const { existed, revision = 0n, receipt }: Partial<typeof touched> = touched
+    const revision = written.revision ?? 0n
     const json = { map: map.name, key, existed, revision, receipt }
-    if (touched.existed) return { json, text: revision === 0n ? 'written' : `revision ${revision}` }
+    if (existed) return { json, text: revision === 0n ? 'written' : `revision ${revision}` }
     return { json, note: `'${key}' has no value in ${map.name}`, exitCode: EXIT.failed }
   }),
 }
