@@ -9,6 +9,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { Delivery, Effect } from '../../../contract/contract.ts'
 import type { TracedOptions } from '../../../contract/facet/call.ts'
 import type { Span } from '../../../telemetry/trace/span.ts'
+import { committing } from '../../data/cache/followed-driver.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import { EffectBuffer, idempotencyKeyOf } from '../effects.ts'
@@ -254,12 +255,14 @@ export class HandlerRun implements HandlerContext {
   /** @param first the first attempt, if it was made already */
   #send(all: readonly Effect[] | undefined, span: Span | undefined, first?: Promise<void>): Promise<void> {
     const { delivered } = this
-    const { tracer, clock } = this.#parts
+    const { tracer, clock, caches } = this.#parts
     const call: TracedOptions = span === undefined ? NO_OPTIONS : { trace: span }
     const made = first === undefined ? [] : [first]
     const settle = (): Promise<void> =>
       made.pop() ??
-      (all === undefined ? delivered.acknowledge(call) : commit(delivered, tracedEffects(tracer, all), call))
+      (all === undefined
+        ? delivered.acknowledge(call)
+        : committing(caches, all, () => commit(delivered, tracedEffects(tracer, all), call)))
     let end: Millis | undefined
     const settled = settleReliably(this.#parts, delivered, settle, (error) => {
       if (isTroupeError(error, 'FULL')) this.full = error
