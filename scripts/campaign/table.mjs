@@ -107,6 +107,27 @@ const REAL_NODES = {
     // The test kills a leader during every seventh move.
     size: { counts: 'moves', default: 200, least: 7 },
   },
+  transfers: {
+    checks: 'transfers between shards stay strictly serializable under faults and moves',
+    files: ['test/process/transfers.test.ts'],
+    size: { counts: 'seconds', default: 600 },
+    options: ['history'],
+    isOnlyCampaign: true,
+  },
+  sessions: {
+    checks: 'memory and disk stay level while sessions expire after a minute',
+    files: ['test/process/mass-expiry.test.ts'],
+    title: 'while sessions',
+    size: { counts: 'sessions', default: 10_000_000, least: 50_000 },
+    isOnlyCampaign: true,
+  },
+  'mass-expiry': {
+    checks: 'keys that expire in one second stall no shard, and free their memory and disk',
+    files: ['test/process/mass-expiry.test.ts'],
+    title: 'the same second',
+    size: { counts: 'keys', default: 1_000_000 },
+    isOnlyCampaign: true,
+  },
   'catch-up': {
     checks: 'a snapshot transfer resumes after a cut, and needs little memory',
     files: ['test/process/catch-up.test.ts'],
@@ -196,6 +217,12 @@ const VIRTUAL_TIME = {
     checks: 'a handler changes everything or nothing, whichever step is its last',
     files: ['test/simulation/atomic.test.ts'],
     size: { counts: 'kills', default: 1000 },
+  },
+  'transfer-seeds': {
+    checks: 'Porcupine accepts the histories of transfers between shards',
+    files: ['test/process/transfer-seeds.test.ts'],
+    size: { counts: 'seeds', default: 500 },
+    isOnlyCampaign: true,
   },
   resize: {
     checks: 'each increment counts once while a map gets four times the shards',
