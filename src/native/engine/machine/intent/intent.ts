@@ -4,6 +4,8 @@ import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import type { Selection } from '../../../format/command/change.ts'
+import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import {
   COMMAND,
   type CommandHead,
@@ -103,7 +105,7 @@ export class IntentTable implements Table, IntentView {
       const holder = this.#claims.holderOf(lockOf(query.text(), query.text()))
       return holder === undefined ? [] : [holder.ticket]
     }
-    const selection = kind === QUERY.scan ? { map: query.text(), from: query.text(), until: query.text() } : undefined
+    const selection = selectionOf(kind, query)
     return [...this.#claims.all.values()]
       .filter(({ state, locks }) => state === 'holding' && writesIn(locks, selection))
       .map(({ ticket }) => ticket)
@@ -341,6 +343,12 @@ export class IntentTable implements Table, IntentView {
     this.#state.lastTicket = Math.max(this.#state.lastTicket + 1, time)
     return this.#state.lastTicket
   }
+}
+
+/** Returns the keys of one map on which the answer to a query depends; undefined if it may depend on any key. */
+function selectionOf(kind: number, query: ByteReader): Selection | undefined {
+  if (kind === CHANGED_KEYS_QUERY) return { map: query.text(), from: '', until: '' }
+  return kind === QUERY.scan ? { map: query.text(), from: query.text(), until: query.text() } : undefined
 }
 
 function answer(outcome: Outcome, status: number, revision = 0): true {
