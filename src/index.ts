@@ -41,6 +41,7 @@ export type { AgentCalls, AgentDefinition } from './api/actor/task/agent.ts'
 export { defineAgent } from './api/actor/task/agent.ts'
 export type { TaskCalls, TaskDefinition } from './api/actor/task/task.ts'
 export { defineTask } from './api/actor/task/task.ts'
+export type { CacheOptions } from './api/data/cache/cache-options.ts'
 export { crdt } from './api/data/crdt/catalogue.ts'
 export type {
   CounterDraft,
