@@ -165,6 +165,15 @@ test('a local read of a held key does not wait, and its age counts the time of t
   expect(receipt.ageMs).toBeGreaterThan(1900)
 })
 
+test('the leader of a shard reports how many transactions hold its keys', async () => {
+  const scene = await begin()
+  await abandonIntent(scene)
+  const drivers = scene.cluster.nodes.map((node) => scene.cluster.connect(operator(scene).computer, [node]))
+  const measures = await scene.settled(Promise.all(drivers.map(async (driver) => driver.measures?.({}))))
+  const holding = measures.flatMap((measured) => measured?.shards ?? []).filter(({ intents }) => intents !== 0)
+  expect(holding).toMatchObject([{ shard: 1, intents: 1 }])
+})
+
 test('a write that waits for a held key happens once, although all nodes restart meanwhile', async () => {
   const scene = await begin()
   const { driver } = operator(scene)

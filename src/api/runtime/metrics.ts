@@ -87,9 +87,10 @@ export class Metrics {
     if (measured === undefined) return
     const { leaderless, shards, groups } = measured
     yield sample('troupe_leaderless_shards', [], leaderless)
-    for (const { shard, commitIndex, logEntries } of shards) {
+    for (const { shard, commitIndex, logEntries, intents } of shards) {
       yield sample('troupe_shard_entries_total', [`${shard}`], commitIndex)
       yield sample('troupe_shard_log_entries', [`${shard}`], logEntries)
+      if (intents !== undefined) yield sample('troupe_shard_intents', [`${shard}`], intents)
     }
     yield* queueSamples(measured)
     for (const lag of groups) yield* this.#lagOf(lag)

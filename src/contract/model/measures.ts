@@ -38,6 +38,8 @@ export interface ShardMeasures {
   readonly commitIndex: number
   /** The entries of the log that no snapshot has replaced yet. */
   readonly logEntries: number
+  /** The transactions that hold keys of the shard, and the writes that wait for them. Older nodes do not report it. */
+  readonly intents?: number
 }
 
 export interface NodeMeasures {

@@ -150,6 +150,11 @@ export const METRICS = {
     help: 'Log entries that no snapshot has replaced yet.',
     labels: ['shard'],
   },
+  troupe_shard_intents: {
+    type: 'gauge',
+    help: 'Transactions over several shards that hold keys of this shard, and writes that wait for them.',
+    labels: ['shard'],
+  },
   troupe_shard_commit_duration_seconds: {
     type: 'histogram',
     unit: 'seconds',

@@ -82,11 +82,12 @@ export function sizesOf(groups: Iterable<Group>): readonly (readonly [group: num
     })
 }
 
-function shardMeasures({ core }: Group, shard: number): NodeMeasures['shards'][number] {
+function shardMeasures({ core, machine }: Group, shard: number): NodeMeasures['shards'][number] {
   return {
     shard: shard < 0 ? 'meta' : shard,
     commitIndex: core.commit,
     logEntries: core.last.index - core.first.index,
+    intents: machine.shards.get(shard)?.view.intents.size ?? 0,
   }
 }
 
