@@ -197,6 +197,8 @@ export type {
 } from './api/message/worker/handler.ts'
 export type { TroupeActors } from './api/runtime/actors.ts'
 export type { NamedMap, TroupeCluster } from './api/runtime/cluster.ts'
+export type { Converted, Convertible, ConvertOptions } from './api/runtime/conversion/convert.ts'
+export type { ConversionProgress } from './api/runtime/conversion/copy.ts'
 export type { DeprecatedCalls, DeprecatedList, DeprecatedNeeds } from './api/runtime/deprecated.ts'
 export type { Health, RetireOptions } from './api/runtime/health.ts'
 export type { ActivateOptions, Leadership, RemoveNodeOptions } from './api/runtime/members.ts'

@@ -170,6 +170,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
   },
   'docs/guide/data/expiry-and-counters.md': { end: CLOSE, prints: ['7 4711', 'true 4 0'] },
   'docs/guide/data/caching.md': { end: CLOSE, prints: ['90 cached', '<h1>/about</h1>'] },
+  'docs/guide/data/definitions.md': { end: CLOSE, prints: ['1 7'] },
   'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
   'docs/guide/data/network-partitions.md': {
     end: CLOSE,

@@ -20,6 +20,7 @@ import {
   type Tally,
   writeTaking,
 } from '../../../format/command/interval.ts'
+import { marksCommand } from '../../../format/command/mark.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
 import type { MapKey } from '../../machine/table/leader-view.ts'
@@ -222,7 +223,7 @@ export class Division {
       return
     }
     if (attempt.changed.size === 0) {
-      this.#sendSessions(this.#ports.machine.sessions())
+      this.#sendMarks(() => this.#sendSessions(this.#ports.machine.sessions()))
       return
     }
     attempt.fewKeys++
@@ -230,6 +231,16 @@ export class Division {
     const { records, count } = this.#ports.machine.view.intervals.readKeys(keys)
     for (const { map, key } of keys.slice(0, count)) attempt.changed.delete(`${map}\0${key}`)
     this.#load(INTERVAL_COMMAND.load, records, () => this.#catchUp())
+  }
+
+  /** A map that a conversion has barred stays barred in the target. */
+  #sendMarks(done: () => void): void {
+    const { all } = this.#ports.machine.view.marks
+    if (all.length === 0) done()
+    else
+      this.#send(marksCommand(all), (status) =>
+        status === STATUS.unsupported ? this.#later(() => this.#sendMarks(done)) : done(),
+      )
   }
 
   #sendSessions([part, ...rest]: readonly Uint8Array[]): void {
