@@ -107,6 +107,7 @@ test(
       for (const number of [3, 4])
         stage.measure(`${resource}InQuarter${number}`, quarter(number)[resource], 1.1 * level + NOISE_MB)
     }
+    expect(await storedKeys(troupe), 'the sessions that were written last').toBeGreaterThan(0)
     await untilRemoved(troupe)
   }),
 )

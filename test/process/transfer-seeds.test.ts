@@ -18,7 +18,7 @@ test('Porcupine rejects each planted history that is not strictly serializable, 
   for (const [name, history] of histories) writeFileSync(join(directory, name), toJsonLines(history))
   const { code, stdout, stderr } = await porcupine(histories.map(([name]) => join(directory, name)))
   const rejected = histories.map(([name]) => name).filter((name) => stdout.includes(`${name}: a is Illegal`))
-  expect(rejected, stderr).toEqual(Object.keys(NOT_SERIALIZABLE))
+  expect(rejected, `Porcupine: ${stderr}`).toEqual(Object.keys(NOT_SERIALIZABLE))
   expect(code).toBe(1)
 })
 
@@ -30,11 +30,11 @@ test('simulated transfers between shards keep their total under faults, and Porc
   const words = ['scripts/sim.mjs', ...seeds, '--history', join(folder, '{seed}')]
   const simulated = await new OsProcess(process.execPath, words).ended
   console.log(simulated.stdout.replace(/^.*<- never\n/gm, ''))
-  expect(simulated.code, simulated.stderr).toBe(0)
+  expect(simulated.code, `the simulation: ${simulated.stderr}`).toBe(0)
   const files = readdirSync(folder).map((name) => join(folder, name))
   expect(files).toHaveLength(SEEDS)
   const { code, stdout, stderr } = await porcupine(files)
-  expect(code, stdout + stderr).toBe(0)
+  expect(code, `${stdout}${stderr}`).toBe(0)
   const calls = [...stdout.matchAll(/: (\d+) calls/g)].reduce((sum, [, count]) => sum + Number(count), 0)
   console.log(`Porcupine accepts ${files.length} histories with ${calls} calls`)
   expect(calls).toBeGreaterThan(0)

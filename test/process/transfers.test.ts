@@ -46,8 +46,7 @@ class Tellers {
 
   async kill(): Promise<void> {
     const victim = pick(random, this.#running)
-    const { signal, stderr } = await victim.end('SIGKILL')
-    expect(signal, stderr).toBe('SIGKILL')
+    await kill(victim)
     await this.start(this.#running.indexOf(victim))
   }
 
@@ -57,10 +56,15 @@ class Tellers {
 
   async finish(): Promise<AccountEvent[]> {
     const ends = await Promise.all(this.#running.map((teller) => teller.end('SIGTERM')))
-    for (const { code, stderr } of ends) expect(code, stderr).toBe(0)
+    for (const { code, stderr } of ends) if (code !== 0) throw new Error(`a teller has failed:\n${stderr}`)
     const lines = this.#files.flatMap((file) => readFileSync(file, 'utf8').split('\n').slice(0, -1))
     return lines.map((line) => JSON.parse(line))
   }
+}
+
+async function kill(victim: OsProcess): Promise<void> {
+  const { signal, stderr } = await victim.end('SIGKILL')
+  if (signal !== 'SIGKILL') throw new Error(`a process has ended before it was killed:\n${stderr}`)
 }
 
 async function suspend(victim: OsProcess, forMs: number): Promise<void> {
@@ -73,8 +77,7 @@ function faultsOf(cluster: ProcessCluster): Record<string, () => Promise<void>> 
   return {
     async nodeKills() {
       const name = pick(random, cluster.names)
-      const { signal, stderr } = await cluster.process(name).end('SIGKILL')
-      expect(signal, stderr).toBe('SIGKILL')
+      await kill(cluster.process(name))
       await cluster.startNode(name)
     },
     nodeSuspensions: () => suspend(cluster.process(pick(random, cluster.names)), FAULT_MS),
@@ -143,7 +146,8 @@ test(
     for (const [name, count] of counts) stage.measure(name, count)
     expect([...broken, ...checkAccounts(events)]).toEqual([])
     const { code, stdout, stderr } = await porcupine([file])
-    expect(code, stdout + stderr).toBe(0)
-    for (const name of ['totals', 'messages', 'moves']) expect(counts.get(name), name).toBeGreaterThan(0)
+    expect(code, `${stdout}${stderr}`).toBe(0)
+    for (const name of ['totals', 'messages', 'moves'])
+      expect(counts.get(name), `the number of ${name}`).toBeGreaterThan(0)
   }),
 )
