@@ -2,6 +2,8 @@
 
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { defineMap, type MapDefinition } from '../../src/index.ts'
+import { placeOfLock } from '../../src/native/format/command/lease.ts'
+import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { Scene } from './scene.ts'
 
 const SHARDINGS = ['hash', 'hash-range', 'range', 'directory'] as const
@@ -110,6 +112,42 @@ describe('a map with range sharding', { tags: 'long' }, () => {
       await scene.settled(troupe.close())
     }
     expect(outcomes).toEqual(new Set(['FENCED', 'written', 'answered']))
+  })
+
+  test('a transaction with a hint does not overwrite the next holder, wherever it is suspended', async () => {
+    scene.close()
+    scene = await Scene.begin({ shards: 2, delayMs: 5 })
+    const [sharding, { map, key }] = [new HashSharding(2), placeOfLock('billing')]
+    const hint = [...'abcdefgh'].find((one) => sharding.shardOf('shop', one) !== sharding.shardOf(map, key)) ?? ''
+    const next = scene.application().troupe
+    await scene.settled(next.map(ranged).set('k', 0))
+    let isAnswered = false
+    for (let steps = 0; !isAnswered; steps += 10) {
+      const { troupe, computer } = scene.application()
+      const fence = await scene.settled(troupe.lock('billing', { ttl: 1000 }))
+      // A transaction that meets a held key begins again, and then asks its shards one after the other.
+      const rival = next.transaction('shop', hint, (t) => {
+        t.set(defineMap<number>('hashed'), 'k', -2)
+        t.set(ranged, 'k', -2)
+      })
+      await scene.pass(10)
+      const written = troupe.transaction('shop', hint, (t) => t.set(ranged, 'k', -1), { fence, ...LONG })
+      let hasEnded = false
+      const outcome = written
+        .catch(() => {})
+        .then(() => {
+          hasEnded = true
+        })
+      await scene.until(scene.now + steps, () => hasEnded)
+      isAnswered = hasEnded
+      computer.pause()
+      await scene.settled(rival)
+      await scene.settled(next.withLock('billing', (lock) => next.map(ranged).set('k', steps, { fence: lock })))
+      computer.resume()
+      await scene.settled(outcome)
+      expect((await scene.settled(next.map(ranged).get('k')))?.value).toBe(steps)
+      await scene.settled(troupe.close())
+    }
   })
 
   test('the keys of a lease that expires are deleted, also after a move and a restart of all nodes', async () => {

@@ -4,12 +4,12 @@ import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { CallOptions, Fence, Place } from '../../../contract/contract.ts'
 import { decidePart } from '../../format/command/intent.ts'
-import { placeOfLock } from '../../format/command/lease.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { RangedMaps } from '../map/ranged.ts'
 import { fenceOf } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { Deadline, inAttempts } from './attempt.ts'
+import { guardOf } from './guarded.ts'
 import { type KeyEffect, keyPart, partsByShard } from './keys.ts'
 
 export interface Commit {
@@ -46,7 +46,7 @@ export class Commits {
   /** Prepares the other shards, and lets `decide` commit in the home. It may call `decide` again after a refusal. */
   async commit<Result>(commit: Commit, options: CallOptions, decide: Decide<Result>): Promise<Result> {
     const router = this.#router
-    const { home, own, foreign, settles = false } = commit
+    const { home, own, foreign, fence, settles = false } = commit
     const deadline = new Deadline(router, options)
     await this.whenReady(foreign, options)
     return inAttempts(router, { home, settles, deadline, waits: false }, async (attempt) => {
@@ -54,19 +54,24 @@ export class Commits {
       const parts = partsByShard(router, attempt.waits ? [...own, ...foreign] : foreign, keyPart)
       this.#addFences(parts, commit)
       const tickets = (await attempt.prepare(parts)).filter(({ shard }) => shard !== home)
+      if (fence !== undefined) await this.#checkLock(fence, commit, deadline)
       if (router.identity !== identity) throw replaced()
       return decide(decidePart(attempt.id, tickets), { ...options, timeout: deadline.left })
     })
   }
 
-  /** Lets each hash shard check the fence. Range shards know no tokens, so the shard of the lock checks it for them. */
-  #addFences(parts: Map<number, Part[]>, { home, foreign, fence }: Commit): void {
+  /** Range shards know no tokens, so the shard of the lock is asked once their keys are held. A home checks by itself. */
+  async #checkLock(fence: Fence, { home, foreign }: Commit, deadline: Deadline): Promise<void> {
+    if (!foreign.some(({ map }) => isRanged(map))) return
+    const guard = guardOf(this.#router, fence)
+    if (guard.home() !== home) await guard.check(deadline.options())
+  }
+
+  /** Lets each hash shard check the fence. */
+  #addFences(parts: Map<number, Part[]>, { home, fence }: Commit): void {
     if (fence === undefined) return
     const router = this.#router
-    const { map, key } = placeOfLock(fence.name)
-    const shards = new Set(parts.keys())
-    if (foreign.some((effect) => isRanged(effect.map))) shards.add(router.shardOf(map, key))
-    for (const shard of shards) {
+    for (const shard of parts.keys()) {
       if (shard !== home && shard < router.shards.length)
         parts.set(shard, [fenceOf(router, fence, shard), ...(parts.get(shard) ?? [])])
     }

@@ -68,22 +68,21 @@ export class GuardedWrites implements FencedWrites {
   }
 
   fenced<Answer>(place: Place, fence: Fence, options: CallOptions, send: GuardedWrite<Answer>): Promise<Answer> {
-    return this.write(place, this.#guardOf(fence), options, send)
+    return this.write(place, guardOf(this.#router, fence), options, send)
   }
+}
 
-  /** Makes the guard that asks the shard of a lock whether a token still holds it. */
-  #guardOf({ name, token }: Fence): Guard {
-    const router = this.#router
-    const { map, key } = placeOfLock(name)
-    return {
-      home: () => router.shardOf(map, key),
-      async check(options) {
-        const value = router.bodies.write((writer) => encodeVerify(writer, name, tokenNumber(token)))
-        const answer = await router.submit(new Operation(ASK, { map, key, value }), options)
-        const { status, revision } = decodeCommandReply(answer)
-        if (status !== 'ok') throw refusal(status, revision)
-      },
-    }
+/** Makes the guard that asks the shard of a lock whether a token still holds it. */
+export function guardOf(router: Router, { name, token }: Fence): Guard {
+  const { map, key } = placeOfLock(name)
+  return {
+    home: () => router.shardOf(map, key),
+    async check(options) {
+      const value = router.bodies.write((writer) => encodeVerify(writer, name, tokenNumber(token)))
+      const answer = await router.submit(new Operation(ASK, { map, key, value }), options)
+      const { status, revision } = decodeCommandReply(answer)
+      if (status !== 'ok') throw refusal(status, revision)
+    },
   }
 }
 
