@@ -234,6 +234,20 @@ test('a key that the new definition cannot have, or that has a lease, leaves bot
   expect(await problems()).toEqual([])
 })
 
+test('a range map is converted only after the lease of its key has ended', { tags: 'long' }, async () => {
+  await fill(ranged)
+  const lease = await scene.settled(troupe.lease())
+  await scene.settled(lease.set(ranged, 'leased', 1))
+  await scene.pass(500)
+  await expect(scene.settled(troupe.cluster.convert(ranged, plain))).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    message: expect.stringContaining('end the lease'),
+  })
+  await scene.settled(lease.end())
+  await scene.pass(500)
+  expect(await scene.settled(troupe.cluster.convert(ranged, plain))).toEqual({ keys: KEYS.length })
+})
+
 test.each(['eventual', 'paxos'])(
   'a map becomes a %s map and a strong one again, once its programs are stopped',
   async (kind) => {

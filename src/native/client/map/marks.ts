@@ -85,11 +85,13 @@ export async function markMap(
   }
   if (!isRanged(map)) return markIn(await router.whenReady(options))
   await ranged.whenReady(options)
-  return despiteMoves(router, options, async () => {
+  await despiteMoves(router, options, async () => {
     const parts = partsOf(router.routes.ranges, { map, from: '', until: '' })
     await markIn(parts.map(({ shard }) => shard))
     await Promise.all(parts.map((part) => checkOwner(router, part, options)))
   })
+  // Only the hash shards know the leases of the keys, once the range shards have done their errands.
+  if (mark.state === 'frozen') await markIn(router.shards)
 }
 
 /** Rejects with `Moved` unless the shard owns the interval. */

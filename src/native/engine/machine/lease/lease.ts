@@ -85,6 +85,7 @@ export class LeaseTable implements Table, LeaseView {
 
   /** Whether a key of this map ends with a lease. */
   hasKeysOf(map: string): boolean {
+    if ([...this.errands.values()].some((errand) => errand.map === map)) return true
     const prefix = attachedName(map, '')
     return [...this.#attached.keys()].some((name) => name.startsWith(prefix))
   }
