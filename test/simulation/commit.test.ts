@@ -165,6 +165,27 @@ test('a local read of a held key does not wait, and its age counts the time of t
   expect(receipt.ageMs).toBeGreaterThan(1900)
 })
 
+test.each(['get', 'scan'])('no %s misses an expired key before a transaction that has found it ends', async (call) => {
+  const scene = await begin()
+  const [{ driver, computer }, other] = [operator(scene), operator(scene).driver]
+  const { revision: ifRevision } = await scene.settled(other.maps.set(B.map, B.key, encode(1), { ttl: 500 }))
+  const committing = driver.transactions.commit(A, [{ type: 'expect', ...B, ifRevision }, setting(A, 2)], PATIENT)
+  await scene.until(scene.now + 400, () => heldKeys(scene, 1) > 0)
+  computer.pause()
+  expect(await scene.settled(get(other, B))).toBe(1)
+  await scene.pass(600)
+  const scan = async (): Promise<number | undefined> => {
+    const range = { from: B.key, until: `${B.key}!` }
+    for await (const entry of other.maps.scan('m', range, { reverse: false, limit: 10 })) return decode(entry)
+    return undefined
+  }
+  const seen = (call === 'get' ? get(other, B) : scan()).then(async (expired) => [expired, await get(other, A)])
+  await scene.pass(500)
+  computer.resume()
+  await scene.settled(committing)
+  expect(await scene.settled(seen)).toEqual([undefined, 2])
+})
+
 test('the leader of a shard reports how many transactions hold its keys', async () => {
   const scene = await begin()
   await abandonIntent(scene)

@@ -250,6 +250,7 @@ export class ShardReplica {
       this.#invalidations.answer(source, id, bytes)
       return
     }
+    if (machine.view.intents.size > 0 && this.#awaitsExpiry(read)) return
     this.traffic?.query(bytes)
     const answer = machine.query(bytes, source.scratch, this.#now)
     if (machine.isAheadOfLog) {
@@ -262,12 +263,18 @@ export class ShardReplica {
   }
 
   /** Answers a read at the time of the next entry, so that no later leader shows a key that this read has hidden. */
-  #answerAfterTick({ source, id, bytes }: Read): void {
+  #answerAfterTick(read: Read): void {
+    const { source, id, bytes } = read
     const reply = (_id: number, status: number): void => {
-      if (status === REPLY.answered) source.reply(id, status, this.machine.query(bytes))
-      else source.reply(id, REPLY.notLeader, leaderHint(undefined))
+      if (status !== REPLY.answered) source.reply(id, REPLY.notLeader, leaderHint(undefined))
+      else if (!this.#awaitsExpiry(read)) source.reply(id, status, this.machine.query(bytes))
     }
     this.add({ reply }, id, TICK)
+  }
+
+  #awaitsExpiry(read: Read): boolean {
+    const { source: target, id, bytes } = read
+    return this.tasks.intents.delaysExpiry({ target, id }, bytes, () => this.#answerNow(read))
   }
 
   /** Measures the write that this connection has just sent, for a trace. */

@@ -69,8 +69,20 @@ export class IntentKeeper {
    * Lets a linearizable read wait for the intents that will write its keys, because their homes may have committed them.
    * Later intents are decided after the read has begun, so it may ignore them. Returns false if the read need not wait.
    */
-  delays({ target, id }: Caller, query: Uint8Array, answer: () => void): boolean {
-    const tickets = this.#ports.machine.view.intents.awaitedBy(query)
+  delays(caller: Caller, query: Uint8Array, answer: () => void): boolean {
+    return this.#await(caller, this.#ports.machine.view.intents.awaitedBy(query), answer)
+  }
+
+  /**
+   * Lets a linearizable read wait for the intents that have found one of its keys, if that has expired since. Their
+   * transactions come before the expiry, so nobody may see it without them. Returns false if the read need not wait.
+   */
+  delaysExpiry(caller: Caller, query: Uint8Array, again: () => void): boolean {
+    const { view, time } = this.#ports.machine
+    return this.#await(caller, view.intents.outlivedIn(query, time), again)
+  }
+
+  #await({ target, id }: Caller, tickets: readonly number[], answer: () => void): boolean {
     if (tickets.length === 0) return false
     if (!this.#ports.isActive()) target.reply(id, REPLY.notLeader, leaderHint(undefined))
     else if (this.#readCount >= MOST_READS) target.reply(id, REPLY.refused, TOO_MANY_READS)

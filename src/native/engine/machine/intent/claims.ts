@@ -70,6 +70,11 @@ export class Claims {
     return this.#lines.get(lock)?.holder
   }
 
+  /** Whether any claim has this lock, or waits for it. */
+  isLocked(lock: string): boolean {
+    return this.#lines.has(lock)
+  }
+
   /** Whether a new claim with these locks would have to wait. */
   blocks(locks: Locks): boolean {
     for (const [lock, isExclusive] of locks) {

@@ -36,7 +36,7 @@ import type { IntentView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { Claim, type Claims } from './claims.ts'
-import { type Locks, lockOf, locksOf, writesIn } from './locks.ts'
+import { demandedIn, type Locks, lockOf, locksOf, writesIn } from './locks.ts'
 import { IntentState } from './snapshot.ts'
 
 const INTENT_MICROS: LeaderMicros = INTENT_MS * 1000
@@ -93,9 +93,33 @@ export class IntentTable implements Table, IntentView {
     try {
       return this.#awaitedBy(new ByteReader(query))
     } catch (error) {
-      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-      return []
+      return noTickets(error)
     }
+  }
+
+  outlivedIn(query: Uint8Array, time: LeaderMicros): readonly number[] {
+    try {
+      const selection = this.#mayHaveExpired(new ByteReader(query), time)
+      if (selection === undefined) return []
+      // Nothing else can remove a held key.
+      const hasExpired = (key: string): boolean => this.#ports.keyValue.peek(selection.map, key, time).revision === 0
+      return [...this.#claims.all.values()]
+        .filter(({ state, locks }) => state === 'holding' && locks.has(selection.map))
+        .filter(({ body }) => demandedIn(body, selection).some(hasExpired))
+        .map(({ ticket }) => ticket)
+    } catch (error) {
+      return noTickets(error)
+    }
+  }
+
+  /** Returns the keys of a `get` or `scan`, unless it is certain that none of them is both held and absent. */
+  #mayHaveExpired(query: ByteReader, time: LeaderMicros): Selection | undefined {
+    const kind = query.u8()
+    if (kind !== QUERY.get) return kind === QUERY.scan ? selectionOf(kind, query) : undefined
+    const [map, key] = [query.text(), query.text()]
+    const isInDoubt =
+      this.#claims.isLocked(lockOf(map, key)) && this.#ports.keyValue.peek(map, key, time).revision === 0
+    return isInDoubt ? { map, from: key, until: `${key}\0` } : undefined
   }
 
   #awaitedBy(query: ByteReader): readonly number[] {
@@ -349,6 +373,12 @@ export class IntentTable implements Table, IntentView {
 function selectionOf(kind: number, query: ByteReader): Selection | undefined {
   if (kind === CHANGED_KEYS_QUERY) return { map: query.text(), from: '', until: '' }
   return kind === QUERY.scan ? { map: query.text(), from: query.text(), until: query.text() } : undefined
+}
+
+/** A malformed query waits for nothing, because the shard refuses it. */
+function noTickets(error: unknown): readonly number[] {
+  if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+  return []
 }
 
 function answer(outcome: Outcome, status: number, revision = 0): true {

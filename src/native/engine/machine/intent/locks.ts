@@ -1,11 +1,11 @@
 /** Finds the keys that a command needs for itself, and those that it only reads. */
 
-import type { ByteReader } from '../../../../base/binary/bytes.ts'
+import { ByteReader } from '../../../../base/binary/bytes.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { Selection } from '../../../format/command/change.ts'
 import { COMMAND, readCondition } from '../../../format/command/command.ts'
-import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
+import { INTENT_COMMAND, PREPARATION_BYTES, readPreparation } from '../../../format/command/intent.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 
@@ -54,6 +54,18 @@ export function writesIn(locks: Locks, selection: Selection | undefined): boolea
     if (isExclusive && (selection === undefined || isSelected(lock, selection))) return true
   }
   return false
+}
+
+/** Returns the selected keys that the conditions in the body of a `prepare` demand to be present. */
+export function demandedIn(body: Uint8Array, selection: Selection): readonly string[] {
+  const reader = new ByteReader(body, PREPARATION_BYTES)
+  const keys: string[] = []
+  forEachPart(reader, body.length, (part) => {
+    if (!isKeyed(part) || readCondition(reader) <= 0) return
+    const [map, key] = [reader.text(), reader.text()]
+    if (isSelected(lockOf(map, key), selection)) keys.push(key)
+  })
+  return keys
 }
 
 function isSelected(lock: string, { map, from, until }: Selection): boolean {

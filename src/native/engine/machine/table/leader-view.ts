@@ -199,6 +199,8 @@ export interface IntentView {
   overdue(now: LeaderMicros): ReadonlyMap<number, number>
   /** Returns the tickets of the intents that will change the answer to a query, the oldest first. */
   awaitedBy(query: Uint8Array): readonly number[]
+  /** Returns the tickets of the intents that have found a key of a `get` or `scan`, which has expired by this time. */
+  outlivedIn(query: Uint8Array, time: LeaderMicros): readonly number[]
 }
 
 export interface LeaderView {
