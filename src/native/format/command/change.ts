@@ -66,6 +66,11 @@ export function decodeChanges(changes: Uint8Array): readonly MapChange[] {
   return decoded
 }
 
+/** Whether an encoded change begins with the mark of an expired key, which leaves no place for a trace. */
+export function isMarked(change: Uint8Array): boolean {
+  return change[0] === TRACE
+}
+
 /** Removes the marks of expired keys from encoded changes, for a client of version 0.1.0. */
 export function withoutMarks(changes: Uint8Array): Uint8Array {
   const reader = new ByteReader(changes)

@@ -3,7 +3,7 @@
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { intervalOf } from '../../../../base/key/key-interval.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { encodeChangeTrace, type Selection, withoutMarks } from '../../../format/command/change.ts'
+import { encodeChangeTrace, isMarked, type Selection, withoutMarks } from '../../../format/command/change.ts'
 import { REPLY, type WatchEvent, type WatchRequest, writeWatchEvent } from '../../../format/wire/request.ts'
 import type { TracedKey } from '../../../format/wire/trace.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
@@ -179,7 +179,7 @@ export class Watches {
       return
     }
     const traced = watch.readsTraces ? this.#traces.get(revision) : undefined
-    if (traced?.key === key) append(watch, encodeChangeTrace(traced.headers))
+    if (traced?.key === key && !isMarked(encoded)) append(watch, encodeChangeTrace(traced.headers))
     append(watch, encoded)
     watch.through = revision
     if (watch.pendingBytes >= EVENT_BYTES) this.#send(watch, 'changes')
@@ -264,6 +264,8 @@ export class Watches {
     if (!watch.isBehind && pending.length === 0) watch.through = Math.max(watch.through, this.#through)
     const marked = pending.length > 1 ? joined(pending) : (pending[0] ?? NO_BYTES)
     const changes = watch.readsTraces ? marked : withoutMarks(marked)
+    // The client gives credit back only for the bytes that it gets.
+    watch.creditBytes += marked.length - changes.length
     const event = eventOf({ type, through: watch.through, changes })
     watch.pending.length = 0
     watch.pendingBytes = 0
