@@ -7,14 +7,19 @@ import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import type { Program } from '../actor/process/program.ts'
 import { stopActors } from '../actor/process/stop.ts'
 import type { ActorPeers } from '../actor/remote/peers.ts'
+import type { Trimmer } from '../data/map/trimmer.ts'
 import { waitAtMost } from '../data/waiting.ts'
 import type { Working } from '../message/parts.ts'
+
+/** How long a program that closes may take to enforce the limits of the maps that it has just written. */
+const TRIM_MS: Millis = 1000
 
 /** The parts of a Troupe that must end with it. */
 interface Running {
   readonly driver: Pick<CompleteDriver, 'settled' | 'close'>
   readonly actors: Program
   readonly programs: Pick<ActorPeers, 'leave'>
+  readonly trimmer: Pick<Trimmer, 'ended'>
 }
 
 export interface EndingPorts extends TimePorts {
@@ -98,8 +103,11 @@ export class Ending {
 
   async #closeParts(): Promise<void> {
     this.#ports.closing()
+    const { driver, trimmer } = this.#running()
     try {
-      await this.#running().driver.close()
+      const { ended } = trimmer
+      if (ended !== undefined) await waitAtMost(this.#ports, TRIM_MS, ended)
+      await driver.close()
     } finally {
       // Closing the driver has ended the calls that were under way, and their spans.
       this.#ports.closing()

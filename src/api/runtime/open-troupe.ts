@@ -119,6 +119,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       driver: untraced,
       actors: this.#actors,
       programs: this.#programs,
+      trimmer: this.#parts.trimmer,
     }))
     const { clock, scheduler, random } = parts
     const basics = { clock, scheduler, random, codec: new ValueCodec(), closed: this.#ending.closed }

@@ -385,7 +385,8 @@ export interface Troupe extends DeprecatedCalls {
   /**
    * Closes the Troupe at once. Calls under way reject with `CLOSED`, or with `OUTCOME_UNKNOWN` if a write may have
    * happened. Locks, offices, leases and memberships of groups are given back, which takes at most a second, so that
-   * other processes need not wait until they expire.
+   * other processes need not wait until they expire. A program that has just written a map with a `limit` first enforces
+   * that limit, for at most another second.
    */
   close(): Promise<void>
 

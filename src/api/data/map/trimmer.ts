@@ -21,6 +21,7 @@ export class Trimmer {
   readonly #ports: TrimmerPorts
   /** The maps whose rounds run, each with its limit if it was written since its last round began. */
   readonly #busy = new Map<string, MapLimit | undefined>()
+  readonly #running = new Set<Promise<void>>()
 
   constructor(ports: TrimmerPorts) {
     this.#ports = ports
@@ -31,15 +32,23 @@ export class Trimmer {
     if (limit === undefined) return
     const isBusy = this.#busy.has(name)
     this.#busy.set(name, limit)
-    if (!isBusy) void this.#keepTrimming(name)
+    if (isBusy) return
+    const rounds: Promise<void> = this.#keepTrimming(name).finally(() => this.#running.delete(rounds))
+    this.#running.add(rounds)
   }
 
+  /** Resolves when the rounds have ended that run now. Undefined if none runs. */
+  get ended(): Promise<unknown> | undefined {
+    return this.#running.size === 0 ? undefined : Promise.all(this.#running)
+  }
+
+  /** When the program closes, its last writes get their round without a pause. */
   async #keepTrimming(map: string): Promise<void> {
     const { closed } = this.#ports
-    for (let limit = this.#busy.get(map); limit !== undefined && !closed.aborted; limit = this.#busy.get(map)) {
+    for (let limit = this.#busy.get(map); limit !== undefined; limit = this.#busy.get(map)) {
       this.#busy.set(map, undefined)
       const isDone = await this.#trim(map, limit)
-      if (!isDone) this.#busy.set(map, limit)
+      if (!isDone && !closed.aborted) this.#busy.set(map, limit)
       await pauseUnlessAborted(this.#ports, isDone ? PAUSE_MS : AGAIN_MS, closed)
     }
     this.#busy.delete(map)
