@@ -7,7 +7,9 @@ import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts'
 import { decodeCommandReply, STATUS } from '../../../format/command/command.ts'
+import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import type { Level } from '../../../format/command/level.ts'
+import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import { type TracedKey, writeStageTimes } from '../../../format/wire/trace.ts'
 import type { ReplySink } from '../../machine/machine.ts'
@@ -43,6 +45,8 @@ export class Proposals {
   #ids: number[] = []
   readonly #submitted = new Map<number, Waiters>()
   readonly #placed = new Map<LogIndex, Placed>()
+  /** The `ids` of the entries that have a `mark` or a `prepare`, until they are applied. */
+  readonly #barring = new Set<readonly number[]>()
   /** The stages of the next log entry, if one of its commands is traced. */
   #stages: Stages | undefined
   /** Whether an entry with a traced command waits for the disk. */
@@ -57,6 +61,12 @@ export class Proposals {
     this.#writer.add(command)
     this.#sources.push(source)
     this.#ids.push(id)
+    if (command[0] === MARK_COMMAND.mark || command[0] === INTENT_COMMAND.prepare) this.#barring.add(this.#ids)
+  }
+
+  /** Whether a command that the state machine has not seen yet may bar later ones, or hold them until they are barred. */
+  get mayBar(): boolean {
+    return this.#barring.size > 0
   }
 
   get isEmpty(): boolean {
@@ -110,6 +120,7 @@ export class Proposals {
     const waiters = this.#submitted.get(id)
     this.#submitted.delete(id)
     if (waiters === undefined) return
+    this.#barring.delete(waiters.ids)
     if (reason === 'overloaded') replyToAll(waiters, REPLY.refused, OVERLOADED)
     else replyToAll(waiters, REPLY.notLeader, leaderHint(leader))
   }
@@ -119,6 +130,7 @@ export class Proposals {
     const waiters = this.#placed.get(position.index)
     if (waiters === undefined) return undefined
     this.#placed.delete(position.index)
+    if (this.mayBar) this.#barring.delete(waiters.ids)
     return waiters.term === position.term ? waiters : undefined
   }
 
@@ -127,7 +139,10 @@ export class Proposals {
    * entries that are in the log.
    */
   abandon(): void {
-    for (const waiters of this.#placed.values()) replyToAll(waiters, REPLY.leaderLost, NO_BYTES)
+    for (const waiters of this.#placed.values()) {
+      this.#barring.delete(waiters.ids)
+      replyToAll(waiters, REPLY.leaderLost, NO_BYTES)
+    }
     this.#placed.clear()
   }
 }
