@@ -44,8 +44,12 @@ export const MAP_ROUTES: Routes = {
     summary: 'Tells which map a name means, and how programs define it.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND },
-    answer: async ({ troupe }, call) => {
-      const { name, ...facts } = await withLifetime(troupe, await meantMap(troupe, call, 'read'), call.options)
+    answer: async (services, call) => {
+      const { name, ...facts } = await withLifetime(
+        services.troupe,
+        await meantMap(services, call, 'read'),
+        call.options,
+      )
       return { map: name, ...facts }
     },
   }),
@@ -53,9 +57,9 @@ export const MAP_ROUTES: Routes = {
     summary: 'Lists the entries of a map in the order of their keys.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, ...KEYS, payloads: PAYLOADS },
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { query, options } = call
-      const map = mapOfKind(troupe, await meantMap(troupe, call, 'read'))
+      const map = mapOfKind(services.troupe, await meantMap(services, call, 'read'))
       return keysOf(
         query,
         (range) => map.scan({ ...options, ...range }),
@@ -96,9 +100,9 @@ export const MAP_ROUTES: Routes = {
     summary: 'Reads a key.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, key: KEY },
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { key } = call.query
-      const found = await readKey(troupe, call, key)
+      const found = await readKey(services, call, key)
       if (found !== undefined) return entryItem({ key, ...found }, true)
       throw notFound('the map has no such key')
     },
@@ -109,9 +113,9 @@ export const MAP_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT, ...EXPIRY },
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { query, body } = call
-      const { revision } = await mapOfKind(troupe, await meantMap(troupe, call, 'write')).set(
+      const { revision } = await mapOfKind(services.troupe, await meantMap(services, call, 'write')).set(
         query.key,
         body,
         writeOptions(call),
@@ -124,9 +128,9 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'write', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, context: CONTEXT },
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { query } = call
-      const { existed } = await mapOfKind(troupe, await meantMap(troupe, call, 'write')).delete(
+      const { existed } = await mapOfKind(services.troupe, await meantMap(services, call, 'write')).delete(
         query.key,
         writeOptions(call),
       )
@@ -138,17 +142,17 @@ export const MAP_ROUTES: Routes = {
     access: { right: 'admin', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND },
     isAction: true,
-    answer: async ({ troupe }, call) => ({
-      changed: await (await requestedMap(troupe, call, 'admin')).clear(call.options),
+    answer: async (services, call) => ({
+      changed: await (await requestedMap(services, call, 'admin')).clear(call.options),
     }),
   }),
   'GET /api/watch': route({
     summary: 'Streams the changes of a map from now on.',
     access: { right: 'read', kind: 'map', name: 'map' },
     query: { map: MAP, kind: KIND, prefix: PREFIX, payloads: PAYLOADS },
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { prefix, payloads } = call.query
-      const map = await requestedMap(troupe, call, 'read')
+      const map = await requestedMap(services, call, 'read')
       return changes(map.watch({ prefix, signal: call.lasting }), payloads)
     },
   }),

@@ -14,11 +14,11 @@ export const TRANSACTION_ROUTES: Routes = {
     body: readPlan,
     needs: needsOf,
     isAction: true,
-    answer: ({ troupe }, { body, header, options, may }) => {
+    answer: (services, { body, header, options, may }) => {
       const send = body.send.map((item) => ({ ...item, ...tracedHeaders(item, header) }))
       const publish = body.publish.map((item) => ({ ...item, ...tracedHeaders(item, header) }))
-      const findMap: MapFinder = (map, rights) => meantMap(troupe, { query: { map }, options, may }, ...rights)
-      return runPlan(troupe, { ...body, send, publish }, findMap, options)
+      const findMap: MapFinder = (map, rights) => meantMap(services, { query: { map }, options, may }, ...rights)
+      return runPlan(services.troupe, { ...body, send, publish }, findMap, options)
     },
   }),
 }

@@ -30,9 +30,9 @@ export const VALUE_ROUTES: Routes = {
       ifRevision: IF_REVISION,
     },
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { key, ttl, ifRevision } = call.query
-      const map = await requestedMap(troupe, call, 'write')
+      const map = await requestedMap(services, call, 'write')
       const { existed, revision } = await map.touch(key, ttl, { ...call.options, ...defined({ ifRevision }) })
       return existed ? { changed: 1, revision: `${revision ?? 0}` } : { changed: 0, revision: '0' }
     },
@@ -50,9 +50,9 @@ export const VALUE_ROUTES: Routes = {
       ttl: ttlField('The time to live of a key that the request creates. A present key keeps its own.'),
     },
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { key, by, min, max, ttl } = call.query
-      const map = await requestedMap(troupe, call, 'write', 'read')
+      const map = await requestedMap(services, call, 'write', 'read')
       return foundItem(key, await map.increment(key, by, { ...call.options, ...defined({ min, max, ttl }) }))
     },
   }),
@@ -62,12 +62,12 @@ export const VALUE_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION, ...EXPIRY },
     body: (json) => fromJson(json as JsonValue),
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { key, ifRevision, ttl, keepTtl } = call.query
       const options = { ...call.options, ...defined({ ifRevision, ttl, keepTtl }) }
       return foundItem(
         key,
-        await (await requestedMap(troupe, call, 'write', 'read')).getAndSet(key, call.body, options),
+        await (await requestedMap(services, call, 'write', 'read')).getAndSet(key, call.body, options),
       )
     },
   }),
@@ -76,10 +76,10 @@ export const VALUE_ROUTES: Routes = {
     access: READ_AND_WRITE,
     query: { map: MAP, kind: KIND, key: KEY, ifRevision: IF_REVISION },
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { key, ifRevision } = call.query
       const options = { ...call.options, ...defined({ ifRevision }) }
-      return foundItem(key, await (await requestedMap(troupe, call, 'write', 'read')).getAndDelete(key, options))
+      return foundItem(key, await (await requestedMap(services, call, 'write', 'read')).getAndDelete(key, options))
     },
   }),
   'POST /api/values/get': route({
@@ -87,8 +87,8 @@ export const VALUE_ROUTES: Routes = {
     access: { ...WRITE, right: 'read' },
     query: { map: MAP, kind: KIND },
     body: (json) => listOf('keys', members<'POST /api/values/get'>('keys')(json).keys),
-    answer: async ({ troupe }, call) => {
-      const map = await requestedMap(troupe, call, 'read')
+    answer: async (services, call) => {
+      const map = await requestedMap(services, call, 'read')
       const items = await readItems(call.body, async (keys) => {
         const found = await map.getMany(keys, call.options)
         return keys.map((key, at) => foundItem(key, found[at]))
@@ -102,13 +102,13 @@ export const VALUE_ROUTES: Routes = {
     query: { map: MAP, kind: KIND, ...EXPIRY },
     body: (json) => listOf('entries', members<'POST /api/values/set'>('entries')(json).entries),
     isAction: true,
-    answer: async ({ troupe }, call) => {
+    answer: async (services, call) => {
       const { ttl, keepTtl } = call.query
       const entries = call.body.map((entry) => {
         refuseUnknownOptions('each of the `entries`', entry, ENTRY_MEMBERS)
         return [entry.key, sentValue(entry, 'each of the `entries`')] as const
       })
-      await (await requestedMap(troupe, call, 'write')).setMany(entries, {
+      await (await requestedMap(services, call, 'write')).setMany(entries, {
         ...call.options,
         ...defined({ ttl, keepTtl }),
       })
@@ -121,8 +121,8 @@ export const VALUE_ROUTES: Routes = {
     query: { map: MAP, kind: KIND },
     body: (json) => listOf('keys', members<'POST /api/values/delete'>('keys')(json).keys),
     isAction: true,
-    answer: async ({ troupe }, call) => ({
-      changed: await (await requestedMap(troupe, call, 'write')).deleteMany(call.body, call.options),
+    answer: async (services, call) => ({
+      changed: await (await requestedMap(services, call, 'write')).deleteMany(call.body, call.options),
     }),
   }),
 }

@@ -4,11 +4,13 @@ import type { KnownMap, MapIdentity, MapKind } from '../../../api/data/map/catal
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
 import type { TroupeMap } from '../../../api/data/map/map.ts'
 import { handleOf, type KindMap, mapOfKind } from '../../../api/data/map/map-kind.ts'
-import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { Right } from '../access/grant.ts'
+import type { Services } from './services.ts'
+
+type MapServices = Pick<Services, 'troupe' | 'recentMaps'>
 
 interface MapCall {
   readonly query: { readonly map: string; readonly kind?: MapKind | undefined }
@@ -22,14 +24,14 @@ interface MapCall {
  * @param rights the rights that the request needs. The server has checked them only for the name as it was given.
  */
 export async function meantMap(
-  troupe: Troupe,
+  { troupe, recentMaps }: MapServices,
   { query, options, may }: MapCall,
   ...rights: readonly Right[]
 ): Promise<KnownMap> {
   const { map: name, kind } = query
   const isOpen = (map: MapIdentity, needed: Right): boolean => name.startsWith(map.name) || may(needed, 'map', map.name)
   // A token learns nothing about the maps on which it has no right.
-  const known = (await mapsMeant(troupe, { name, kind }, options)).filter(
+  const known = (await mapsMeant(recentMaps.listerOf(name), { name, kind }, options)).filter(
     (one) => isOpen(one, 'read') || rights.some((right) => isOpen(one, right)),
   )
   const [map = { name, kind: kind ?? 'strong' }, another] = known
@@ -49,20 +51,20 @@ export async function meantMap(
 
 /** Returns the library's handle of the map that a request means; see `handleOf`. */
 export async function requestedMap(
-  troupe: Troupe,
+  services: MapServices,
   call: MapCall,
   ...rights: readonly Right[]
 ): Promise<TroupeMap<unknown>> {
-  return handleOf(troupe, await meantMap(troupe, call, ...rights))
+  return handleOf(services.troupe, await meantMap(services, call, ...rights))
 }
 
 /** Reads a key. Tries the plain map first: if that has the key, the name means it, and no other shard is asked. */
-export async function readKey(troupe: Troupe, call: MapCall, key: string): ReturnType<KindMap['get']> {
+export async function readKey(services: MapServices, call: MapCall, key: string): ReturnType<KindMap['get']> {
   const { map: name, kind = 'strong' } = call.query
   const isPlain = kind === 'strong' && !name.includes('@')
-  const read = (map: MapIdentity): ReturnType<KindMap['get']> => mapOfKind(troupe, map).get(key, call.options)
+  const read = (map: MapIdentity): ReturnType<KindMap['get']> => mapOfKind(services.troupe, map).get(key, call.options)
   const found = isPlain ? await read({ name, kind }).catch(ignoreConverted) : undefined
-  return found ?? read(await meantMap(troupe, call, 'read'))
+  return found ?? read(await meantMap(services, call, 'read'))
 }
 
 function ignoreConverted(error: unknown): undefined {

@@ -12,6 +12,7 @@ import { Holdings } from './holdings.ts'
 import { Overview } from './overview.ts'
 import { PeerServers, type SeriesQuery } from './peer-servers.ts'
 import { RecordPublisher } from './publisher.ts'
+import { RecentMaps } from './recent-maps.ts'
 import { traceAnswers } from './trace-pages.ts'
 import { Traces } from './traces.ts'
 
@@ -33,6 +34,7 @@ export interface Services {
   /** The messages and locks that clients of this HTTP server hold. */
   readonly holdings: Holdings
   readonly publisher: RecordPublisher
+  readonly recentMaps: RecentMaps
   readonly audit: Audit
   readonly overview: Overview
   readonly traces: Traces
@@ -84,6 +86,7 @@ export async function openServices(
     nodes,
     holdings,
     publisher,
+    recentMaps: new RecentMaps(troupe, clock),
     audit: new Audit(troupe),
     overview,
     traces,
@@ -101,5 +104,11 @@ export async function openServices(
 
 function servicesOf(services: Services, troupe: Troupe, namespace: string): Services {
   const { clock } = services
-  return { ...services, troupe, namespace, publisher: new RecordPublisher(troupe, clock) }
+  return {
+    ...services,
+    troupe,
+    namespace,
+    publisher: new RecordPublisher(troupe, clock),
+    recentMaps: new RecentMaps(troupe, clock),
+  }
 }

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { planCron } from '../../../api/message/world.ts'
@@ -120,4 +120,18 @@ test.each<[string, unknown, string]>([
   expect(await ask(place, body)).toMatchObject(failure('INVALID_ARGUMENT', message))
   expect(await ask('GET /api/entries?map=m')).toEqual({ items: [] })
   expect(api.failures).toEqual([])
+})
+
+test('requests with a short name share a list of maps for a second, unless the list lacks the name', async () => {
+  const fill = (name: string) => time.until(api.troupe.map(defineMap(name, { placement: 'shop' })).set('k', 1))
+  await fill('m')
+  const lists = vi.spyOn(api.troupe.cluster, 'maps')
+  await Promise.all([2, 3, 4].map((value) => ask(`PUT /api/value${KEY}`, value)))
+  await ask(`PUT /api/value${KEY}`, 5)
+  expect(lists).toHaveBeenCalledTimes(1)
+  await fill('later')
+  expect(await ask('GET /api/map?map=later')).toMatchObject({ map: 'later@shop' })
+  await time.until(api.troupe.map(defineMap('m', { placement: 'other' })).set('k', 1))
+  await time.advance(1000)
+  expect(await ask(`PUT /api/value${KEY}`, 6)).toMatchObject(failure('INVALID_ARGUMENT', 'several maps'))
 })
