@@ -60,6 +60,21 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     await until(async () => (await server.run('SELECT count(*) FROM pg_locks WHERE NOT granted')) !== '0')
   }
 
+  test('a list that needs no exact sizes stops counting, and leaves out a map whose keys have expired', async () => {
+    const driver = postgres(server.address, { schema })
+    const troupe = await open({ driver })
+    ends.push(() => troupe.close())
+    expect(await driver.maps.list?.({ enough: 2 })).toEqual([])
+    await troupe.map(counts).setMany(['a', 'b', 'c'].map((key) => [key, 1]))
+    await troupe.map(others).set('a', 1)
+    await troupe.map(defineMap('brief')).set('a', 1, { ttl: 1 })
+    await until(async () => (await troupe.map(defineMap('brief')).get('a')) === undefined)
+    expect(await driver.maps.list?.({ enough: 2 })).toEqual([
+      { name: 'Others', keys: 1 },
+      { name: 'counts', keys: 2 },
+    ])
+  })
+
   test('the tables of 0.2.0 keep their keys, and its statements hide expired keys and clear a `ttl`', async () => {
     const sql = await session()
     await sql(`CREATE SCHEMA ${schema}; ${VERSIONS[0]}; UPDATE @.about SET version = 1, codec = 'troupe'`)

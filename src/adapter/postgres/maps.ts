@@ -34,6 +34,19 @@ const LIST: Statement = {
   isWrite: false,
 }
 
+/** Jumps from map to map in the index, and reads at most `$1` keys of each. */
+const LIST_ROUGHLY: Statement = {
+  text: `WITH RECURSIVE names (name) AS (
+      SELECT min(map) FROM @.entries
+      UNION ALL SELECT (SELECT min(map) FROM @.entries WHERE map > name) FROM names WHERE name IS NOT NULL
+    )
+    SELECT name, count(*)::float8 AS keys FROM names, LATERAL (
+      SELECT FROM @.entries WHERE map = name AND (expires_at IS NULL OR expires_at > (SELECT @.clock()))
+      ORDER BY key LIMIT $1
+    ) AS found GROUP BY name ORDER BY name`,
+  isWrite: false,
+}
+
 export class PostgresMaps implements Maps {
   readonly #parts: PostgresParts
   readonly #reads: PostgresBatches<Place, StoredValue | Absent>
@@ -75,8 +88,11 @@ export class PostgresMaps implements Maps {
     return scan(this.#parts, map, range, options)
   }
 
-  list(options: CallOptions): Promise<readonly MapSize[]> {
-    return this.#parts.database.query<MapSize>(options, LIST, [])
+  list(options: CallOptions & { readonly enough?: number }): Promise<readonly MapSize[]> {
+    const { database } = this.#parts
+    return options.enough === undefined
+      ? database.query(options, LIST, [])
+      : database.query(options, LIST_ROUGHLY, [options.enough])
   }
 }
 

@@ -176,8 +176,11 @@ export interface Maps {
    * and each page is a read of its own.
    */
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry>
-  /** Lists the maps that have keys, in the order of their names. Omit this method if the engine cannot tell. */
-  list?(options: CallOptions): Promise<readonly MapSize[]>
+  /**
+   * Lists the maps that have keys, in the order of their names. Omit this method if the engine cannot tell. An engine
+   * that must count the keys may stop at `enough` for each map.
+   */
+  list?(options: CallOptions & { readonly enough?: number }): Promise<readonly MapSize[]>
   /** Marks a map for all programs. Omit this method and the next two if the engine cannot convert maps. */
   mark?(map: string, mark: MapMark, options: CallOptions): Promise<void>
   /** Writes a key of a map that is filling. Rejects with `FENCED` unless its mark has this step. */

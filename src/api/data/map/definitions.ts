@@ -117,7 +117,7 @@ export class Definitions {
     try {
       const all = await listMaps(
         this.#ports.driver,
-        CALL,
+        { ...CALL, enough: MOST_ENTRIES },
         uses.map(({ map }) => shortName(map.name)),
       )
       const survey = { maps: byShortName(all), entries: all.find(({ name }) => name === CATALOGUE)?.keys ?? 0 }

@@ -35,14 +35,14 @@ export async function describeMaps(
 /** @param registers the only names of Paxos maps that matter. Default: all, whose list reads each of their keys. */
 export async function listMaps(
   driver: CompleteDriver,
-  options: CallOptions,
+  { enough, ...options }: CallOptions & { readonly enough?: number },
   registers?: readonly string[],
 ): Promise<readonly NamedMap[]> {
   const { name, maps } = driver
   if (maps.list === undefined)
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot list maps: use Troupe's own engine`)
   const [strong, eventual, paxos] = await Promise.all([
-    maps.list(options),
+    maps.list({ ...options, ...defined({ enough }) }),
     ifSupported(async () => driver.eventualMaps.list(options)),
     ifSupported(async () =>
       registers === undefined ? driver.registers.list(options) : probeRegisters(driver, registers, options),

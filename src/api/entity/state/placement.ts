@@ -50,7 +50,7 @@ export class PlacementCheck {
     const { map } = this.#definition
     const plain = shortName(map)
     if (await this.#hasKeys(map)) return [map]
-    const listed = await this.#maps.list?.({ timeout: PATIENCE_MS }).catch((error: unknown) => {
+    const listed = await this.#maps.list?.({ timeout: PATIENCE_MS, enough: 1 }).catch((error: unknown) => {
       if (!isTroupeError(error) || error.code === 'CLOSED') throw error
     })
     if (listed !== undefined) return listed.map(({ name }) => name).filter((name) => shortName(name) === plain)
