@@ -159,6 +159,71 @@ test.each<[MapOptions, MapOptions]>([
   expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ name: to.name, keys: 40 }])
 })
 
+test("a conversion keeps the writes with `ack: 'leader'` that race with its marks", async () => {
+  await fill(plain)
+  const old = scene.application().troupe.map(plain)
+  const written: string[] = []
+  const write = async (writer: string): Promise<never> => {
+    for (let at = 0; ; at++) {
+      await old.set(`${writer}/${at}`, 1, { ack: 'leader' })
+      written.push(`${writer}/${at}`)
+    }
+  }
+  const ends = Promise.allSettled(['a', 'b', 'c', 'd', 'e', 'f'].map(write))
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  await scene.settled(ends)
+  const found = await scene.settled(troupe.map(placed).getMany(written))
+  expect(found.length).toBeGreaterThan(0)
+  expect(written.filter((_, at) => found[at] === undefined)).toEqual([])
+})
+
+test('of two equal values, the later write decides when the key expires', async () => {
+  await scene.settled(
+    troupe.map(placed).setMany(
+      [
+        ['a', 1],
+        ['b', 1],
+      ],
+      { ttl: 100_000 },
+    ),
+  )
+  await scene.pass(20_000)
+  await scene.settled(troupe.map(plain).set('a', 1))
+  await scene.settled(troupe.map(plain).set('b', 1, { ttl: 500_000 }))
+  expect(await scene.settled(troupe.cluster.convert(plain, placed))).toEqual({ keys: 2 })
+  const [a, b] = await scene.settled(troupe.map(placed).getMany(['a', 'b']))
+  expect([a?.value, a?.ttl]).toEqual([1, undefined])
+  expect(b?.ttl).toBeGreaterThan(400_000)
+})
+
+test('a program can repeat a conversion that has ended, but not to another definition', async () => {
+  await fill(plain)
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  expect(await scene.settled(troupe.cluster.convert(plain, placed))).toEqual({ keys: 0 })
+  await expect(scene.settled(troupe.cluster.convert(plain, ranged))).rejects.toMatchObject({ code: 'CONVERTED' })
+})
+
+test('a value that cannot be decoded ends a change of the kind before the map is barred', async () => {
+  const driver = scene.cluster.connect(new Computer(scene.cluster.queue, 'foreign'), scene.cluster.nodes)
+  await scene.settled(driver.maps.set('counts', 'a', Uint8Array.of(0xfe, 0xfe), {}))
+  const converted = troupe.cluster.convert(plain, defineMap('counts', { consensus: 'paxos' }), { stopped: true })
+  await expect(scene.settled(converted)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  await scene.settled(troupe.map(plain).set('a', 1))
+})
+
+test('an accepted name means the plain map even while that is empty, until it is converted', async () => {
+  for (const map of [plain, placed]) await fill(map)
+  await printed('map accept counts')
+  for (const _ of [1, 2]) {
+    expect(await scene.settled(terminal.run('map clear counts --yes'))).toBe(0)
+    await scene.pass(500)
+  }
+  expect(await scene.count(placed)).toBe(40)
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  await scene.pass(500)
+  expect(await printed('map get counts t0/0')).toBe('100')
+})
+
 test('an interrupted conversion is a problem, outlasts restarts, and ends when the command runs again', async () => {
   await fill(plain)
   await interrupt(placed, 'copying')

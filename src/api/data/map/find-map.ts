@@ -4,7 +4,7 @@ import { unknownName } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DIRECTORY_PLACEMENT, HASH_RANGE_PLACEMENT, isRanged, RANGE_PLACEMENT } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, ReadOptions } from '../../../contract/contract.ts'
 import { checkName, placeOf } from '../name.ts'
 import {
   catalogueOf,
@@ -36,7 +36,8 @@ export interface GivenMap {
 
 /**
  * Returns the maps that a name can mean: one, or several if the name is ambiguous. A full name means itself. A short name
- * means the plain map if that has keys, or else the other maps of this name. Without any, it means the plain map.
+ * means the plain map if that has keys or shares the name on purpose, or else the other maps of this name. Without any, it
+ * means the plain map.
  *
  * @throws TroupeError the error of the list of maps, if the answer depends on it
  */
@@ -55,6 +56,8 @@ export async function mapsMeant(
   const listed = (await listedMaps(lister, name, options)).filter(fits)
   const known = listed.length > 0 ? listed : (await definedMaps(lister, name, options)).filter(fits)
   if (known.length === 0 || known.some((map) => isSameMap(map, plain))) return [plain]
+  // A script that clears the plain map twice must not clear its namesake.
+  if ((await mapsOf(lister, entryKey('accepted', name), options)).some((map) => isSameMap(map, plain))) return [plain]
   return known.map((map) => ({ name: map.name, kind: map.kind })).sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
@@ -63,8 +66,12 @@ export async function withLifetime(opener: MapOpener, map: MapIdentity, options:
   return (await definedMaps(opener, map.name, options)).find((known) => isSameMap(known, map)) ?? map
 }
 
-async function definedMaps(opener: MapOpener, name: string, options: CallOptions): Promise<readonly KnownMap[]> {
-  return (await catalogueOf(opener).get(entryKey('defined', name), { ...options, read: 'local' }))?.value ?? []
+function definedMaps(opener: MapOpener, name: string, options: CallOptions): Promise<readonly KnownMap[]> {
+  return mapsOf(opener, entryKey('defined', name), { ...options, read: 'local' })
+}
+
+async function mapsOf(opener: MapOpener, key: string, options: ReadOptions): Promise<readonly KnownMap[]> {
+  return (await catalogueOf(opener).get(key, options))?.value ?? []
 }
 
 /** Asks the nearest replicas, which need no majority. False can also mean that they have not answered. */

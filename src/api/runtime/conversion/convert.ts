@@ -41,7 +41,7 @@ export interface ConvertOptions extends CallOptions {
 
 /** The result of a conversion. */
 export interface Converted {
-  /** How many keys the old definition had. Each of them was read back under the new one. */
+  /** How many keys the old definition had. Each of them was read back under the new one. 0 if they had moved before. */
   readonly keys: number
   /** The map that keeps the older values of the keys that both definitions had, with their number. */
   readonly replaced?: { readonly map: string; readonly keys: number }
@@ -98,6 +98,7 @@ class Conversion {
 
   async run(): Promise<Converted> {
     let run = await this.#begin()
+    if (run === undefined) return { keys: 0 }
     try {
       if (run.entry.phase === 'checking') run = await this.#check(run)
       if (run.entry.phase === 'copying') {
@@ -113,17 +114,30 @@ class Conversion {
     throw new TroupeError(code, `${message}. Nothing has moved`)
   }
 
-  /** Begins a conversion whose keys all fit, or takes over the one that has not ended. */
-  async #begin(): Promise<Run> {
+  /** Begins a conversion whose keys all fit, or takes over the one that has not ended. Undefined if it has ended. */
+  async #begin(): Promise<Run | undefined> {
     const { from, to, call } = this.#subject
     const found = await this.#catalogue.get(this.#key, call)
-    if (found === undefined) await this.#copy.check()
+    try {
+      if (found === undefined) await this.#copy.check()
+    } catch (error) {
+      if (isTroupeError(error, 'CONVERTED') && (await this.#hasEnded())) return undefined
+      throw error
+    }
     const { value: entry = { from, to, phase: 'checking' }, revision = 0n } = found ?? {}
     if (isSameMap(entry.from, from) && isSameMap(entry.to, to)) return this.#advance({ entry, revision }, {})
     throw new TroupeError(
       'CONFLICT',
       `another conversion of this map has not ended: run \`${convertCommand(entry)}\` first`,
     )
+  }
+
+  /** Whether the keys of a converted source are in this target, and not under a third definition. */
+  async #hasEnded(): Promise<boolean> {
+    const { opener, call, to } = this.#subject
+    if ((await this.#catalogue.get(this.#key, call)) !== undefined) return false
+    const known = await catalogueOf(opener).get(entryKey('defined', to.name), call)
+    return known?.value.some((map) => isSameMap(map, to)) === true
   }
 
   /** Checks the keys again once they no longer change. Up to here, the conversion can be undone. */
@@ -149,9 +163,18 @@ class Conversion {
     await this.#copy.source.mark({ state: 'converted', step: Number(revision) })
     await this.#copy.target.mark({ state: 'open', step: Number(revision) })
     await catalogueOf(opener).update(entryKey('defined', to.name), (maps = []) => renamed(maps, from, to), call)
+    await this.#unacceptSource()
     const replaced = await this.#copy.countReplaced()
     await this.#catalogue.delete(this.#key, { ...call, ifRevision: revision })
     return { keys: entry.keys ?? 0, ...(replaced > 0 && { replaced: { map: replacedMapOf(from), keys: replaced } }) }
+  }
+
+  /** The name must not go on meaning the source. */
+  async #unacceptSource(): Promise<void> {
+    const { opener, call, from } = this.#subject
+    const [catalogue, key] = [catalogueOf(opener), entryKey('accepted', from.name)]
+    const left = (await catalogue.get(key, call))?.value.filter((map) => !isSameMap(map, from))
+    if (left !== undefined) await catalogue.set(key, left, call)
   }
 
   async #undo({ revision }: Run): Promise<void> {

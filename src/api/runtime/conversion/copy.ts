@@ -4,15 +4,18 @@ import { invalidArgument, shown } from '../../../base/argument.ts'
 import { isEqualSpan, spanOf } from '../../../base/binary/span.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
 import type { ScannedEntry } from '../../../contract/contract.ts'
 import { checkKeyOf } from '../../data/key.ts'
 import { ENTITY_PREFIX, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
-import { forEachEntry, type Side, type SidePorts, sideOf } from './side.ts'
+import { forEachEntry, type Side, type SidePorts, type Stored, sideOf } from './side.ts'
 
 /** The most passes that may still find keys to write. Normally the first one writes all. */
 const MOST_PASSES = 5
 const NAME_LIMIT = 128
+/** By how much the remaining times of a key and its copy may differ, because they are read at different moments. */
+const TTL_SLACK_MS: Millis = 5000
 
 /** How far a conversion has come. */
 export interface ConversionProgress {
@@ -50,7 +53,7 @@ export class Copy {
 
   /** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a key that the target cannot have. */
   async check(): Promise<void> {
-    await this.#pass('checking', (entry) => checkEntry(this.#to, entry))
+    await this.#pass('checking', (entry) => checkEntry(this.#to, entry, this.#ports.parts.codec))
   }
 
   /** Resolves with the number of keys, once a whole pass has found each of them in the target. */
@@ -88,11 +91,12 @@ export class Copy {
   async #settle(entry: ScannedEntry, step: number): Promise<void> {
     const found = await this.target.read(entry.key)
     if (found !== undefined) {
-      if (isEqualSpan(spanOf(found.value), spanOf(entry.value))) return
       // Only the revisions of strong maps follow the clock.
       const isLater = this.#from.kind === this.#to.kind && entry.revision > found.revision
       const { parts, call } = this.#ports
-      await parts.driver.maps.set(replacedMapOf(this.#from), entry.key, (isLater ? found : entry).value, call)
+      if (!isEqualSpan(spanOf(found.value), spanOf(entry.value)))
+        await parts.driver.maps.set(replacedMapOf(this.#from), entry.key, (isLater ? found : entry).value, call)
+      else if (endsInTime(found, entry)) return
       if (!isLater) return
     } else if (entry.ttl !== undefined && (await this.source.read(entry.key)) === undefined) return
     await this.target.write(entry, found?.revision ?? 0n, step)
@@ -100,8 +104,15 @@ export class Copy {
   }
 }
 
-function checkEntry(to: MapIdentity, { key, value, ttl }: ScannedEntry): void {
+/** Whether a key of the target ends about when that of the source does. */
+function endsInTime({ ttl: found }: Stored, { ttl }: Stored): boolean {
+  return found === undefined || ttl === undefined ? found === ttl : Math.abs(found - ttl) <= TTL_SLACK_MS
+}
+
+function checkEntry(to: MapIdentity, { key, value, ttl }: ScannedEntry, codec: SidePorts['parts']['codec']): void {
   checkKeyOf(to.name, key)
+  // These kinds get decoded values. A failure during the copy would leave the source frozen.
+  if (to.kind !== 'strong') checkReadable(key, () => codec.decode(value))
   if (to.kind === 'paxos' && ttl !== undefined)
     throw invalidArgument(`the key ${shown(key)} expires, which no key of a Paxos map can: remove its \`ttl\``)
   if (to.kind === 'paxos' && value.length > REGISTER_LIMIT_BYTES) {
@@ -111,5 +122,14 @@ function checkEntry(to: MapIdentity, { key, value, ttl }: ScannedEntry): void {
   if (to.name.startsWith(ENTITY_PREFIX) && decodeRecord(value).timers.size > 0) {
     const remedy = 'cancel the timers first, or keep the placement, which changes only the speed'
     throw invalidArgument(`the entity ${shown(key)} has a timer, which cannot move: ${remedy}`)
+  }
+}
+
+function checkReadable(key: string, decode: () => unknown): void {
+  try {
+    decode()
+  } catch {
+    const remedy = 'call `troupe.cluster.convert` in a program with the `codec` that has written it'
+    throw invalidArgument(`this program cannot decode the value of ${shown(key)}: ${remedy}`)
   }
 }
