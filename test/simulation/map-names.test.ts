@@ -147,3 +147,17 @@ test('the error for an empty tenant names the tenant', async () => {
   await expect(troupe.cluster.placeTenant('', { on: 'n1' })).rejects.toThrow('`tenant` must be')
   await expect(troupe.tenantTransaction('', () => 1)).rejects.toThrow('`tenant` must be')
 })
+
+test('a command writes an eventually consistent map on a lone node that has no replica of the catalogue', async () => {
+  scene.close()
+  scene = await Scene.begin({ nodes: 4, shards: 1 })
+  const { groups } = await scene.settled(scene.application().troupe.cluster.status())
+  const voters = groups.find(({ shard }) => shard === 0)?.replicas
+  const lone = scene.cluster.nodes.filter((node) => voters?.includes(node) === false)
+  expect(lone).toHaveLength(1)
+  const application = scene.application(lone)
+  terminal.replaced = { map: application.troupe.map.bind(application.troupe), ...application.troupe.cluster }
+  scene.split(lone)
+  await printed('map set carts a 1 --kind eventual')
+  expect(await printed('map get carts a --kind eventual')).toBe('1')
+})

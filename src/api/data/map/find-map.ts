@@ -61,9 +61,23 @@ export async function mapsMeant(
   return known.map((map) => ({ name: map.name, kind: map.kind })).sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** Adds the `ttl` and `limit` that programs give a map, so that a tool writes keys as they do. */
+/**
+ * Adds the `ttl` and `limit` that programs give a map, so that a tool writes keys as they do. An eventually consistent map
+ * must take writes in a partition, so it goes without them if no replica of the catalogue answers.
+ */
 export async function withLifetime(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<KnownMap> {
-  return (await definedMaps(opener, map.name, options)).find((known) => isSameMap(known, map)) ?? map
+  const isEventual = map.kind === 'eventual'
+  try {
+    const known = await definedMaps(opener, map.name, isEventual ? impatient(options) : options)
+    return known.find((one) => isSameMap(one, map)) ?? map
+  } catch (error) {
+    if (isEventual && isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) return map
+    throw error
+  }
+}
+
+function impatient(options: CallOptions): CallOptions {
+  return { ...options, timeout: Math.min(PATIENCE_MS, options.timeout ?? PATIENCE_MS) }
 }
 
 function definedMaps(opener: MapOpener, name: string, options: CallOptions): Promise<readonly KnownMap[]> {
@@ -76,8 +90,7 @@ async function mapsOf(opener: MapOpener, key: string, options: ReadOptions): Pro
 
 /** Asks the nearest replicas, which need no majority. False can also mean that they have not answered. */
 async function hasKeys(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<boolean> {
-  const timeout = Math.min(PATIENCE_MS, options.timeout ?? PATIENCE_MS)
-  const first = { ...options, timeout, limit: 1, read: 'local', onMissing: (): void => {} }
+  const first = { ...impatient(options), limit: 1, read: 'local', onMissing: (): void => {} }
   try {
     for await (const _ of mapOfKind(opener, map).scan(first)) return true
   } catch (error) {
