@@ -81,13 +81,15 @@ export class EffectBuffer {
     const expiry = expiryOf(map, options, this.#parts.driver)
     const { name, schema } = map
     checkValue(key, value)
-    const effect = whenValid<Effect>({ schema, codec: this.#codec }, value, `the value for '${key}'`, (valid) => ({
+    const change = whenValid<Effect>({ schema, codec: this.#codec }, value, `the value for '${key}'`, (valid) => ({
       type: 'set',
       map: name,
       key,
       value: this.#codec.encode(valid),
       ...expiry,
     }))
+    const earlier = expiry.keepTtl === true ? this.changeOf(name, key) : undefined
+    const effect = earlier === undefined ? change : keepingTtl(earlier, change)
     this.#watch(effect)
     this.#changes.set(entryName(name, key), effect)
     if (map.limit !== undefined) this.#limited = (this.#limited ?? new Set()).add(map)
@@ -187,6 +189,14 @@ export class EffectBuffer {
     this.isAsync = true
     effect.catch(() => undefined)
   }
+}
+
+/** Gives a write with `keepTtl` the time that the change which it replaces would have left. */
+function keepingTtl(earlier: Effect | Promise<Effect>, later: Effect | Promise<Effect>): Effect | Promise<Effect> {
+  if (earlier instanceof Promise || later instanceof Promise)
+    return Promise.all([earlier, later]).then((both) => keepingTtl(...both))
+  if (later.type !== 'set') return later
+  return earlier.type === 'set' ? { ...earlier, value: later.value } : { ...later, keepTtl: false }
 }
 
 function unstorable(cause: unknown): Error {

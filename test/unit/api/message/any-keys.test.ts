@@ -98,6 +98,21 @@ describe('a transaction over any keys', () => {
     expect(await troupe.map(recent).get('a')).toBeUndefined()
   })
 
+  test('`keepTtl` keeps the time that an earlier change of the same transaction has left', async () => {
+    const { troupe } = openWorld()
+    for (const key of ['deleted', 'endless', 'twice']) await troupe.map(sessions).set(key, 1, { ttl: 700 })
+    await troupe.transaction((t) => {
+      t.set(sessions, 'new', 1, { ttl: 900 })
+      t.delete(sessions, 'deleted')
+      t.set(sessions, 'endless', 1, { ttl: Number.POSITIVE_INFINITY })
+      t.set(sessions, 'twice', 1, { keepTtl: true })
+      for (const key of ['new', 'deleted', 'endless', 'twice']) t.set(sessions, key, 2, { keepTtl: true })
+    })
+    const found = await troupe.map(sessions).getMany(['new', 'deleted', 'endless', 'twice'])
+    expect(found.map((each) => each?.ttl)).toEqual([900, 5000, undefined, 700])
+    expect(found.map((each) => each?.value)).toEqual([2, 2, 2, 2])
+  })
+
   test('a transaction comes after an earlier write of this program that waits for its schema', async () => {
     const { troupe, pass, time } = openWorld()
     const validate = (value: unknown): Promise<{ value: number }> =>
