@@ -349,7 +349,8 @@ export class Instance implements Before {
       this.#view = view
       return true
     } catch (error) {
-      if (isTroupeError(error, 'FENCED')) {
+      // The shard of another key may be unable to check an old token. The next holder of the lock gets a new one.
+      if (isTroupeError(error, 'FENCED') || (isTroupeError(error) && error.details.fence === 'forgotten')) {
         this.#shard.lose()
         return false
       }

@@ -148,7 +148,8 @@ export function refusal(status: Status, revision: number): unknown {
     case 'expired':
       return new SendAgain(true, revision)
     case 'overloaded':
-      return revision === FORGOTTEN ? new TroupeError('OVERLOADED', FORGOTTEN_MESSAGE) : new SendAgain(false)
+      if (revision !== FORGOTTEN) return new SendAgain(false)
+      return new TroupeError('OVERLOADED', FORGOTTEN_MESSAGE, { details: { fence: 'forgotten' } })
     case 'moved':
       return new Moved()
     case 'busy':
