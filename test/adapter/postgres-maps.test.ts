@@ -16,6 +16,8 @@ type OnPostgres = TroupeWith<PostgresDriver>
 
 const counts = defineMap<number>('counts')
 const others = defineMap<number>('Others')
+/** Selects the rows of one map. A definition with a `limit` adds a row of the catalogue. */
+const COUNTS = `FROM @.entries WHERE map = 'counts'`
 const HOUR = 3_600_000
 
 afterAll(endAll)
@@ -219,10 +221,8 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     await reader.map(counts).get('1')
     await until(async () => (await sql(`SELECT used > 10500 FROM @.uses WHERE key = '1'`)) === true)
     await write(3)
-    await until(async () => (await sql('SELECT count(*) FROM @.entries')) === '3')
-    expect(await sql(`SELECT string_agg(convert_from(key, 'UTF8'), ' ' ORDER BY key) FROM @.entries`)).toBe(
-      '1 10500 new',
-    )
+    await until(async () => (await sql(`SELECT count(*) ${COUNTS}`)) === '3')
+    expect(await sql(`SELECT string_agg(convert_from(key, 'UTF8'), ' ' ORDER BY key) ${COUNTS}`)).toBe('1 10500 new')
   })
 
   test('a cache is counted again if its changes are no longer kept, and forgotten if nobody trims it', async () => {
@@ -232,7 +232,7 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     await until(async () => (await sql('SELECT keys FROM @.caches')) === '1')
     await sql(`${oldWrite('b', 1)}; ${oldWrite('c', 1)}; SELECT @.compact(@.clock() + 1)`)
     await cache.set('d', 1)
-    await until(async () => (await sql('SELECT count(*) FROM @.entries')) === '2')
+    await until(async () => (await sql(`SELECT count(*) ${COUNTS}`)) === '2')
     await until(async () => (await sql('UPDATE @.caches SET trimmed_at = 0 RETURNING 1')) === undefined)
     expect(await sql('SELECT count(*) FROM @.uses')).toBe('0')
   })

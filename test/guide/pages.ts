@@ -195,19 +195,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       console.log(existed, shown.length > 0)
       ${CLOSE}
       await following`,
-    prints: [
-      'de/ann 220',
-      'de/eve 0',
-      'de/eve',
-      'de/ann',
-      'de/ann',
-      'de/eve',
-      'accounts 2',
-      'credits@shop 1',
-      'debts@shop 1',
-      'people 1',
-      'false true',
-    ],
+    prints: ['de/ann 220', 'de/eve 0', 'de/eve', 'de/ann', 'de/ann', 'de/eve', 'accounts 2', 'people 1', 'false true'],
   },
   'docs/guide/data/consistency.md': { end: CLOSE, prints: ['linearizable 1 memory'] },
   'docs/guide/messages/queues.md': {

@@ -28,6 +28,8 @@ test.each([
     // These tools keep their stores in the home directory.
     Object.assign(project.environment, {
       HOME: tools.folder,
+      // For root, Yarn 1 has a cache elsewhere, which may have an older package of this version.
+      YARN_CACHE_FOLDER: `${tools.folder}/cache`,
       PATH: `${tools.folder}/node_modules/.bin:${process.env.PATH}`,
     })
     if (tool === 'yarn') tools.write('.yarnrc', 'disable-self-update-check true\n')

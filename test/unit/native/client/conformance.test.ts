@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { CACHE_CASES } from '../../../../src/testing/conformance/cache-case.ts'
 import { MAP_CASES } from '../../../../src/testing/conformance/suite.ts'
 import { World, type WorldOptions } from './world.ts'
 
@@ -16,11 +17,14 @@ const ways: readonly (WorldOptions & { readonly name: string })[] = [
   },
 ]
 
+/** The nodes of this world are only state machines. `test/conformance` asks whole nodes for changed keys. */
+const CASES = MAP_CASES.filter((each) => !CACHE_CASES.includes(each))
+
 describe.each(ways)('$name', (options) => {
   const world = new World(options)
   const driver = world.driver()
 
-  for (const [at, { name, run }] of MAP_CASES.entries()) {
+  for (const [at, { name, run }] of CASES.entries()) {
     test(`the native driver keeps a promise of the driver contract: ${name}`, async () => {
       const context = { driver, name: `conformance-${at}`, connect: async () => world.driver(), sleep: async () => {} }
       await expect(world.time.until(run(context))).resolves.toBeUndefined()
