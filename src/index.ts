@@ -183,7 +183,8 @@ export type {
   UnreadRecord,
 } from './api/message/topic.ts'
 export { defineTopic } from './api/message/topic.ts'
-export type { TenantTransaction, Transaction } from './api/message/transaction.ts'
+export type { TenantTransaction } from './api/message/transaction.ts'
+export type { Transaction } from './api/message/transaction-run.ts'
 export type {
   BatchContext,
   BatchHandler,

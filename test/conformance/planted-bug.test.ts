@@ -6,7 +6,7 @@ import { keyValueConformance } from '../../src/testing/conformance/first.ts'
 
 /** The methods of the facet for maps, as functions that need no `this`. */
 type Calls = { readonly [Name in keyof Known]: (...call: Parameters<Known[Name]>) => ReturnType<Known[Name]> }
-type Known = Omit<KeyValueFacet, 'getAs' | 'list' | 'clear' | 'writeWithAck' | 'mark' | 'convey' | 'peek'>
+type Known = Pick<KeyValueFacet, 'get' | 'set' | 'delete' | 'scan' | 'watch'>
 
 /** Returns faulty calls, which replace those of the sound facet. */
 type Bug = (sound: Calls) => Partial<Calls>

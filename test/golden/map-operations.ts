@@ -6,7 +6,8 @@ import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { defineEntity } from '../../src/index.ts'
 
 /** The value of the key before each operation, and the value that operations write. */
-export const [OLD, NEW] = [41, 42]
+export const OLD = 41
+const NEW = 42
 const HOUR = 3_600_000
 
 /** A map of any kind with the type of a strong one, as in a program without types. */

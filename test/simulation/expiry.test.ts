@@ -188,7 +188,10 @@ test('a cluster of version 0.2.0 refuses the new calls with a remedy, and serves
   const scene = await begin({ level: 3 })
   const map = mapOf(scene)
   for (const call of [() => map.set('a', 1, { ttl: 1000 }), () => map.increment('a'), () => map.getAndDelete('a')])
-    await expect(scene.settled(call())).rejects.toMatchObject({ code: 'UNSUPPORTED', message: expect.stringMatching(/upgrade/) })
+    await expect(scene.settled(call())).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      message: expect.stringMatching(/upgrade/),
+    })
   await scene.settled(map.update('a', () => 1))
   expect([(await scene.settled(map.get('a')))?.value, await scene.settled(keysOf(map))]).toEqual([1, ['a']])
 })

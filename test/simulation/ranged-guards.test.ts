@@ -118,7 +118,7 @@ describe('a map with range sharding', { tags: 'long' }, () => {
     scene.close()
     scene = await Scene.begin({ shards: 2, delayMs: 5 })
     const [sharding, { map, key }] = [new HashSharding(2), placeOfLock('billing')]
-    const hint = [...'abcdefgh'].find((one) => sharding.shardOf('shop', one) !== sharding.shardOf(map, key)) ?? ''
+    const hint = 'abcdefgh'.split('').find((one) => sharding.shardOf('shop', one) !== sharding.shardOf(map, key)) ?? ''
     const next = scene.application().troupe
     await scene.settled(next.map(ranged).set('k', 0))
     let isAnswered = false

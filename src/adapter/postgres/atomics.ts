@@ -3,7 +3,7 @@
 import type { Millis } from '../../base/time.ts'
 import type {
   Absent,
-  Atomics as AtomicsFacet,
+  AtomicOperations,
   CallOptions,
   Counted,
   CountOptions,
@@ -21,7 +21,7 @@ import type { PostgresParts } from './parts.ts'
 import { wholeOf } from './sending.ts'
 import type { PostgresWrites } from './writes.ts'
 
-export class PostgresAtomics implements Expiry, AtomicsFacet {
+export class PostgresAtomics implements Expiry, AtomicOperations {
   readonly #parts: PostgresParts
   readonly #writes: PostgresWrites
 

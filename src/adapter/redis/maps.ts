@@ -4,7 +4,7 @@ import { compareKeys } from '../../base/key/key-order.ts'
 import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
-  Atomics as AtomicsFacet,
+  AtomicOperations,
   CallOptions,
   Counted,
   CountOptions,
@@ -39,7 +39,7 @@ interface Answer {
   readonly more: readonly Reply[]
 }
 
-export class RedisMaps implements Maps, Expiry, AtomicsFacet {
+export class RedisMaps implements Maps, Expiry, AtomicOperations {
   readonly #parts: RedisParts
 
   constructor(parts: RedisParts) {

@@ -4,7 +4,15 @@ import { invalidArgument } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { TRANSACTION_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Absent, CallOptions, Fence, Place, StoredValue, TransactionEffect } from '../../contract/contract.ts'
+import type {
+  Absent,
+  CallOptions,
+  ExpiryOptions,
+  Fence,
+  Place,
+  StoredValue,
+  TransactionEffect,
+} from '../../contract/contract.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
 import type { MapDefinition, Versioned } from '../data/map/map.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
@@ -13,8 +21,32 @@ import { validate } from '../data/schema.ts'
 import { type CallEnd, within } from '../data/waiting.ts'
 import { checkEntry, EffectBuffer, entryName } from './effects.ts'
 import type { MessageParts } from './parts.ts'
+import type { QueueDefinition, SendOptions } from './queue.ts'
 import { isKeyConflict, tracedEffects } from './settlement.ts'
-import type { Transaction } from './transaction.ts'
+import type { PublishOptions, TopicDefinition } from './topic.ts'
+
+/** The access of a function to its transaction. It may use any keys of any strong maps. */
+export interface Transaction {
+  /**
+   * Reads a key: the value that this transaction has set, or the stored one. Resolves with undefined for an absent key.
+   * Each read of a key gives the same value. The transaction runs again if somebody changes the key before the commit.
+   */
+  get<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined>
+  /** Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. */
+  set<Value, Input>(
+    this: void,
+    map: MapDefinition<Value, Input>,
+    key: string,
+    value: Input,
+    options?: ExpiryOptions,
+  ): void
+  /** Deletes a key when the transaction commits. */
+  delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void
+  /** Sends a message to any queue when the transaction commits. It arrives exactly once, perhaps a moment later. */
+  emit<Value, Input>(this: void, queue: QueueDefinition<Value, Input>, value: Input, options?: SendOptions): void
+  /** Publishes a record to any topic when the transaction commits. It arrives exactly once, perhaps a moment later. */
+  publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
+}
 
 export type TransactionParts = HandleParts &
   Pick<MessageParts, 'tracer' | 'random' | 'definitions'> & { readonly updates: UpdateQueues }

@@ -9,44 +9,24 @@ import { TroupeError } from '../../base/error.ts'
 import { directoryName } from '../../base/key/ranged-name.ts'
 import { intervalOfTenant } from '../../base/key/tenant.ts'
 import { pause } from '../../call/pause.ts'
-import type { CallOptions, ExpiryOptions, Place } from '../../contract/contract.ts'
+import type { CallOptions, Place } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, type FencedCall } from '../data/call.ts'
 import { checkKey, checkTenant } from '../data/key.ts'
-import type { MapDefinition } from '../data/map/map.ts'
 import { checkName } from '../data/name.ts'
 import { endOfCall } from '../data/waiting.ts'
-import type { QueueDefinition, SendOptions } from './queue.ts'
-import type { PublishOptions, TopicDefinition } from './topic.ts'
-import { type Snapshot, type TransactionCall, type TransactionParts, TransactionRun } from './transaction-run.ts'
+import {
+  type Snapshot,
+  type Transaction,
+  type TransactionCall,
+  type TransactionParts,
+  TransactionRun,
+} from './transaction-run.ts'
 import { Turn } from './transaction-turn.ts'
 
 /** The pauses after conflicts stay short, because a transaction that waits longer than its rivals keeps losing. */
 const PAUSES: Pauses = { firstMs: 2, longestMs: 32 }
 /** After so many conflicts, a transaction also takes a turn for the keys that it only reads. */
 const MANY_CONFLICTS = 3
-
-/** The access of a function to its transaction. It may use any keys of any strong maps. */
-export interface Transaction {
-  /**
-   * Reads a key: the value that this transaction has set, or the stored one. Resolves with undefined for an absent key.
-   * Each read of a key gives the same value. The transaction runs again if somebody changes the key before the commit.
-   */
-  get<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined>
-  /** Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. */
-  set<Value, Input>(
-    this: void,
-    map: MapDefinition<Value, Input>,
-    key: string,
-    value: Input,
-    options?: ExpiryOptions,
-  ): void
-  /** Deletes a key when the transaction commits. */
-  delete<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): void
-  /** Sends a message to any queue when the transaction commits. It arrives exactly once, perhaps a moment later. */
-  emit<Value, Input>(this: void, queue: QueueDefinition<Value, Input>, value: Input, options?: SendOptions): void
-  /** Publishes a record to any topic when the transaction commits. It arrives exactly once, perhaps a moment later. */
-  publish<Value, Input>(this: void, topic: TopicDefinition<Value, Input>, value: Input, options?: PublishOptions): void
-}
 
 /** The access of a function to the transaction of a tenant. */
 export type TenantTransaction = Pick<Transaction, 'get' | 'set' | 'delete'>

@@ -46,7 +46,7 @@ export interface Verdict {
 }
 
 /** Operations in the engine. Each is linearizable, and takes effect at most once. The driver must have `expiry`, too. */
-export interface Atomics {
+export interface AtomicOperations {
   /**
    * Adds a safe integer to the value of a key, which counts as 0 if it is absent. The value is a number as an
    * application stores it: the byte 1, then MessagePack. Rejects with `CONFLICT` if the sum is out of bounds, and with

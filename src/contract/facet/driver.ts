@@ -1,7 +1,7 @@
 /** A driver: what every driver has, the facets of which it may have any, and the features that it may lack. */
 
 import type { ClusterStatus } from '../model/status.ts'
-import type { Atomics } from './atomics.ts'
+import type { AtomicOperations } from './atomics.ts'
 import type { CallOptions, OperationOutcome } from './call.ts'
 import type { EventualMaps } from './eventual.ts'
 import type { Expiry } from './expiry.ts'
@@ -22,7 +22,7 @@ export interface Facets {
   readonly maps: Maps
   readonly watches: Watches
   readonly expiry: Expiry
-  readonly atomics: Atomics
+  readonly atomics: AtomicOperations
   readonly eventualMaps: EventualMaps
   readonly registers: Registers
   readonly queues: Queues

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterStatus } from '../model/status.ts'
-import type { Atomics } from './atomics.ts'
+import type { AtomicOperations } from './atomics.ts'
 import type { CallOptions, OperationOutcome } from './call.ts'
 import type { Connection } from './driver.ts'
 import type { EventualMaps } from './eventual.ts'
@@ -39,7 +39,7 @@ export interface LeaseFacet extends Locks, Elections, Leases {}
 export interface Driver extends Connection {
   readonly keyValue: KeyValueFacet
   readonly expiry?: Expiry
-  readonly atomics?: Atomics
+  readonly atomics?: AtomicOperations
   readonly eventualMaps?: EventualMaps
   readonly registers?: Registers
   readonly queue?: QueueFacet

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/time.ts'
 import type {
   Absent,
-  Atomics,
+  AtomicOperations,
   CallOptions,
   Counted,
   CountOptions,
@@ -23,7 +23,7 @@ import {
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
 
-export class MemoryAtomics implements Atomics {
+export class MemoryAtomics implements AtomicOperations {
   readonly #maps: MemoryKeyValue
   readonly #calls: MemoryCalls
   readonly #clock: Clock

@@ -89,7 +89,7 @@ export interface DeliveryOwner {
   postpone(message: MemoryMessage, delay: Millis, error: Uint8Array): void
   die(message: MemoryMessage, reason: DeathReason): void
   restore(message: MemoryMessage): void
-  check(message: MemoryMessage, effects: readonly Effect[]): void
+  check(effects: readonly Effect[]): void
 }
 
 export class MemoryDelivery implements Delivered {
@@ -189,7 +189,7 @@ export class MemoryDelivery implements Delivered {
   async commit(effects: readonly Effect[], options: CallOptions): Promise<void> {
     options.signal?.throwIfAborted()
     this.#checkLease()
-    this.#owner.check(this.message, effects)
+    this.#owner.check(effects)
     await this.#owner.settle(options, this, () => this.#owner.acknowledge(this.message), effects)
   }
 

@@ -237,7 +237,7 @@ export class MemoryQueueState implements DeliveryOwner {
 
   readonly restore = (message: MemoryMessage): void => this.#wait(message, true)
 
-  check(message: MemoryMessage, effects: readonly Effect[]): void {
+  check(effects: readonly Effect[]): void {
     this.#parts.effects.check(effects)
   }
 

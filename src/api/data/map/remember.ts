@@ -36,7 +36,7 @@ export interface Recall<Value, Input> {
   readonly key: string
   readonly end: CallEnd & { readonly deadline: Millis }
   read(options: CallOptions): Promise<Held<Value> | undefined>
-  compute(): Input | PromiseLike<Input>
+  readonly compute: () => Input | PromiseLike<Input>
   /** Writes the key if it is absent. Otherwise it rejects with `CONFLICT`. */
   create(value: Input, options: CallOptions): Promise<Held<Value>>
 }

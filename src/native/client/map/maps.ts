@@ -11,7 +11,7 @@ import type {
   Absent,
   Accepted,
   AckOptions,
-  Atomics,
+  AtomicOperations,
   CallOptions,
   Change,
   ChangedKeys,
@@ -65,7 +65,7 @@ export interface FencedWrites {
   fenced<Answer>(stored: Place, fence: Fence, options: CallOptions, send: GuardedWrite<Answer>): Promise<Answer>
 }
 
-export class NativeMaps implements Maps, Watches, Expiry, Atomics {
+export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   readonly #router: Router
   readonly #ranged: RangedMaps
   readonly #guarded: FencedWrites

@@ -4,7 +4,7 @@
  */
 
 import { defineMap } from '../../../api/data/map/map.ts'
-import type { Transaction } from '../../../api/message/transaction.ts'
+import type { Transaction } from '../../../api/message/transaction-run.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ProgramContext } from '../cluster/program.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
-import type { Transaction } from '../../../../src/api/message/transaction.ts'
+import type { Transaction } from '../../../../src/api/message/transaction-run.ts'
 import { wrongRevision } from '../../../../src/contract/errors.ts'
 import { openWithQueues, openWorld } from './world.ts'
 

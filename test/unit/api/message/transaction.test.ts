@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { defineTopic } from '../../../../src/api/message/topic.ts'
-import type { Transaction } from '../../../../src/api/message/transaction.ts'
+import type { Transaction } from '../../../../src/api/message/transaction-run.ts'
 import { openWorld } from './world.ts'
 
 const credits = defineMap<number>('credits', { placement: 'shop' })

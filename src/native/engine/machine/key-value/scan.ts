@@ -23,7 +23,7 @@ export interface Scanned {
   /** The page ends early if it waits too long for this store. */
   readonly cold: ColdStore | undefined
   /** Returns the remaining time of a record: 0 if it has no end, and undefined if it has expired. */
-  ttlOf(record: RecordNumber): number | undefined
+  readonly ttlOf: (record: RecordNumber) => number | undefined
 }
 
 interface Page {

@@ -1,6 +1,6 @@
 /** Makes and records the calls of the `accounts` workload. A teller runs in the simulation, and against real nodes. */
 
-import type { Transaction } from '../../../../api/message/transaction.ts'
+import type { Transaction } from '../../../../api/message/transaction-run.ts'
 import type { HandlerContext, Worker } from '../../../../api/message/worker/handler.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import type { Random } from '../../../../base/random.ts'

@@ -6,7 +6,7 @@ import type { Lease, Lock, LockOptions, ReadWriteLockOptions } from '../../../..
 import type { RateLimiter, RateLimitOptions, TakeOptions } from '../../../../api/data/rate-limit.ts'
 import type { ScheduleOptions, ScheduleTime } from '../../../../api/message/schedule/schedule.ts'
 import type { PatternSubscribeOptions } from '../../../../api/message/topic.ts'
-import type { Transaction } from '../../../../api/message/transaction.ts'
+import type { Transaction } from '../../../../api/message/transaction-run.ts'
 import type { Worker } from '../../../../api/message/worker/handler.ts'
 import type { DeprecatedCalls } from '../../../../api/runtime/deprecated.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'

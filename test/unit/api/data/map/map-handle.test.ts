@@ -4,10 +4,13 @@ import { z } from 'zod'
 import type { MapDefinition, TroupeMap } from '../../../../../src/api/data/map/map.ts'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { MapHandle } from '../../../../../src/api/data/map/map-handle.ts'
+import { Computations } from '../../../../../src/api/data/map/remember.ts'
+import { Trimmer } from '../../../../../src/api/data/map/trimmer.ts'
 import { UpdateQueues } from '../../../../../src/api/data/map/update-queue.ts'
 import { WriteQueues } from '../../../../../src/api/data/map/write-queue.ts'
 import type { StandardSchema } from '../../../../../src/api/data/schema.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
+import { SeededRandom } from '../../../../../src/base/random.ts'
 import { ValueCodec } from '../../../../../src/base/value/codec.ts'
 import type { KeyValueFacet } from '../../../../../src/contract/contract.ts'
 import { completeDriver } from '../../../../../src/contract/middleware/complete.ts'
@@ -20,6 +23,13 @@ const codec = new ValueCodec()
 const ending = new AbortController().signal
 const clock = { now: () => 0, wallTime: () => 0 }
 const counted = defineMap<number>('counted')
+const ports = {
+  clock,
+  scheduler: new EventQueue(),
+  random: new SeededRandom(1),
+  driver: completeDriver(memoryDriver()),
+}
+const unused = { trimmer: new Trimmer({ ...ports, closed: ending }), computations: new Computations(ports) }
 
 function handleOf<Value, Input>(
   definition: MapDefinition<Value, Input>,
@@ -45,6 +55,7 @@ function handleOf<Value, Input>(
     writes: new WriteQueues(),
     ending,
     closed: ending,
+    ...unused,
   })
 }
 
@@ -241,6 +252,7 @@ describe('update', () => {
       writes: new WriteQueues(),
       ending,
       closed: ending,
+      ...unused,
     }
     const map = new MapHandle(counted, { ...parts, clock: { now: () => now, wallTime: () => 0 } })
     const attempt = map.update(

@@ -65,7 +65,7 @@ describe('expiry', () => {
   })
 
   test('a driver without the facets refuses the calls, instead of keeping a key for ever', async () => {
-    const { troupe } = begin(({ name, maps, close }) => ({ name, close, ...(maps && { maps }) }))
+    const { troupe } = begin(({ name, maps }) => ({ name, close: async () => {}, ...(maps && { maps }) }))
     const map = troupe.map(counts)
     const calls = [
       map.set('a', 1, { ttl: 5 }),
