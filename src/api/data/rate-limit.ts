@@ -37,7 +37,7 @@ export interface RateLimiter {
    *
    * @example
    * const { allowed, retryAfter } = await logins.take(address)
-   * if (!allowed) response.writeHead(429, { 'retry-after': Math.ceil(retryAfter / 1000) }).end()
+   * if (!allowed) response.writeHead(429, { 'retry-after': String(Math.ceil(retryAfter / 1000)) }).end()
    */
   take(key: string, options?: TakeOptions): Promise<Verdict>
   /** Gives a key all its units back. */
