@@ -1,6 +1,6 @@
 /** Changes the definitions of maps and entities on a simulated cluster: the warnings, and the conversions. */
 
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { findNameProblems } from '../../src/api/data/map/namesakes.ts'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { defineEntity, defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/index.ts'
@@ -235,6 +235,15 @@ test('an interrupted conversion is a problem, outlasts restarts, and ends when t
   expect(await printed('map convert counts --placement shop')).toContain('has all keys already')
   expect(await printed('map convert counts --sharding hash')).toContain('moved 40 keys from counts@shop to counts')
   expect([await scene.count(plain), await problems()]).toEqual([40, []])
+})
+
+test('on a slow machine, the command prints its progress apart from its errors', async () => {
+  await fill(plain)
+  let now = 0
+  const slow = vi.spyOn(Date, 'now').mockImplementation(() => (now += 1000))
+  onTestFinished(() => slow.mockRestore())
+  await printed('map convert counts --placement shop')
+  expect(terminal.progress).toContain('verifying: 40 keys')
 })
 
 test('a converted map stays barred on nodes that start from a snapshot', async () => {

@@ -33,6 +33,7 @@ const terminal: Terminal = {
   print,
   write,
   printError,
+  printProgress: printError,
   input: () => process.stdin,
   interruption,
   connect,

@@ -32,6 +32,8 @@ export interface Printer {
   print(line: string): Promise<void>
   /** Writes a line to standard error. */
   printError(line: string): void
+  /** Writes a line about progress to standard error. Unlike all other lines, it depends on the speed of the machine. */
+  printProgress(line: string): void
 }
 
 export async function printResult(result: Result, line: CommandLine, printer: Printer): Promise<void> {
@@ -86,6 +88,6 @@ export function progressReporter(printer: Printer, everyMs: number): (text: stri
   return (text) => {
     if (Date.now() < reportAt) return
     reportAt = Date.now() + everyMs
-    printer.printError(text)
+    printer.printProgress(text)
   }
 }

@@ -19,6 +19,8 @@ export class FakeTerminal implements Terminal {
   readonly environment: Record<string, string | undefined> = {}
   readonly out: string[] = []
   readonly errors: string[] = []
+  /** The lines about progress. They depend on real time, so they are not among the `errors`. */
+  readonly progress: string[] = []
   readonly #interrupt = new AbortController()
   readonly #parts: TroupeParts
   readonly troupe: Troupe
@@ -53,6 +55,9 @@ export class FakeTerminal implements Terminal {
   }
   printError(line: string): void {
     this.errors.push(line)
+  }
+  printProgress(line: string): void {
+    this.progress.push(line)
   }
   async *input(): AsyncGenerator<Uint8Array> {
     yield* typeof this.stdin === 'string' ? [Buffer.from(this.stdin)] : this.stdin
@@ -93,6 +98,7 @@ export class FakeTerminal implements Terminal {
   run(line: string | readonly string[]): Promise<number> {
     this.out.length = 0
     this.errors.length = 0
+    this.progress.length = 0
     return run(typeof line === 'string' ? line.split(' ') : line, this, '1.2.3')
   }
 }

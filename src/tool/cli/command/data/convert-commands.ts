@@ -19,7 +19,7 @@ import { KIND_FLAG } from '../../client/dataset.ts'
 import { kindOf, meantMap } from '../../client/map-name.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
-import { failed, type Result } from '../../line/result.ts'
+import { failed, progressReporter, type Result } from '../../line/result.ts'
 
 const PROGRESS_MS = 1000
 
@@ -98,7 +98,9 @@ async function convertTo(to: MapIdentity, client: Client, line: CommandLine, ter
     if (others.length > 0 || all.length === 0) return failed(`${line.parameter(0)} has no keys: see 'troupe maps'`)
     return { json: { to, keys: 0 }, text: `${mapWords(to)} has all keys already` }
   }
-  const options = { ...callOptions(line), stopped: line.has('stopped'), onProgress: progressOn(terminal) }
+  const report = progressReporter(terminal, PROGRESS_MS)
+  const onProgress = ({ phase, keys }: ConversionProgress): void => report(`${phase}: ${keys} keys`)
+  const options = { ...callOptions(line), stopped: line.has('stopped'), onProgress }
   const done = await client.cluster.convert(toolDefinition(from), toolDefinition(to), options)
   const { keys, replaced } = done
   const note = replaced && `troupe: both definitions had ${replaced.keys} keys: ${replaced.map} has their older values`
@@ -112,13 +114,4 @@ async function namesakesOf(client: Client, line: CommandLine, name: string): Pro
 
 function fullWords(map: MapIdentity): string {
   return map.kind === 'strong' && !map.name.includes('@') ? `${map.name}@+hash` : mapWords(map)
-}
-
-function progressOn(terminal: Terminal): (progress: ConversionProgress) => void {
-  let shownAt = Date.now()
-  return ({ phase, keys }) => {
-    if (Date.now() - shownAt < PROGRESS_MS) return
-    shownAt = Date.now()
-    terminal.printError(`${phase}: ${keys} keys`)
-  }
 }
