@@ -61,9 +61,9 @@ export class Attempt {
   /** Stores an intent in each of these shards. */
   async prepare(parts: PartsByShard): Promise<readonly Ticket[]> {
     const shards = [...parts].sort(([one], [other]) => one - other)
-    if (!this.waits) return Promise.all(shards.map(([shard, own]) => this.#prepareIn(shard, own)))
+    if (!this.waits) return Promise.all(shards.map(([shard, own]) => this.prepareIn(shard, own)))
     const tickets: Ticket[] = []
-    for (const [shard, own] of shards) tickets.push(await this.#prepareIn(shard, own))
+    for (const [shard, own] of shards) tickets.push(await this.prepareIn(shard, own))
     return tickets
   }
 
@@ -79,7 +79,8 @@ export class Attempt {
     for (const shard of this.#asked) this.#abortIn(shard, { timeout: INTENT_MS }).catch(() => {})
   }
 
-  async #prepareIn(shard: number, parts: readonly Part[]): Promise<Ticket> {
+  /** Stores an intent in one shard. */
+  async prepareIn(shard: number, parts: readonly Part[]): Promise<Ticket> {
     const router = this.#router
     const { home, settles } = this.#plan
     const body = router.bodies.transaction(parts)

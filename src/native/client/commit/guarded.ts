@@ -57,9 +57,9 @@ export class GuardedWrites implements FencedWrites {
         async (attempt) => {
           const shard = router.shardOf(map, key)
           // No home ever decides this intent, so the deletion only keeps the key from others.
-          await attempt.prepare(new Map([[shard, [changePart({ type: 'delete', map, key })]]]))
+          const { number } = await attempt.prepareIn(shard, [changePart({ type: 'delete', map, key })])
           await guard.check(deadline.options())
-          return send(redeemPart(attempt.id), shard, { ...options, timeout: deadline.left })
+          return send(redeemPart(attempt.id, number), shard, { ...options, timeout: deadline.left })
         },
       )
     } finally {

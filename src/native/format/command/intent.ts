@@ -21,8 +21,8 @@ import type { Part } from './transaction.ts'
  *   outbox carries `sweep` to the participant, behind each `finish` that was decided before.
  * - `sweep` `[isRanged u8, ticket u53]` drops the intents of the sending home up to this ticket.
  * - `drain` `[ms u32]` refuses new intents for so long. Number: how many intents and waiting commands are left.
- * - `redeem` `[id u53]` is the first part of a transaction that uses the keys of an intent in its own shard. It drops the
- *   intent without applying it. `busy`: the intent has ended.
+ * - `redeem` `[id u53, ticket u53]` is the first part of a transaction that uses the keys of an intent in its own shard.
+ *   It drops the intent without applying it. `busy`: the intent has ended, even if a late `prepare` has stored another.
  */
 export const INTENT_COMMAND = {
   prepare: 192,
@@ -94,8 +94,14 @@ export function decidePart(id: number, tickets: readonly Ticket[]): Part {
   }
 }
 
-export function redeemPart(id: number): Part {
-  return { kind: INTENT_COMMAND.redeem, encode: (writer) => writer.u53(id) }
+export function redeemPart(id: number, ticket: number): Part {
+  return {
+    kind: INTENT_COMMAND.redeem,
+    encode(writer) {
+      writer.u53(id)
+      writer.u53(ticket)
+    },
+  }
 }
 
 /** Makes a `finish` with an id, or a `sweep` with a ticket. */

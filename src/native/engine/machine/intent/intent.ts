@@ -48,7 +48,7 @@ const PREPARED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMM
 const FIRST_PART_AT = 6
 
 export interface IntentPorts {
-  readonly outbox: { emit(shard: number, part: Part, level: Level, time: LeaderMicros): void }
+  readonly outbox: { emit(shard: number, part: Part, level: Level): void }
   readonly keyValue: KeyValue
   /** Checks the fences of transactions. */
   readonly leases: Table
@@ -225,7 +225,7 @@ export class IntentTable implements Table, IntentView {
     }
     const { id, tickets } = readDecision(task)
     for (const ticket of tickets)
-      this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.finish, ticket, id), task.level, task.time)
+      this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.finish, ticket, id), task.level)
     answer(task.outcome, STATUS.ok, this.#ports.keyValue.revision)
   }
 
@@ -244,9 +244,9 @@ export class IntentTable implements Table, IntentView {
   }
 
   #redeemed({ reader, end }: Task): Claim | undefined {
-    const id = reader.u53()
+    const [claim, ticket] = [this.#claims.withId(reader.u53()), reader.u53()]
     expectEnd(reader, end)
-    return this.#claims.withId(id)
+    return claim?.ticket === ticket ? claim : undefined
   }
 
   #prepare(task: Task): void {
@@ -322,12 +322,12 @@ export class IntentTable implements Table, IntentView {
     else answer(outcome, STATUS.absent)
   }
 
-  #giveUp({ reader, end, level, time }: Task): void {
+  #giveUp({ reader, end, level }: Task): void {
     const ticket = readTicket(reader)
     expectEnd(reader, end)
     const { refused } = this.#state
     refused.set(ticket.shard, Math.max(ticket.number, refused.get(ticket.shard) ?? 0))
-    this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.sweep, ticket, ticket.number), level, time)
+    this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.sweep, ticket, ticket.number), level)
   }
 
   #sweep(task: Task): void {
@@ -394,6 +394,11 @@ function forEachStored({ body }: Claim, { time, outcome, level }: Task, visit: (
     const reader = new ByteReader(body.subarray(parts.at, end))
     visit({ kind, reader, end: end - parts.at, time, outcome, level, source: 0 })
   })
+}
+
+/** Whether a command is a transaction that begins with `decide` or `redeem`. */
+export function endsAttempt(task: Task): boolean {
+  return (leadingId(task, INTENT_COMMAND.decide) ?? leadingId(task, INTENT_COMMAND.redeem)) !== undefined
 }
 
 /** Returns the id in the first part of a transaction, if that has this kind; undefined for any other command. */

@@ -6,7 +6,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import type { Lane, OutboxView } from '../table/leader-view.ts'
@@ -76,6 +76,11 @@ export class OutboxTable implements Table, OutboxView {
   readonly type: number = TABLE.machine
   readonly dueAt: LeaderMicros = Number.POSITIVE_INFINITY
   version = 0
+  /**
+   * The time of the log entry that is being executed. From level 4 on, new sequences are above it. So they are new to
+   * their targets, even after `troupe recover` has lost earlier ones.
+   */
+  time: LeaderMicros = 0
   readonly #limits: MachineLimits
   readonly #lanes: Map<string, OpenLane> = new Map()
   /** The lanes with pending commands. Each lane has the commands for one queue or topic of another shard. */
@@ -202,16 +207,12 @@ export class OutboxTable implements Table, OutboxView {
     outcome.revision = this.#emit(shard, reader.raw(end - reader.at), level)
   }
 
-  /**
-   * Emits a command of a table even if there is no room, because the table has already changed its state.
-   *
-   * @param time the sequence is above it. So it is new to the target, even after `troupe recover` has lost earlier ones.
-   */
-  emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL, time: LeaderMicros = 0): void {
+  /** Emits a command of a table even if there is no room, because the table has already changed its state. */
+  emit(shard: number, { kind, encode }: Part, level: Level = FIRST_LEVEL): void {
     const writer = this.#scratch
     writer.u8(kind)
     encode(writer)
-    this.#emit(shard, writer.copy(), level, Math.min(time, LATEST_SHARED))
+    this.#emit(shard, writer.copy(), level)
   }
 
   /**
@@ -219,13 +220,14 @@ export class OutboxTable implements Table, OutboxView {
    *
    * @param command `[kind u8, body]`
    */
-  #emit(shard: number, command: Uint8Array, level: Level, above = 0): number {
+  #emit(shard: number, command: Uint8Array, level: Level): number {
     // Log entries below level 3 kept empty lanes because each counted its own sequences. Now all lanes share one count.
     if (level >= CORRECTED_LEVEL && this.#emitted === 0) {
       for (const each of this.#lanes.values()) if (each.pending.length === 0) this.#forget(each)
     }
     const lane = this.#laneOf({ shard, name: laneNameOf(command[0] ?? 0, new ByteReader(command, 1)) })
     const isShared = level >= CORRECTED_LEVEL
+    const above = level >= LOSSLESS_LEVEL ? Math.min(this.time, LATEST_SHARED) : 0
     const sequence = isShared ? Math.max(this.#emitted, FIRST_SHARED, above) + 1 : lane.next++
     const writer = command.length < SHORT_BYTES ? this.#scratch : new ByteWriter(16 + command.length)
     writer.u53(sequence)

@@ -36,6 +36,7 @@ import { forEachPart } from '../../../format/command/transaction.ts'
 import type { ColdStore, KeepBlock } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import type { Claim } from '../intent/claims.ts'
+import { endsAttempt } from '../intent/intent.ts'
 import { Barred } from '../key-value/barred.ts'
 import { ChangeLog } from '../key-value/changes.ts'
 import { ImageWriter } from '../key-value/image.ts'
@@ -168,6 +169,7 @@ export class Shard implements Machine {
     this.changes.begin(entry)
     this.#time = Math.max(this.#time, batch.time)
     this.#task.time = this.#time
+    this.#tables.outbox.time = this.#time
     if (this.#time >= this.dueAt) {
       this.#tables.advance(this.#time, level)
       this.#keyValue.removeExpired(this.#time, EXPIRED_OF_ENTRY + EXPIRED_OF_COMMAND * batch.count)
@@ -385,11 +387,20 @@ export class Shard implements Machine {
       const session = isAnonymous ? undefined : this.#sessions.admit(head, this.#task)
       if (!isAnonymous && session === undefined) return
       if (this.#limits.hasInterval === true && !this.#admits(head.kind, batch)) return
+      const start = batch.reader.at
       if (this.#tables.intents.size === 0 || !this.#defers(head, batch)) this.#run(head.kind, batch.reader, batch.end)
-      if (isSettled(this.#outcome.status)) session?.settle(head.sequence, this.#outcome)
+      if (isSettled(this.#outcome.status) || this.#isBarredAttempt(batch, start))
+        session?.settle(head.sequence, this.#outcome)
     } catch (error) {
       this.#failWith(error)
     }
+  }
+
+  /** The client aborts its intents after such a refusal, so no late copy may commit once the map is open again. */
+  #isBarredAttempt({ reader, end }: BatchReader, start: number): boolean {
+    const { status } = this.#outcome
+    if (status !== STATUS.unsupported && status !== STATUS.moved) return false
+    return endsAttempt(this.#taskOf(this.#head.kind, new ByteReader(reader.bytes, start, end), end))
   }
 
   #defers(head: CommandHead, { reader, end }: Pick<BatchReader, 'reader' | 'end'>): boolean {

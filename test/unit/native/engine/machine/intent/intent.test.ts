@@ -13,10 +13,12 @@ import {
   giveUpCommand,
   INTENT_COMMAND,
   INTENT_MS,
+  redeemPart,
   writePreparation,
 } from '../../../../../../src/native/format/command/intent.ts'
 import { encodePut, KEY_COMMAND, lifetimeOf } from '../../../../../../src/native/format/command/key.ts'
 import { LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import { marksCommand } from '../../../../../../src/native/format/command/mark.ts'
 import { encodeTransaction, type Part } from '../../../../../../src/native/format/command/transaction.ts'
 import { applyEntry, batchOf, bytes, clearing, command, contents, from, resolving, setting } from '../operations.ts'
 
@@ -73,6 +75,36 @@ test('a home that gives up keeps the commits that it has decided before, and ref
   expect(statuses(home, 2, ...commands)).toEqual(['ok', 'ok', 'busy'])
   carry(home, participant, 3)
   expect([contents(participant), participant.view.intents.size]).toEqual([[['a', 1]], 0])
+})
+
+test.each(['decide', 'redeem'])('a late copy of a %s that a conversion has refused changes nothing', (kind) => {
+  const shard = new Shard()
+  const [prepared] = run(shard, 1, preparing(1, [setPart('a', 1)]))
+  const first = kind === 'decide' ? decidePart(1, []) : redeemPart(1, prepared?.revision ?? 0)
+  const ending = command(
+    COMMAND.transaction,
+    (writer) => encodeTransaction(writer, [first, setPart('a', 1)]),
+    from(7, 1),
+  )
+  const [barring, opening] = [
+    marksCommand([['m', { state: 'frozen', step: 1 }]]),
+    marksCommand([['m', { state: 'open', step: 2 }]]),
+  ]
+  expect(statuses(shard, 2, barring, ending, opening, ending)).toEqual(['ok', 'unsupported', 'ok', 'unsupported'])
+  expect(contents(shard)).toEqual([])
+})
+
+test('a late copy of a prepare does not let its client redeem an intent that has ended', () => {
+  const [home, participant] = [new Shard(), new Shard()]
+  const prepare = preparing(1, [setPart('a', 1)], true)
+  const ticket = run(participant, 1, prepare)[0]?.revision ?? 0
+  run(home, 2, givingUp(ticket))
+  carry(home, participant, 3)
+  const redeeming = command(COMMAND.transaction, (writer) =>
+    encodeTransaction(writer, [redeemPart(1, ticket), setPart('a', 1)]),
+  )
+  expect(statuses(participant, 4, setting('a', 2), prepare, redeeming)).toEqual(['ok', 'ok', 'busy'])
+  expect(contents(participant)).toEqual([['a', 2]])
 })
 
 test('a write that arrives after the end of an intent does not overtake one that has waited for it', () => {
