@@ -9,13 +9,13 @@ import type { UpdateSlot } from '../data/map/update-queue.ts'
 import { within } from '../data/waiting.ts'
 import type { TransactionCall } from './transaction-run.ts'
 
-/** How long a turn lasts at most, so that a function that never ends does not block the others. */
+/** How long the turn for a key lasts at most, so that neither an endless function nor the line of another key blocks it. */
 const TURN_MS: Millis = 1000
 
 export class Turn {
   readonly #call: TransactionCall
   readonly #slots = new Map<string, UpdateSlot>()
-  #timer: Timer | undefined
+  readonly #timers: Timer[] = []
 
   constructor(call: TransactionCall) {
     this.#call = call
@@ -36,18 +36,18 @@ export class Turn {
     const { parts, end } = this.#call
     const wait = <Before>(before: Promise<Before>): Promise<Before> =>
       within(before, 'the earlier transactions with the same keys', end, parts)
-    await allEnded(lines.map(async (line) => this.#slots.set(line, await parts.updates.enter(line, wait))))
-    this.#timer = parts.scheduler.at(parts.clock.now() + TURN_MS, () => this.#letOthersRun())
+    const enter = async (line: string): Promise<void> => {
+      const slot = await parts.updates.enter(line, wait)
+      // The slot stays after its time, so that a slow function may still commit, and need not wait again.
+      this.#slots.set(line, slot)
+      this.#timers.push(parts.scheduler.at(parts.clock.now() + TURN_MS, () => slot.leave()))
+    }
+    await allEnded(lines.map(enter))
   }
 
   leave(): void {
-    this.#timer?.cancel()
-    this.#letOthersRun()
-    this.#slots.clear()
-  }
-
-  /** Keeps the slots, so that a slow function may still commit, and need not wait again. */
-  #letOthersRun(): void {
+    for (const timer of this.#timers.splice(0)) timer.cancel()
     for (const slot of this.#slots.values()) slot.leave()
+    this.#slots.clear()
   }
 }

@@ -31,6 +31,30 @@ describe('a transaction over any keys', () => {
     expect((await troupe.map(accounts).getMany(['ann', 'bob'])).map((each) => each?.value)).toEqual([100, -100])
   })
 
+  test('a transaction that waits in line for one key keeps others from its second key for at most a second', async () => {
+    const { troupe, pass } = openWorld()
+    const stall = (): Promise<void> => {
+      let runs = 0
+      return troupe.transaction(
+        async (t) => {
+          if (++runs > 1) return new Promise<void>(() => {})
+          await move(t, 'ann', 'sam')
+          await troupe.map(accounts).increment('ann')
+        },
+        { timeout: 5000 },
+      )
+    }
+    const stalled = Promise.allSettled([stall(), stall(), stall()])
+    await pass(10)
+    const waiting = troupe.transaction((t) => move(t, 'ann', 'bob'))
+    await pass(100)
+    const other = troupe.transaction((t) => move(t, 'bob', 'eve'))
+    await pass(1000)
+    expect((await troupe.map(accounts).get('eve'))?.value).toBe(1)
+    await Promise.all([stalled, waiting, other, pass(5000)])
+    expect((await troupe.map(accounts).get('bob'))?.value).toBe(0)
+  })
+
   test('a transaction that only reads ends with its second run, although its keys change during each run', async () => {
     const { troupe } = openWorld()
     let runs = 0
