@@ -2,9 +2,10 @@
 
 import { afterEach, expect, test } from 'vitest'
 import { isTroupeError } from '../../src/base/error.ts'
+import type { NodeId } from '../../src/base/identity.ts'
 import { directoryName, hashRangedName, rangedName } from '../../src/base/key/ranged-name.ts'
 import type { Place, TransactionEffect } from '../../src/contract/contract.ts'
-import { defineMap, defineQueue } from '../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, type Transaction } from '../../src/index.ts'
 import type { NativeDriver } from '../../src/native/client/native.ts'
 import { INTENT_MS } from '../../src/native/format/command/intent.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
@@ -245,6 +246,98 @@ test('a handler changes keys of other shards together with its acknowledgement',
   await scene.settled(Promise.all([1, 2, 3, 4, 5, 6].map((number) => troupe.queue(jobs).send(number))))
   await scene.pass(2000)
   for (const map of maps) expect(await scene.count(map)).toBe(6)
+})
+
+test('messages and records with one key keep the order of their transactions, also beside plain calls', async () => {
+  const scene = await begin({ delayMs: 20 })
+  const { troupe } = scene.application()
+  const [map, jobs, news] = [defineMap<number>('m'), defineQueue<number>('jobs'), defineTopic<number>('news')]
+  const [numbers, options] = [Array.from({ length: 3 * SHARDS }, (_, number) => number), { key: 'ann' }]
+  const [messages, records]: [number[], number[]] = [[], []]
+  const inTransaction = (shard: number, send: (t: Transaction) => void): Promise<void> =>
+    troupe.transaction((t) => {
+      t.set(map, keyIn(shard).key, 1)
+      send(t)
+    })
+  const run = async (): Promise<void> => {
+    for (let shard = 0; shard < SHARDS; shard++) {
+      for (const at of [0, 1]) await inTransaction(shard, (t) => t.emit(jobs, 3 * shard + at, options))
+      await troupe.queue(jobs).send(3 * shard + 2, options)
+      for (const at of [0, 1]) await inTransaction(shard, (t) => t.publish(news, 3 * shard + at, options))
+      await troupe.topic(news).publish(3 * shard + 2, options)
+    }
+    troupe.queue(jobs).work(({ value }) => void messages.push(value))
+    for await (const batch of troupe.topic(news).subscribe({ from: 'earliest' })) {
+      if (records.push(...batch.records.map(({ value }) => value)) === numbers.length) return
+    }
+  }
+  await scene.settled(run())
+  await scene.until(scene.now + 20_000, () => messages.length === numbers.length)
+  expect({ messages, records }).toEqual({ messages: numbers, records: numbers })
+})
+
+test('a full disk refuses a transaction that adds data, frees its keys at once, and allows deletions', async () => {
+  const scene = await begin({ diskBytes: 1024 * 1024 })
+  const [{ driver, computer }, other] = [operator(scene), operator(scene).driver]
+  const commit = (...effects: TransactionEffect[]): Promise<unknown> => driver.transactions.commit(A, effects, {})
+  const refused = { code: 'OVERLOADED', outcome: 'failed', message: expect.stringContaining('is full') }
+  await scene.settled(commit(setting(A, 1), setting(B, 1)))
+  await scene.pass(100)
+  const halfway = commit(setting(A, 2), setting(B, 2))
+  await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
+  computer.pause()
+  scene.cluster.storageOf(scene.leader).crowd()
+  await scene.pass(2000)
+  computer.resume()
+  await expect(scene.settled(halfway)).rejects.toMatchObject(refused)
+  await expect(scene.settled(commit({ type: 'delete', ...A }, setting(B, 3)))).rejects.toMatchObject(refused)
+  await scene.pass(100)
+  expect(heldKeys(scene, 1)).toBe(0)
+  expect(await scene.settled(Promise.all([get(other, A), get(other, B)]))).toEqual([1, 1])
+  await scene.settled(commit({ type: 'delete', ...A }, { type: 'delete', ...B }))
+  expect(await scene.settled(Promise.all([get(other, A), get(other, B)]))).toEqual([undefined, undefined])
+})
+
+test('after a recovery that loses the last entries of a home, no key stays held and no new message is lost', async () => {
+  const scene = await begin()
+  const { cluster } = scene
+  const leaderOf = (shard: number): NodeId =>
+    cluster.nodes.find(
+      (node) => cluster.roster.site(node).running?.node.groups.get((shard + 1) as never)?.isLeader,
+    ) as NodeId
+  const [kept, home] = [leaderOf(1), leaderOf(0)]
+  expect(kept).not.toBe(home)
+  const { driver } = operator(scene)
+  await scene.settled(driver.transactions.commit(A, [setting(A, 1), setting(B, 1)], {}))
+  await scene.pass(200)
+  // The survivor's copy of the home falls behind, while its copy of shard 2 goes on.
+  cluster.network.cut(kept, home)
+  cluster.network.cut(home, kept)
+  await scene.settled(driver.transactions.commit(A, [setting(A, 2), setting(keyIn(2), 2)], {}))
+  await scene.pass(200)
+  await abandonIntent(scene)
+  for (const node of cluster.nodes) cluster.crash(node)
+  await cluster.recover(kept)
+  cluster.restart(kept)
+  const { troupe } = scene.application([kept])
+  const jobs = defineQueue<number>('jobs')
+  const keys = Array.from({ length: 16 }, (_, at) => `k${at}`)
+  const emitAll = (t: Transaction): void => {
+    for (const key of keys) t.emit(jobs, 1, { key })
+  }
+  await scene.settled(troupe.transaction('m', A.key, emitAll))
+  await scene.pass(INTENT_MS + 1000)
+  const later = cluster.connect(operator(scene).computer, [kept])
+  expect(await scene.settled(Promise.all([A, B, keyIn(2)].map((place) => get(later, place))))).toEqual([1, 1, 2])
+  expect((await scene.settled(troupe.queue(jobs).stats())).waiting).toBe(keys.length)
+  await scene.settled(
+    later.transactions.commit(
+      A,
+      ACCOUNTS.map((place) => setting(place, 3)),
+      {},
+    ),
+  )
+  expect(await scene.settled(total(later))).toBe(3 * ACCOUNTS.length)
 })
 
 test('a transaction that only reads writes no log entry', async () => {

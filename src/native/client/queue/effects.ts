@@ -70,6 +70,14 @@ export class EffectParts {
     return [...parts, { kind: QUEUE_COMMAND.acknowledge, encode: acknowledge }]
   }
 
+  /** Returns a key of the shard that keeps a message or record with a key. */
+  async placeOf(effect: SentEffect, options: CallOptions): Promise<Place> {
+    if (effect.type === 'publish')
+      return { map: effect.topic.name, key: String(partitionOf(effect.key, effect.topic.rules.partitions)) }
+    const queue = await this.#ports.rules.current(effect.queue, options)
+    return { map: queue.name, key: this.#ports.sender.isSingle(queue) ? '' : effect.message.key }
+  }
+
   /** Encodes a message that is sent in the same transaction as changes of a shard. */
   async sendPart(name: NamedQueue, message: OutgoingMessage, shard: number, options: CallOptions): Promise<Part> {
     const queue = await this.#ports.rules.current(name, options)
@@ -86,7 +94,7 @@ export class EffectParts {
    * @param number spreads records without a key over partitions
    */
   sentPart(
-    effect: Extract<Effect, { type: 'send' | 'publish' }>,
+    effect: SentEffect,
     { place, number }: { readonly place: Place; readonly number: number },
     options: CallOptions,
   ): Promise<Part> {
@@ -127,6 +135,7 @@ export class EffectParts {
   }
 }
 
+export type SentEffect = Extract<Effect, { type: 'send' | 'publish' }>
 type PublishEffect = Extract<Effect, { type: 'publish' }>
 
 /**

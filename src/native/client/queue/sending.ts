@@ -119,7 +119,7 @@ export class Sender {
 
   shardOf(queue: RuledQueue, message: OutgoingMessage): number {
     const { router } = this.#ports
-    if (this.#isSingle(queue)) return router.shardOf(queue.name, '')
+    if (this.isSingle(queue)) return router.shardOf(queue.name, '')
     if (message.key !== '') return router.shardOf(queue.name, message.key)
     if (message.deduplication !== undefined) return router.shardOf(queue.name, message.deduplication.id)
     return this.#spread.among(router.shards.length, Math.min(MOST_ALONE, queue.rules.limit / MOST_ALONE))
@@ -185,7 +185,7 @@ export class Sender {
       )
     }
     const shard = this.shardOf(queue, message)
-    const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.#isSingle(queue)
+    const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.isSingle(queue)
     if (isSpread && mayBundle(queue, message) && router.bundler.takes(options))
       return this.#bundle({ queue: queue.name, shard, timeout: options.timeout }, message)
     encodeSend(bodies.begin(message.payload.length), sendCommand(queue, message, isSpread))
@@ -217,7 +217,8 @@ export class Sender {
     return sentOf(done)
   }
 
-  #isSingle({ name, rules }: RuledQueue): boolean {
+  /** Whether one shard has all messages of the queue. */
+  isSingle({ name, rules }: RuledQueue): boolean {
     return rules.single || this.#ports.rules.isSingle(name)
   }
 }

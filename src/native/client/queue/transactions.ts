@@ -20,7 +20,7 @@ import { placedShards } from '../../../contract/convention/placed-shards.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
 import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'
-import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
 import { isKeyEffect, stored, WRITE } from '../commit/keys.ts'
@@ -37,7 +37,7 @@ import {
   tokenNumber,
 } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import type { EffectParts } from './effects.ts'
+import type { EffectParts, SentEffect } from './effects.ts'
 import type { FencedOptions } from './key-order.ts'
 
 type SetEffect = Extract<TransactionEffect, { type: 'set' }>
@@ -96,7 +96,12 @@ export class NativeTransactions implements Transactions {
     if (isReadOnly) return this.#snapshots.validate(keyed.map(stored), options)
     const mayShareRange = hasOnlyKeys && keyed.every(({ map }) => isRanged(map))
     const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options) : undefined
-    return written ?? this.#commitInHome(homeOf(place, effects, options.fence), effects, options)
+    if (written !== undefined) return written
+    // A message with a key makes its shard the home. It then passes no outbox, in which later ones could overtake it.
+    const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LOSSLESS_LEVEL
+    const ordered = isFree ? effects.find(isOrdered) : undefined
+    const home = ordered ? await this.#effects.placeOf(ordered, options) : homeOf(place, effects, options.fence)
+    return this.#commitInHome(home, effects, options)
   }
 
   async #commitInHome(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
@@ -176,11 +181,20 @@ export class NativeTransactions implements Transactions {
 
 /** Returns a key of the hash shard that decides a transaction. A shard with a changed key saves the most work. */
 function homeOf(place: Place, effects: readonly TransactionEffect[], fence: Fence | undefined): Place {
-  if (place.map !== '' && !isRanged(place.map)) return place
+  if (namesHome(place)) return place
   if (fence !== undefined) return placeOfLock(fence.name)
   const keyed = effects.filter(isKeyEffect)
   const hashed = keyed.filter(({ map }) => !isRanged(map))
   return hashed.findLast(({ type }) => type !== 'expect') ?? hashed[0] ?? { map: '', key: keyed[0]?.key ?? place.key }
+}
+
+function namesHome({ map }: Place): boolean {
+  return map !== '' && !isRanged(map)
+}
+
+/** Whether an effect is a message or record with a key. */
+function isOrdered(effect: TransactionEffect): effect is SentEffect {
+  return effect.type === 'send' ? effect.message.key !== '' : effect.type === 'publish' && effect.key !== ''
 }
 
 function isExpectation(effect: TransactionEffect): effect is Expectation {
