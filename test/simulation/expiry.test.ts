@@ -195,3 +195,18 @@ test('a cluster of version 0.2.0 refuses the new calls with a remedy, and serves
   await scene.settled(map.update('a', () => 1))
   expect([(await scene.settled(map.get('a')))?.value, await scene.settled(keysOf(map))]).toEqual([1, ['a']])
 })
+
+test('a node that needs seconds to catch up, and then leads, lets keys expire on time', { tags: 'long' }, async () => {
+  const scene = await begin({ shards: 1, delayMs: 100, logBytes: 256 * 2 ** 20 })
+  const [map, first] = [mapOf(scene), scene.leader]
+  scene.cluster.crash(first)
+  const filler = new Uint8Array(500_000)
+  for (let round = 0; round < 50; round++) await scene.settled(map.set('filler', filler, PATIENT))
+  await scene.settled(map.set('k', 1, { ttl: 60_000 }))
+  const endAt = scene.now + 60_000
+  scene.cluster.restart(first)
+  await scene.pass(20_000)
+  expect(scene.leader).toBe(first)
+  const left = (await scene.settled(map.get('k')))?.ttl ?? 0
+  expect(Math.abs(scene.now + left - endAt)).toBeLessThan(500)
+})

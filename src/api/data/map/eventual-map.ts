@@ -278,6 +278,7 @@ export interface CrdtMap<Value, Draft> extends EventualCalls<unknown> {
   /**
    * Changes a value by the calls of a draft. All of them take effect together. The function must not wait for anything.
    * The whole value expires after `ttl`, by default that of the map. Each change sets this time anew, unless it has `keepTtl`.
+   * A change that only removes parts never ends the time: call `touch` with Infinity for that.
    *
    * @example
    * await posts.change('post-1', (post) => {

@@ -587,8 +587,9 @@ export class Router implements LinkHandler, RetryPorts {
 
   #adopt(topology: Topology): void {
     if (topology.epoch !== this.#topology?.epoch) this.#replacing.reset()
+    // The level of a cluster only rises, but a node that was away may not know the newest one yet.
+    this.sessions.level = Math.max(topology.level, topology.identity === this.identity ? this.sessions.level : 0)
     this.#topology = topology
-    this.sessions.level = topology.level
     const owners = this.routes.adopt(topology)
     const renewed = this.routes.toShards.filter((route) => this.#learn(route, owners.get(route.shard), topology.self))
     if (renewed.length > 0) this.#resend(new Set(renewed.map(({ shard }) => shard)))

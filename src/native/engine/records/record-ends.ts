@@ -1,5 +1,6 @@
 /** The times at which the records of a table expire, and the record that does so first. */
 
+import { Heap } from '../../../base/collection/heap.ts'
 import { type End, NO_END } from '../../format/command/key.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 import { Rows } from './rows.ts'
@@ -44,6 +45,16 @@ export class RecordEnds {
     if (end !== NO_END) this.#settle(record, position)
     else if (--this.#size === 0) this.#rows.clear()
     else if (position < this.#size) this.#settle(this.#at(this.#size), position)
+  }
+
+  /** Yields the records by their ends, and those with equal ends in any order. Nothing may change meanwhile. */
+  *[Symbol.iterator](): Generator<RecordNumber> {
+    const next = new Heap<number>()
+    if (this.#size > 0) next.add(0, 0)
+    for (let at = next.take(); at !== undefined; at = next.take()) {
+      yield this.#at(at)
+      for (const child of [2 * at + 1, 2 * at + 2]) if (child < this.#size) next.add(child, this.of(this.#at(child)))
+    }
   }
 
   /** Moves a record from this position to where it belongs. */

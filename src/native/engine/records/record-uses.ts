@@ -4,7 +4,9 @@
  */
 
 import type { LeaderMicros } from '../../format/command/batch.ts'
-import type { RecordNumber } from './record-store.ts'
+import { NO_END } from '../../format/command/key.ts'
+import { RecordEnds } from './record-ends.ts'
+import { ABSENT, type RecordNumber, type RecordStore } from './record-store.ts'
 import { Rows } from './rows.ts'
 
 /** The words of a row. `usedAt` is a double, and 0 for a record that is not listed. */
@@ -12,9 +14,33 @@ const FIELD = { usedAt: 0, older: 2, newer: 3 } as const
 const ROW_WORDS = 4
 /** The row that joins both ends of the list. A record has the row after its number. */
 const HEAD = 0
+/** How many records `advance` visits. That takes a few milliseconds. */
+const STEP_RECORDS = 16_384
 
 export class RecordUses {
+  readonly #records: RecordStore
+  /** A list of the records that were used since this object exists. */
   readonly #rows = new Rows(ROW_WORDS)
+  /** The other records, by their revisions. */
+  readonly #unused = new RecordEnds((one, other) => one < other)
+  /** The records below this number may be in neither order yet. */
+  readonly #earlier: number
+  #visited = 0
+
+  constructor(records: RecordStore) {
+    this.#records = records
+    this.#earlier = records.count
+  }
+
+  /** Adds some of the records that are older than this object. All of a large table at once would stall its shard. */
+  advance(): void {
+    const records = this.#records
+    for (const end = Math.min(this.#earlier, this.#visited + STEP_RECORDS); this.#visited < end; this.#visited++) {
+      const record = this.#visited
+      if (records.valueLength(record) !== ABSENT && this.#rows.double(record + 1, FIELD.usedAt) === 0)
+        this.#unused.set(record, records.revision(record))
+    }
+  }
 
   use(record: RecordNumber, time: LeaderMicros): void {
     this.forget(record)
@@ -26,14 +52,16 @@ export class RecordUses {
   }
 
   forget(record: RecordNumber): void {
+    this.#unused.set(record, NO_END)
     const rows = this.#rows
     if (rows.double(record + 1, FIELD.usedAt) === 0) return
     rows.setDouble(record + 1, FIELD.usedAt, 0)
     this.#link(rows.word(record + 1, FIELD.older), rows.word(record + 1, FIELD.newer))
   }
 
-  /** Yields each record with the time of its last use, the oldest first. */
+  /** Yields each record with the time of its last use, the oldest first. Omits those that `advance` has not reached. */
   *[Symbol.iterator](): Generator<readonly [RecordNumber, LeaderMicros]> {
+    for (const record of this.#unused) yield [record, this.#unused.of(record)]
     const rows = this.#rows
     for (let row = rows.word(HEAD, FIELD.newer); row !== HEAD; row = rows.word(row, FIELD.newer))
       yield [row - 1, rows.double(row, FIELD.usedAt)]

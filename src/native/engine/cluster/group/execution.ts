@@ -64,6 +64,8 @@ const APPLY_ENTRIES = 512
 const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
 /** How long after its proposal a leader may execute an entry before it counts as too slow. */
 const TIMELY_MS: Millis = 3000
+/** A follower that executes an entry later than this lags, and adds the wait to the entry's time. */
+const LAG_MS: Millis = 250
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -78,6 +80,8 @@ export class Execution {
    * index are new, so their time is the leader's present time.
    */
   #joinedAt = { term: 0, index: 0 }
+  /** The leader of this term had its entries up to this index at this time of the monotonic clock. */
+  readonly #heard = { term: 0, index: 0, at: 0 }
   #isCatchingUp = false
   /** When the present portion of entries began to be executed, by the monotonic clock. */
   #begunAt: Millis = 0
@@ -139,9 +143,16 @@ export class Execution {
     this.#task()
   }
 
-  /** Notes what an append from the leader says about the commit index. */
-  received({ term, commit }: Extract<RaftMessage, { type: 'append' }>): void {
+  /** Notes what an append says about the leader's log. */
+  received({ term, commit, entries }: Extract<RaftMessage, { type: 'append' }>): void {
     if (term > this.#joinedAt.term) this.#joinedAt = { term, index: commit }
+    const heard = this.#heard
+    if (heard.index > this.#applied.index) return
+    const index = Math.max(commit, entries.at(-1)?.index ?? 0)
+    if (index <= this.#joinedAt.index) return
+    heard.term = term
+    heard.index = index
+    heard.at = this.#ports.clock.now()
   }
 
   /** Executes committed entries, in portions, so that a long log does not delay the node's heartbeats. */
@@ -276,8 +287,15 @@ export class Execution {
     }
     const { term, leader } = this.#ports.core
     const isNews = entry.term === this.#joinedAt.term && entry.index > this.#joinedAt.index
-    time.observe(machine.time, isNews && entry.term === term && leader !== undefined)
+    time.observe(machine.time, isNews && entry.term === term && leader !== undefined, this.#lagOf(entry))
     return true
+  }
+
+  /** How long ago the leader made an entry at least; 0 if that is unknown or short. */
+  #lagOf({ term, index }: Entry): Millis {
+    const heard = this.#heard
+    const lag = this.#begunAt - heard.at
+    return lag > LAG_MS && term === heard.term && index <= heard.index ? lag : 0
   }
 }
 

@@ -52,10 +52,15 @@ export class LeaderTime {
     return !this.#isSynchronized
   }
 
-  /** Notes that a batch with this time was applied; `isCurrent` if the present leader proposed it a moment ago. */
-  observe(time: LeaderMicros, isCurrent: boolean): void {
+  /**
+   * Notes that a batch with this time was applied.
+   *
+   * @param isCurrent whether the present leader proposed it while in contact with this replica
+   * @param lag how old the batch is at least
+   */
+  observe(time: LeaderMicros, isCurrent: boolean, lag: Millis = 0): void {
     const now = this.#clock.now()
-    this.#time = Math.max(this.#carried(now), time / 1000)
+    this.#time = Math.max(this.#carried(now), time / 1000 + lag)
     this.#at = now
     if (isCurrent) this.#isSynchronized = true
     // If this time is later than the last one from this node, another node has led meanwhile. `TRUST_MS` then starts

@@ -149,17 +149,15 @@ export class Memtable {
     this.#uses?.use(record, time)
   }
 
-  /** Returns the records in the order of their last use. Before the first call, only writes count. */
+  /**
+   * Returns the records in the order of their last use. Before the first call, only writes count. A large table needs
+   * several calls until the order has all its records.
+   */
   uses(): RecordUses {
     this.#drain()
-    if (this.#uses !== undefined) return this.#uses
-    const uses = new RecordUses()
-    const all = Array.from({ length: this.#records.count }, (_, record) => record)
-    const present = all.filter((record) => this.#records.valueLength(record) !== ABSENT)
-    for (const record of present.sort((a, b) => this.revisionOf(a) - this.revisionOf(b)))
-      uses.use(record, this.revisionOf(record))
-    this.#uses = uses
-    return uses
+    this.#uses ??= new RecordUses(this.#records)
+    this.#uses.advance()
+    return this.#uses
   }
 
   /** Moves keys and values to the cold store; see `ValueArena.evict`. */

@@ -41,7 +41,7 @@ interface Comparison {
   readonly since: Millis
   /** The changes that the other replica had seen when it answered. */
   seen: VersionVector
-  /** The time of the other replica's wall clock when it answered. */
+  /** A time that both wall clocks had passed when their replicas began the comparison. */
   time: Stamp
   /** The ranges of keys that are not compared yet. */
   ranges: readonly number[]
@@ -69,7 +69,7 @@ interface Peer {
   dueAt: Millis
   /** The other replica has every change that this one had at this time. */
   confirmedAt: Millis
-  /** This replica has every change that the other one had at this time of its wall clock. */
+  /** Each of the two replicas has every change that the other one had at this time of its wall clock. */
   passed: Stamp
 }
 
@@ -137,7 +137,8 @@ export class Exchange {
 
   /**
    * A time that the wall clocks of these replicas have passed. This replica has all changes that they have made before, so
-   * nobody can still extend an earlier deadline. It is 0 while one is not connected.
+   * nobody can still extend an earlier deadline. They have the deadlines that this replica had by then, so nobody still adds
+   * to an expired part of a counter. It is 0 while one is not connected.
    */
   passedOnAll(peers: Iterable<string>): Stamp {
     let earliest = Number.POSITIVE_INFINITY
@@ -284,8 +285,8 @@ export class Exchange {
     // Changes that are not sent yet would look like differences.
     this.flush(now)
     const round = ++this.#round
-    peer.own = { round, since: now, seen: new VersionVector(), time: 0, ranges: [], heardAt: now }
     const { entries, seen, expiries } = this.#replica
+    peer.own = { round, since: now, seen: new VersionVector(), time: expiries.now - 1, ranges: [], heardAt: now }
     this.#send(to, { type: 'compare', round, seen, time: expiries.now, digests: entries.digests.ofParts() }, now)
   }
 
@@ -294,7 +295,7 @@ export class Exchange {
     const { entries, seen, expiries } = this.#replica
     const { round, digests } = message
     this.flush(now)
-    peer.theirs = { round, seen: message.seen, time: message.time, since: now }
+    peer.theirs = { round, seen: message.seen, time: Math.min(message.time, expiries.now - 1), since: now }
     peer.dueAt = now + COMPARE_EVERY_MS + SECOND_DELAY_MS
     const own = entries.digests.ofParts()
     const parts = differing(own, digests).map((part) => ({ part, digests: entries.digests.ofRanges(part) }))
@@ -319,7 +320,7 @@ export class Exchange {
     }
     if (message.type === 'differing') {
       own.seen = message.seen
-      own.time = message.time
+      own.time = Math.min(own.time, message.time)
       own.ranges = message.parts.flatMap(({ part, digests }) =>
         differing(this.#replica.entries.digests.ofRanges(part), digests).map((range) => part * PARTS + range),
       )

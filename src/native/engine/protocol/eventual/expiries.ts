@@ -1,7 +1,7 @@
 /**
  * Keeps the keys with deadlines in the order of their times. Each deadline has two events. When it passes on this
- * replica's clock, watches learn of it. Its items are removed later, once it has passed on all replicas: until then one of
- * them may have extended it, and a removal would win over that.
+ * replica's clock, watches learn of it. Its items are removed later, once all replicas have it and it has passed there.
+ * Until then one of them may extend it or add to a counter, and a removal would win over that.
  */
 
 import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
@@ -26,7 +26,7 @@ export class Expiries {
   readonly #places = new Map<Entry, Places>()
   /** The entries by their first deadline after `shownAt`. */
   readonly #passing = new Heap<Entry>()
-  /** The entries by their first deadline, if that is not after `shownAt`. */
+  /** The entries with a deadline that has passed, by `shownAt`. The deadline may have arrived only then. */
   readonly #removals = new Heap<Entry>()
 
   constructor(clock: WallClock) {
@@ -47,7 +47,7 @@ export class Expiries {
     return this.#passing.lowest
   }
 
-  /** The first deadline that has passed, and whose items are still there; Infinity if there is none. */
+  /** The time that all replicas must have passed for the next removal; Infinity if nothing has expired. */
   get nextRemoval(): Stamp {
     return this.#removals.lowest
   }
@@ -73,7 +73,7 @@ export class Expiries {
     this.#places.set(entry, {
       shownAt: now,
       passing: next === NEVER ? undefined : this.#passing.add(entry, next),
-      removal: first === next ? undefined : this.#removals.add(entry, first),
+      removal: first === next ? undefined : this.#removals.add(entry, now),
     })
   }
 

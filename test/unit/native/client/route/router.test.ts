@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { TroupeError } from '../../../../../src/base/error.ts'
+import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
 import { text, World } from '../world.ts'
 
 test('when another Raft group takes over a shard, clients follow its leader, even if the term of this group is lower', async () => {
@@ -57,4 +58,15 @@ test('a caller can ask for the outcome of a write that timed out while its key m
   world.conduct = () => 'answer'
   const { operationId } = (error as TroupeError).details
   expect(await world.time.until(driver.outcome(String(operationId), {}))).toBe('not-committed')
+})
+
+test('a client still gets the `ttl` of a key after a node has reported an outdated level', async () => {
+  const world = new World({ nodes: 2, shards: 1, direct: true })
+  const { maps } = world.driver()
+  await world.time.until(maps.set('m', 'a', text('1'), { ttl: 60_000 }))
+  const current = world.topology.bind(world)
+  world.topology = (self) => ({ ...current(self), level: CORRECTED_LEVEL })
+  for (const engine of world.engines) engine.publish()
+  await world.time.settle()
+  expect(await world.time.until(maps.get('m', 'a', {}))).toMatchObject({ ttl: expect.any(Number) })
 })

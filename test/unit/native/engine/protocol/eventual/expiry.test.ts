@@ -77,6 +77,26 @@ test.each([beside, count])('the time of a simultaneous write does not bring an e
   expect(shown(replicas)).toEqual([[2], [2]])
 })
 
+test('a replica removes no part of a counter by a deadline that the counting replica does not have yet', () => {
+  const replicas = new Replicas(3, 8)
+  const counted = { ttl: HOUR, keepTtl: true }
+  replicas.writeTimed(0, 'k', [count(1)], counted)
+  replicas.settle(5000)
+  replicas.isolate('n3')
+  replicas.writeTimed(2, 'k', [], after(1000))
+  rest(replicas)
+  // Only n2 reaches the replica that returns.
+  replicas.heal()
+  replicas.cut('n1', 'n3')
+  replicas.settle(500)
+  replicas.forget()
+  replicas.writeTimed(0, 'k', [count(10)], counted)
+  replicas.heal()
+  rest(replicas)
+  // The deadline covers the first increment or nothing, depending on whether n1 had it before the second.
+  for (const counts of shown(replicas)) expect(counts.reduce((sum, part) => sum + part, 0)).toBeGreaterThanOrEqual(10)
+})
+
 test('a replica whose clock is ahead hides a value early, and does not remove it from the others', () => {
   const replicas = new Replicas(3, 4)
   replicas.ahead.n3 = 2 * HOUR

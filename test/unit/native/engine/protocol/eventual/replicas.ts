@@ -124,6 +124,12 @@ export class Replicas {
     }
   }
 
+  /** Breaks only the connections among these sites. */
+  cut(...names: readonly string[]): void {
+    for (const link of this.#links)
+      if (names.includes(link.from.name) && names.includes(link.to.name)) this.#close(link)
+  }
+
   heal(): void {
     for (const link of this.#links) {
       if (link.isOpen) continue
