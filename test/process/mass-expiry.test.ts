@@ -119,9 +119,9 @@ test(
     const cluster = await stage.cluster()
     const troupe = await cluster.client()
     const empty = usageOf(cluster)
-    // The first round of writes tells how long the second one takes.
+    // The first round of writes tells how long the second one takes. It has a `ttl` too, because plain writes are faster.
     const began = performance.now()
-    await write(troupe, KEYS, () => Number.POSITIVE_INFINITY)
+    await write(troupe, KEYS, () => 3_600_000)
     const endAt = performance.now() + 2 * (performance.now() - began) + 3000
     await write(troupe, KEYS, () => Math.max(1, endAt - performance.now()))
     const full = usageOf(cluster)

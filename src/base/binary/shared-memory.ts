@@ -11,6 +11,21 @@ export function longLivedBuffer(length: number): Uint8Array {
   return new Uint8Array(new SharedArrayBuffer(length))
 }
 
+/**
+ * Like `longLivedBuffer`, but the operating system gets the memory back once the buffer is collected. V8 maps pages for each
+ * growable buffer. Others come from `malloc`, which keeps freed memory for the process.
+ */
+export function returnableBuffer(length: number): Uint8Array {
+  if (typeof SharedArrayBuffer === 'undefined') return new Uint8Array(length)
+  const buffer: SharedArrayBuffer = Reflect.construct(SharedArrayBuffer, [length, { maxByteLength: length }])
+  // Without a length, the view would ask its buffer for the length at each access.
+  return new Uint8Array(buffer, 0, length)
+}
+
+export function isReturnable(buffer: ArrayBufferLike): boolean {
+  return 'growable' in buffer && buffer.growable === true
+}
+
 const WORD_BYTES = 8
 /** Fewer bytes are copied at once, because the detour would cost as much as it saves. */
 const FEWEST_STAGED = 512

@@ -25,9 +25,14 @@ const COLLECT_MS: Millis = 5000
 const PORTION_BYTES: number = 4 * 1024 * 1024
 /** The part of the limit that must have left the memory before garbage is collected earlier. */
 const WORTHWHILE = 1 / 32
+/** The part of the resident memory that expired values must have left before garbage is collected for them. */
+const WORTH_RETURNING = 1 / 16
+/** A larger process maps no further pages for values that expire. Linux allows it 65,530 mappings. */
+const MOST_MAPPED_BYTES: number = 2 * 1024 ** 3
 
 export class MemoryGuard {
   readonly budget: MemoryBudget
+  readonly #collector: typeof garbageCollector
   /** After a search that found hardly anything to move: when to search again, unless the excess grows before. */
   #restsUntil = 0
   /** The lowest excess since the last search. */
@@ -42,13 +47,16 @@ export class MemoryGuard {
   #isCollected = false
   /** Whether the memory was still full after the last measurement. */
   #wasFull = false
+  /** `SpareSlabs.returnableBytes` at the last measurement, and at the last collection. */
+  readonly #returnable = { measured: 0, collected: 0 }
 
   /**
    * Watches the memory.
    *
    * @param limitBytes default: the memory limit of the container, or else the machine's memory
    */
-  constructor(limitBytes?: number) {
+  constructor(limitBytes?: number, collector: typeof garbageCollector = garbageCollector) {
+    this.#collector = collector
     const constrained = process.constrainedMemory()
     const machine = constrained > 0 ? Math.min(constrained, totalmem()) : totalmem()
     this.budget = new MemoryBudget(Math.min(limitBytes ?? Number.POSITIVE_INFINITY, machine))
@@ -80,7 +88,17 @@ export class MemoryGuard {
       const { arrayBuffers, heapTotal } = process.memoryUsage()
       this.budget.look({ resident, buffers: arrayBuffers, heap: heapTotal })
     } else this.budget.glance(resident)
+    this.budget.spare.isRoomy = far > 0 && resident < MOST_MAPPED_BYTES
+    this.#returnMemory(resident)
     return far
+  }
+
+  /** Collects garbage once many keys have expired. V8 does not count their memory, so an idle node would keep it. */
+  #returnMemory(resident: number): void {
+    const { returnableBytes } = this.budget.spare
+    const { measured, collected } = this.#returnable
+    this.#returnable.measured = returnableBytes
+    if (returnableBytes === measured && returnableBytes - collected >= resident * WORTH_RETURNING) this.#collect()
   }
 
   /**
@@ -114,6 +132,7 @@ export class MemoryGuard {
     this.#collectedAt = performance.now()
     this.#isCollected = true
     this.#garbage = 0
-    garbageCollector()('everything')
+    this.#returnable.collected = this.budget.spare.returnableBytes
+    this.#collector()('everything')
   }
 }

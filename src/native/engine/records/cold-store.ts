@@ -1,6 +1,6 @@
 /** A cold store keeps values that do not fit into memory. It can lose everything at a restart. */
 
-import { longLivedBuffer } from '../../../base/binary/shared-memory.ts'
+import { isReturnable, longLivedBuffer, returnableBuffer } from '../../../base/binary/shared-memory.ts'
 
 /** The place of a block in its store. */
 export type BlockId = number
@@ -54,12 +54,19 @@ const MOST_SLABS = 512
 /** The same for slabs that have lost their last value. An emptied queue should not keep much memory. */
 const MOST_EMPTIED = 64
 
+/** The spare slabs as the guard of the memory sees them. */
+export type Spare = Pick<SpareSlabs, 'size' | 'isRoomy' | 'returnableBytes'>
+
 /**
  * Slabs of `SLAB_BYTES` that all tables of a node share. Without them, a node that moves data to its disk or empties
  * a queue would have the memory only after the next garbage collection.
  */
 export class SpareSlabs {
   readonly #slabs: ArrayBufferLike[] = []
+  /** Whether the process has so much room that new slabs need not reuse the memory of freed ones. */
+  isRoomy = false
+  /** The size of all emptied slabs so far whose memory the next garbage collection returns to the operating system. */
+  returnableBytes = 0
 
   /** The memory of the slabs that wait for their next use. */
   get size(): number {
@@ -72,13 +79,20 @@ export class SpareSlabs {
     return buffer === undefined ? longLivedBuffer(SLAB_BYTES) : new Uint8Array(buffer)
   }
 
+  /** Like `take`, for values that expire. */
+  takeFleeting(): Uint8Array {
+    return this.isRoomy ? returnableBuffer(SLAB_BYTES) : this.take()
+  }
+
   /** Keeps the buffer of a slab that nobody may read any more, if it has the usual size and there is room. */
   keep({ buffer }: Uint8Array): void {
-    if (buffer.byteLength === SLAB_BYTES && this.#slabs.length < MOST_SLABS) this.#slabs.push(buffer)
+    if (buffer.byteLength === SLAB_BYTES && this.#slabs.length < MOST_SLABS && !isReturnable(buffer))
+      this.#slabs.push(buffer)
   }
 
   /** Like `keep`, for few slabs. A queue that fills and empties again and again then allocates nothing. */
   keepEmptied(slab: Uint8Array): void {
-    if (this.#slabs.length < MOST_EMPTIED) this.keep(slab)
+    if (isReturnable(slab.buffer)) this.returnableBytes += SLAB_BYTES
+    else if (this.#slabs.length < MOST_EMPTIED) this.keep(slab)
   }
 }

@@ -71,6 +71,8 @@ export class ValueArena {
   #cold: ColdSlabs | undefined
   /** How many slabs may return to memory now; see `#regainHeads`. */
   #regainable = 0
+  /** Whether values may expire. Their slabs then come from `SpareSlabs.takeFleeting`. */
+  isFleeting = false
 
   /** @param spare has the memory for new slabs. Default: that of the store. */
   constructor(store?: ColdStore, firstSlabBytes: number = FIRST_SLAB_BYTES, spare?: SpareSlabs) {
@@ -431,7 +433,8 @@ export class ValueArena {
   /** Returns a buffer for a slab. One that has about the usual size can be reused. */
   #buffer(length: number): Uint8Array {
     const isUsual = length <= SLAB_BYTES && length > SLAB_BYTES - SLAB_BYTES / 8
-    return isUsual && this.#spare !== undefined ? this.#spare.take().subarray(0, length) : longLivedBuffer(length)
+    if (!isUsual || this.#spare === undefined) return longLivedBuffer(length)
+    return (this.isFleeting ? this.#spare.takeFleeting() : this.#spare.take()).subarray(0, length)
   }
 
   #hasColdHead(address: Address, length: number): boolean {

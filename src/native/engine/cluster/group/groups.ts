@@ -20,7 +20,7 @@ import type { RaftLimits, RaftTiming } from '../../protocol/raft/config.ts'
 import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import { Raft } from '../../protocol/raft/raft.ts'
-import type { ColdStore } from '../../records/cold-store.ts'
+import type { ColdStore, Spare } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { listOf, type MemberList } from '../../wire/member.ts'
 import { type Evict, newEvictor } from './eviction.ts'
@@ -46,7 +46,7 @@ interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' 
   readonly pieces: PieceStores
   /** Takes what does not fit into memory. Default: everything stays in memory. */
   readonly cold?: ColdStore | undefined
-  readonly memory?: { evict: Evict | undefined; spare: { readonly size: number } }
+  readonly memory?: { evict: Evict | undefined; spare: Spare }
 }
 
 /** The calls of the replicas to their node. */

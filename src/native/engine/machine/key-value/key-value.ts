@@ -33,6 +33,8 @@ import { answerScan, MOST_PAGE_ENTRIES, usageOf } from './scan.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
+/** Encodes the key of a removed record. It holds nothing between two calls. */
+const REMOVED_KEY = new ByteWriter()
 /** The most keys whose deletions watches get one by one when a map is cleared. */
 const ANNOUNCED_KEYS = 1000
 /**
@@ -244,9 +246,9 @@ export class KeyValue {
     }
   }
 
-  /** Removes up to `limit` keys that have expired, the same on all replicas. */
-  removeExpired(time: LeaderMicros, limit: number): void {
-    if (time < this.dueAt) return
+  /** Removes up to `limit` keys that have expired, the same on all replicas. Returns their number. */
+  removeExpired(time: LeaderMicros, limit: number): number {
+    if (time < this.dueAt) return 0
     // The heap orders maps with equal ends by chance. So all maps that are due leave it, and are sorted.
     const due: NamedMap[] = []
     for (let map = this.#ending.peek(); map !== undefined && this.#ending.lowest <= time; map = this.#ending.peek()) {
@@ -262,6 +264,7 @@ export class KeyValue {
       if (map.table?.size === 0) this.#drop(map)
       else this.#review(map)
     }
+    return limit - left
   }
 
   /**
@@ -563,12 +566,11 @@ export class KeyValue {
   /** Deletes a record, and tells the watches. */
   #remove(map: NamedMap, record: RecordNumber, kind: number, time: LeaderMicros): void {
     const table = this.#tableOf(map)
-    const key = table.keyOf(record)
-    const encoded = new ByteWriter(key.length + 4)
-    encoded.blob(key)
+    table.writeKey(record, REMOVED_KEY)
+    const encoded = REMOVED_KEY.lend()
     table.delete(record, this.revise(time))
     this.#review(map)
-    this.#note(kind, map.name, spanOf(encoded.bytes))
+    this.#note(kind, map.name, spanOf(encoded))
   }
 
   /** Notes the first end of a map that has changed, and whether the map is empty now. */

@@ -282,7 +282,7 @@ export class Memtable {
     if (found === NONE) this.#write(record, key, value)
     else this.#overwrite(record, key, value)
     this.#records.setRevision(record, revision)
-    this.#ends.set(record, end)
+    this.#setEnd(record, end)
     this.#uses?.use(record, revision)
     // Insert a new key into the index last, because the index reads keys through the records.
     if (found !== NONE) return
@@ -305,8 +305,13 @@ export class Memtable {
       this.#records.setRevision(record, revision)
       this.#table.add(key.hash, record)
       this.#index.push(record, key)
-      this.#ends.set(record, end)
+      this.#setEnd(record, end)
     }
+  }
+
+  #setEnd(record: RecordNumber, end: End): void {
+    this.#ends.set(record, end)
+    this.#values.isFleeting = this.expires
   }
 
   /** Loads the next part of an image into a new table with the image's hash function. Returns true after the last. */

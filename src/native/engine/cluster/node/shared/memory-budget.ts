@@ -2,6 +2,7 @@
 
 import { needsMemory } from '../../../../format/command/admission.ts'
 import { INTERVAL_COMMAND } from '../../../../format/command/interval.ts'
+import type { Spare } from '../../../records/cold-store.ts'
 import type { Evict } from '../../group/eviction.ts'
 
 export interface MemoryUse {
@@ -37,7 +38,7 @@ export class MemoryBudget {
   /** Set by a node that can move data to its disk. */
   evict: Evict | undefined
   /** The memory of data that was deleted or has moved to the disk, which new data uses first. It does not count as used. */
-  spare: { readonly size: number } = { size: 0 }
+  spare: Spare = { size: 0, returnableBytes: 0, isRoomy: false }
   /** The memory above which the node refuses writes. */
   readonly #most: number
   #isFull = false

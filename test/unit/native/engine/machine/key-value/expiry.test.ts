@@ -122,3 +122,20 @@ test('commands with wrong operands are malformed, and change nothing', () => {
 })
 
 function ignore(): void {}
+
+test.for([
+  { node: 'with much room', isRoomy: true, least: 500_000, most: 1_200_000 },
+  { node: 'near its limit', isRoomy: false, least: 0, most: 0 },
+])('a node $node can return up to $most bytes of 1 MB of expired values to the system', ({ isRoomy, least, most }) => {
+  const cold = new MemoryCold()
+  cold.spare.isRoomy = isRoomy
+  const shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
+  const puts = Array.from({ length: 500 }, (_, at) => put(`k${at}`, 1000, { length: 2000 }))
+  run(shard, SECOND, puts)
+  const copy = copyOf(shard)
+  shard.evict(100_000)
+  expect(shard.digest()).toBe(copy.digest())
+  while (shard.dueAt < ALL) run(shard, 2 * SECOND)
+  expect(cold.spare.returnableBytes).toBeGreaterThanOrEqual(least)
+  expect(cold.spare.returnableBytes).toBeLessThanOrEqual(most)
+})

@@ -64,11 +64,11 @@ test('a measurement without the sizes of heap and buffers does not make a node c
 
 test('spare slabs count as used only once new data has taken them, and then only once', () => {
   const memory = new MemoryBudget(1000 * MB)
-  memory.spare = { size: 30 * MB }
+  memory.spare = { ...memory.spare, size: 30 * MB }
   memory.look(use(850, 700))
   memory.look(use(850, 670))
   expect(memory.keyExcess).toBe(0)
-  memory.spare = { size: 0 }
+  memory.spare = { ...memory.spare, size: 0 }
   memory.look(use(850, 670))
   expect(memory.keyExcess / MB).toBe(7.5)
 })
