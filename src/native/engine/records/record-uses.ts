@@ -15,7 +15,7 @@ const ROW_WORDS = 4
 /** The row that joins both ends of the list. A record has the row after its number. */
 const HEAD = 0
 /** How many records `advance` visits. That takes a few milliseconds. */
-const STEP_RECORDS = 16_384
+const STEP_RECORDS = 4096
 
 export class RecordUses {
   readonly #records: RecordStore

@@ -24,11 +24,11 @@ test('records that nobody has used come first, in the order of their writes', ()
 })
 
 test('a large table gets its order in several steps, and names old records from the first one on', () => {
-  const uses = new RecordUses(storeOf(Array.from({ length: 20_000 }, (_, at) => (at === 19_999 ? 1 : 2 + at))))
+  const uses = new RecordUses(storeOf(Array.from({ length: 5000 }, (_, at) => (at === 4999 ? 1 : 2 + at))))
   const oldest = [1, 2].map(() => {
     uses.advance()
     const [first] = uses
     return first
   })
-  expect(oldest.map(String)).toEqual(['0,2', '19999,1'])
+  expect(oldest.map(String)).toEqual(['0,2', '4999,1'])
 })
