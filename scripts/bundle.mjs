@@ -6,6 +6,7 @@
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { brotliCompressSync, constants } from 'node:zlib'
 import { build } from 'rolldown'
 import { isolatedDeclarationSync } from 'rolldown/experimental'
 
@@ -108,7 +109,7 @@ function writeModules(entries, extension, output) {
   })
 }
 
-/** Writes the engine's thread as one string, which a bundler carries into an application unchanged. */
+/** Writes the engine's thread as one compressed string, which a bundler carries into an application unchanged. */
 async function writeEngineSource() {
   const { output } = await build({
     ...INPUT,
@@ -118,7 +119,10 @@ async function writeEngineSource() {
     write: false,
     output: { format: 'cjs', comments: false, minify: true, codeSplitting: false },
   })
-  write(`bundle/${ENGINE_SOURCE}.cjs`, `exports.ENGINE_SOURCE = ${JSON.stringify(output[0].code)}\n`)
+  // The highest quality would take seconds, and save a tenth.
+  const packed = brotliCompressSync(output[0].code, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } })
+  const comment = '// The code of platform/engine-thread.js with its imports, compressed with Brotli, in Base64.'
+  write(`bundle/${ENGINE_SOURCE}.cjs`, `${comment}\nexports.ENGINE_SOURCE = '${packed.toString('base64')}'\n`)
 }
 
 /** Writes the declarations that the entries reach. */

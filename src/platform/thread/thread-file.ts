@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { Worker, type WorkerOptions } from 'node:worker_threads'
+import { brotliDecompressSync } from 'node:zlib'
 import { TroupeError } from '../../base/error.ts'
 
 type ThreadName = 'engine-thread' | 'actor-thread' | 'watchdog-thread' | 'telemetry-thread'
@@ -38,7 +39,8 @@ export async function engineEntry(): Promise<URL | string> {
   const file = findThreadFile('engine-thread')
   if (file !== undefined) return file
   const { ENGINE_SOURCE } = await import('./engine-source.ts')
-  return ENGINE_SOURCE ?? threadFile('engine-thread')
+  if (ENGINE_SOURCE === undefined) return threadFile('engine-thread')
+  return brotliDecompressSync(Buffer.from(ENGINE_SOURCE, 'base64')).toString()
 }
 
 /** Looks for the entry file of a thread in `platform/` of this build or, for the sources, of `bundle`. */
