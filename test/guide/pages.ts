@@ -169,7 +169,11 @@ export const PAGES: Readonly<Record<string, Page>> = {
     prints: ['bob room 7', '2', '1', '1'],
   },
   'docs/guide/data/expiry-and-counters.md': { end: CLOSE, prints: ['7 4711', 'true 4 0'] },
-  'docs/guide/data/caching.md': { end: CLOSE, prints: ['90 cached', '<h1>/about</h1>'] },
+  'docs/guide/data/caching.md': {
+    end: CLOSE,
+    // After a pause of a second between two reads, the second one asks the leader too.
+    prints: [expect.stringMatching(/^90 (cached|linearizable)$/), '<h1>/about</h1>'],
+  },
   'docs/guide/data/definitions.md': { end: CLOSE, prints: ['1 7'] },
   'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
   'docs/guide/data/network-partitions.md': {

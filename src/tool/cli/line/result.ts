@@ -36,7 +36,11 @@ export interface Printer {
   printProgress(line: string): void
 }
 
-export async function printResult(result: Result, line: CommandLine, printer: Printer): Promise<void> {
+export async function printResult(
+  result: Result,
+  line: CommandLine,
+  printer: Omit<Printer, 'printProgress'>,
+): Promise<void> {
   const { text = [], note, isAside } = result
   const documents = result.json === undefined ? result.jsonLines : [result.json]
   const isJson = documents !== undefined && line.has('json')
