@@ -244,6 +244,11 @@ export function isTroupeError<Code extends ErrorCode = ErrorCode>(
   return codes.length === 0 || ('code' in error && codes.some((code) => code === error.code))
 }
 
+/** Handles the rejection of a conditional write whose condition may fail. */
+export function ignoreConflict(error: unknown): undefined {
+  if (!isTroupeError(error, 'CONFLICT')) throw error
+}
+
 /** The message of anything that was thrown. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)

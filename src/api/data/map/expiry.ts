@@ -36,7 +36,7 @@ export function checkExpiry({ ttl, keepTtl }: ExpiryOptions): void {
 }
 
 /** Checks the options of `defineMap`, and returns those that were given. */
-export function lifetimeOf({ ttl, limit }: Lifetime): Lifetime {
+export function checkedLifetime({ ttl, limit }: Lifetime): Lifetime {
   if (ttl !== undefined) checkTtl(ttl)
   const timed = ttl === undefined || ttl === Number.POSITIVE_INFINITY ? {} : { ttl }
   if (limit === undefined) return timed

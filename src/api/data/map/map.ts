@@ -37,7 +37,7 @@ import type {
   KeepBothMapDefinition,
   MergeFunction,
 } from './eventual-map.ts'
-import { type Lifetime, lifetimeOf } from './expiry.ts'
+import { checkedLifetime, type Lifetime } from './expiry.ts'
 import type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } from './map-options.ts'
 
 /**
@@ -196,7 +196,7 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
     if (options.cache !== undefined)
       throw invalidArgument("`cache` needs `consistency: 'strong'`: leave it out, because every node answers alone")
     checkMerge(merge, schema)
-    return { kind: 'map', name, consistency, schema, merge, ...lifetimeOf(options) }
+    return { kind: 'map', name, consistency, schema, merge, ...checkedLifetime(options) }
   }
   if (merge !== undefined)
     throw invalidArgument("`merge` needs `consistency: 'eventual'`: add it, or leave out `merge`")
@@ -207,7 +207,7 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
     consistency,
     onPartition: onPartition ?? 'refuse',
     schema,
-    ...lifetimeOf(options),
+    ...checkedLifetime(options),
     ...cacheOf(options.cache),
   }
 }

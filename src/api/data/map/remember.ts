@@ -2,7 +2,7 @@
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { hashText } from '../../../base/binary/hash.ts'
-import { isTroupeError } from '../../../base/error.ts'
+import { ignoreConflict } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { timeLeft } from '../../../call/deadlines.ts'
@@ -147,8 +147,4 @@ export class Computations {
     const timeout = Math.max(1, timeLeft(deadline, this.#ports.clock.now()))
     return signal === undefined ? { timeout } : { timeout, signal }
   }
-}
-
-function ignoreConflict(error: unknown): undefined {
-  if (!isTroupeError(error, 'CONFLICT')) throw error
 }

@@ -1,7 +1,7 @@
 /** The maps that a backup has as single entries: Paxos registers, eventually consistent and range-sharded maps. */
 
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
-import { isTroupeError } from '../../../base/error.ts'
+import { ignoreConflict } from '../../../base/error.ts'
 import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { Clock } from '../../../base/time.ts'
@@ -22,7 +22,7 @@ const ALL = { from: '', until: '' }
 
 /** The facets that take the entries of a backup. */
 export interface RestoredMaps extends LeaderlessMaps {
-  readonly maps: Required<Pick<Maps, 'set' | 'clear'>>
+  readonly maps: Required<Pick<Maps, 'set' | 'clear' | 'mark'>>
   readonly clock: Clock
 }
 
@@ -115,10 +115,6 @@ export async function loadEntries(
   for (let at = 0; at < ranged.length; at += AT_ONCE)
     await Promise.all(ranged.slice(at, at + AT_ONCE).map((write) => write()))
   return isKnown
-}
-
-function ignoreConflict(error: unknown): void {
-  if (!isTroupeError(error, 'CONFLICT')) throw error
 }
 
 function allEntries(maps: NativeEventualMaps, map: string, options: EventualOptions): AsyncIterable<EventualEntry> {

@@ -3,7 +3,7 @@
  * so these calls also check their answers themselves.
  */
 
-import { isTroupeError } from '../../../../base/error.ts'
+import { ignoreConflict } from '../../../../base/error.ts'
 import { defineLedMap, EVENTUAL_KINDS, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from '../map-kinds.ts'
 import type { Actor } from './actor.ts'
 import { chooseNamed, TTL_MS } from './choice.ts'
@@ -81,10 +81,6 @@ function pick<Value>(actor: Actor, values: readonly Value[]): Value {
 
 function mapOf(actor: Actor, kind: Kind): KindMap {
   return new KindMap(actor.troupe, kind, `kinds.${kind}`, actor.random.below(3) === 0)
-}
-
-function ignoreConflict(error: unknown): undefined {
-  if (!isTroupeError(error, 'CONFLICT')) throw error
 }
 
 /** Writes a key several times without waiting. The last write must count. */
