@@ -1,6 +1,7 @@
 /** One run of a transaction's function: it remembers the reads, collects the changes, and commits them. */
 
 import { invalidArgument } from '../../base/argument.ts'
+import { NO_BYTES } from '../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { TRANSACTION_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
@@ -85,6 +86,8 @@ export class TransactionRun implements Transaction {
   readonly #keys = new Set<string>()
   #messages = 0
   #isOver = false
+  /** Whether the values of all reads fit into the memory together. */
+  #keepsValues = true
 
   constructor(call: TransactionCall, snapshot: Snapshot | undefined) {
     this.#call = call
@@ -158,9 +161,22 @@ export class TransactionRun implements Transaction {
     return found.value === undefined ? undefined : { ...found, value: this.#call.parts.codec.decode(found.value) }
   }
 
+  /**
+   * Reads the revision of a key, 0 if it is absent, and forgets its value. So a tool must call `entry` for a key first, if
+   * it needs both.
+   */
+  async revision(map: MapDefinition<unknown>, key: string): Promise<bigint> {
+    this.#forKey(map, key)
+    this.#keepsValues = false
+    const read = await this.#read(map.name, key)
+    if (read.found.value !== undefined && !this.#isOver)
+      this.#reads.set(entryName(map.name, key), { ...read, found: { ...read.found, value: NO_BYTES } })
+    return revisionOf(read)
+  }
+
   /** Reads the keys of this run again, all at one moment. Resolves with undefined if the driver cannot. */
   async readAgain(): Promise<Snapshot | undefined> {
-    if (this.#reads.size < 2) return undefined
+    if (this.#reads.size < 2 || !this.#keepsValues) return undefined
     const places = Array.from(this.#reads.values(), ({ map, key }) => ({ map, key }))
     try {
       const all = await this.#call.parts.driver.transactions.read?.(places, this.#left())

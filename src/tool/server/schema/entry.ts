@@ -8,7 +8,7 @@ import type { EntryItem } from './answer.ts'
 import { toJson } from './json-value.ts'
 
 /** How many keys are read at once. Each may have a megabyte. */
-const READ_AT_ONCE = 128
+export const READ_AT_ONCE = 128
 
 /** An entry or a change. Those of an eventually consistent map have no revision. */
 type AnyEntry = Partial<KindEntry> & Pick<KindEntry, 'key'>

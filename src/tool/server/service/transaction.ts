@@ -13,7 +13,7 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import type { Right } from '../access/grant.ts'
 import type { TransactionAnswer } from '../schema/answer.ts'
 import type { KeyOfMap } from '../schema/body.ts'
-import { foundItem, readItems, readRevision } from '../schema/entry.ts'
+import { foundItem, READ_AT_ONCE, readItems, readRevision } from '../schema/entry.ts'
 import { fromJson } from '../schema/json-value.ts'
 import { queueNamed, topicNamed } from './dataset.ts'
 import { needsOf, type Plan } from './transaction-plan.ts'
@@ -45,13 +45,15 @@ export async function runPlan(
   }
   refuseRepeats(changes, datasets)
   const items = await troupe.transaction(async (transaction) => {
-    // Only the class has `entry`: programs need no revisions in a transaction.
-    const entryOf = ({ map, key }: KeyOfMap) => (transaction as TransactionRun).entry(datasets.map(map), key)
-    const [revisions, found] = await Promise.all([
-      Promise.all(conditions.map(async (item) => (await entryOf(item))?.revision ?? 0n)),
-      readItems(plan.get, (some) => Promise.all(some.map(async (item) => foundItem(item.key, await entryOf(item))))),
-    ])
-    for (const [at, item] of conditions.entries()) if (revisions[at] !== item.wanted) throw unmet(item, revisions[at])
+    // Only the class has `entry` and `revision`: programs need no revisions in a transaction.
+    const run = transaction as TransactionRun
+    const itemOf = async ({ map, key }: KeyOfMap) => foundItem(key, await run.entry(datasets.map(map), key))
+    const found = await readItems(plan.get, (some) => Promise.all(some.map(itemOf)))
+    for (let from = 0; from < conditions.length; from += READ_AT_ONCE) {
+      const some = conditions.slice(from, from + READ_AT_ONCE)
+      const revisions = await Promise.all(some.map(({ map, key }) => run.revision(datasets.map(map), key)))
+      for (const [at, item] of some.entries()) if (revisions[at] !== item.wanted) throw unmet(item, revisions[at])
+    }
     addChanges(transaction, plan, datasets)
     return found
   }, options)

@@ -1,5 +1,7 @@
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
+import { facetDriver } from '../../../../../src/contract/first-contract.ts'
+import { memoryDriver } from '../../../../../src/platform/memory.ts'
 import { TestApi } from '../api.ts'
 
 const ANN = { map: 'credits', key: 'ann' }
@@ -40,6 +42,25 @@ test('one HTTP request checks revisions, changes keys of several maps, and sends
   expect(await api.get('GET /api/value', '?map=debts&key=bob')).toHaveProperty('ttl')
   expect(await api.get('GET /api/queue', '?queue=mails')).toMatchObject({ waiting: 1 })
   expect(await api.get('GET /api/topics')).toMatchObject({ items: [{ topic: 'payments', records: 1 }] })
+})
+
+test('a transaction never has the values of more than 128 conditions at once', async () => {
+  const driver = facetDriver(memoryDriver())
+  const { maps, transactions } = driver
+  if (maps === undefined || transactions === undefined) throw new Error('the memory driver lacks a facet')
+  const get = maps.get.bind(maps)
+  let [open, most] = [0, 0]
+  vi.spyOn(maps, 'get').mockImplementation((...given) => {
+    most = Math.max(most, ++open)
+    return get(...given).finally(() => open--)
+  })
+  const readAll = vi.spyOn(transactions, 'read')
+  await api.close()
+  api = await TestApi.open(undefined, { driver })
+  const conditions = Array.from({ length: 300 }, (_, at) => ({ map: 'credits', key: `${at}`, revision: '0' }))
+  expect(await run({ if: conditions })).toEqual({ items: [], changed: 0 })
+  expect(await run({ if: [...conditions, { ...ANN, revision: '1' }] })).toMatchObject(failure('CONFLICT', 'not 1'))
+  expect([most, readAll.mock.calls.length]).toEqual([128, 0])
 })
 
 test('of several transactions with the same condition, exactly one commits', async () => {
