@@ -33,9 +33,12 @@ const byLibrary: Way = async ({ library }, subject) => {
   }
 }
 
-/** Tools get the plain name of the map, whatever its kind. */
-function filled(text: string, { name, key, revision }: Subject): string {
-  return text.replaceAll('MAP', name).replaceAll('KEY', key).replaceAll('REVISION', `${revision}`)
+/** Tools get the plain name of the map, whatever its kind. Only `clear` needs the full name and the kind. */
+function filled(text: string, { name, key, revision, definition }: Subject): string {
+  const full = text.includes('?') ? encodeURIComponent(definition.name) : definition.name
+  const kind = name === 'eventual' || name === 'Paxos' ? name.toLowerCase() : 'strong'
+  const named = text.replaceAll('MAP', name).replaceAll('FULL', full).replaceAll('KIND', kind)
+  return named.replaceAll('KEY', key).replaceAll('REVISION', `${revision}`)
 }
 
 function byHttp(api: TestApi): Way {

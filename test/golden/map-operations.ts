@@ -201,8 +201,8 @@ export const OPERATIONS: readonly Operation[] = [
   {
     name: '`clear`',
     library: ({ map }) => map.clear(),
-    http: 'POST /api/map/clear?map=MAP',
-    command: 'map clear MAP --yes',
+    http: 'POST /api/map/clear?map=FULL&kind=KIND',
+    command: 'map clear FULL --kind KIND --yes',
     ...GONE,
   },
   {

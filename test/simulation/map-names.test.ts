@@ -43,7 +43,6 @@ test.each([
   ['map set events b 2', [{ name: 'events@+range', keys: 2 }]],
   ['import map events', [{ name: 'events@+range', keys: 2 }]],
   ['map delete events a', []],
-  ['map clear events --yes', []],
 ])('`troupe %s` changes the sharded map that has this short name', async (line, maps) => {
   terminal.stdin = '{"key":"b","value":2}\n'
   await printed(line)
@@ -62,6 +61,16 @@ test.each([{ consistency: 'eventual', merge: 'last-writer-wins' }, { consensus: 
   },
 )
 
+test('a second `troupe map clear` does not clear the map that is left with this name', async () => {
+  await printed('map set events@+hash b 2')
+  expect(await scene.settled(terminal.run('map clear events --yes'))).toBe(0)
+  await scene.pass(500)
+  expect(await refusal('map clear events --yes')).toContain('write events@+range if you mean that map')
+  expect(await printed('map clear events@+range --yes')).toBe('deleted 1 keys')
+  await scene.pass(500)
+  expect(await printed('map clear events --yes')).toBe('deleted 0 keys')
+})
+
 test('a command refuses the short name of two sharded maps, and a misspelt sharding', async () => {
   await scene.settled(troupe.map(defineMap('events', { sharding: 'hash-range' })).set('a', 1))
   expect(await refusal('map scan events')).toContain('events@+hash-range or events@+range')
@@ -74,10 +83,12 @@ test('`@+hash` creates a map beside a sharded one, and the short name then means
   expect([terminal.out, terminal.errors]).toEqual([['b\t2'], [expect.stringContaining('write events@+range')]])
 })
 
-test('while the cluster cannot list its maps, only a full name or a plain map with keys is found', async () => {
+test('while the cluster cannot list its maps, a short name means the plain map, and a note says so', async () => {
   terminal.replaced.maps = () => Promise.reject(new TroupeError('NO_QUORUM', 'a shard has no leader'))
-  expect(await refusal('export map events')).toMatch(/NO_QUORUM.*events@\+hash/s)
-  await printed('map set users@+hash ann 1')
+  expect(await scene.settled(terminal.run('map set users ann 1'))).toBe(0)
+  expect(terminal.errors).toEqual([
+    'troupe: cannot list the maps (NO_QUORUM), so users means the plain map of this name',
+  ])
   await scene.pass(1000)
   expect(await printed('map get users ann')).toBe('1')
 })
@@ -160,4 +171,23 @@ test('a command writes an eventually consistent map on a lone node that has no r
   scene.split(lone)
   await printed('map set carts a 1 --kind eventual')
   expect(await printed('map get carts a --kind eventual')).toBe('1')
+})
+
+test('a command writes an empty map while the shard of the catalogue does not answer', { tags: 'long' }, async () => {
+  scene.close()
+  scene = await Scene.begin({ nodes: 7, shards: 7 })
+  troupe = scene.application().troupe
+  const shardOf = async (map: string, key: string): Promise<number | undefined> =>
+    (await scene.settled(troupe.map(defineMap(map)).delete(key))).receipt.shard
+  const { groups } = await scene.settled(troupe.cluster.status())
+  const nodesOf = (wanted?: number) => groups.find(({ shard }) => shard === wanted)?.replicas ?? []
+  const lost = nodesOf(await shardOf('troupe/catalogue', 'defined users'))
+  let key = 0
+  while (nodesOf(await shardOf('users', `${key}`)).filter((node) => lost.includes(node)).length > 1) key++
+  troupe = scene.application(scene.cluster.nodes.filter((node) => !lost.includes(node))).troupe
+  terminal.replaced = { map: troupe.map.bind(troupe), ...troupe.cluster }
+  for (const node of scene.cluster.nodes) if (lost.includes(node)) scene.cluster.crash(node)
+  await scene.pass(3000)
+  expect(await scene.settled(terminal.run(`map set users ${key} 1`))).toBe(0)
+  expect((await scene.settled(troupe.map(defineMap('users')).get(`${key}`)))?.value).toBe('1')
 })

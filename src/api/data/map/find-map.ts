@@ -23,6 +23,8 @@ export const HASH_PLACEMENT = '+hash'
 const SHARDINGS = [HASH_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT, DIRECTORY_PLACEMENT]
 /** How long to wait for each shard's nearest replica. A call on one key does not need the other shards. */
 const PATIENCE_MS: Millis = 2000
+/** How long to wait for the list of maps and for the catalogue, before a call goes on without them. */
+const LIST_PATIENCE_MS: Millis = 5000
 
 export interface MapLister extends MapOpener {
   readonly cluster: { maps(options: CallOptions): Promise<readonly MapIdentity[]> }
@@ -32,52 +34,74 @@ export interface MapLister extends MapOpener {
 export interface GivenMap {
   readonly name: string
   readonly kind?: MapKind | undefined
+  /** Whether the call deletes all keys. It takes only a map that it names, and never the one that is left. */
+  readonly isCleared?: boolean | undefined
+  /** Called if the name means the plain map only because the cluster cannot list its maps. */
+  readonly onUnlisted?: (error: TroupeError) => void
+}
+
+export interface MeantMaps {
+  readonly maps: readonly MapIdentity[]
+  /** Whether the caller must refuse the name, although it fits only one map. */
+  readonly needsFullName: boolean
 }
 
 /**
  * Returns the maps that a name can mean: one, or several if the name is ambiguous. A full name means itself. A short name
- * means the plain map if that has keys or shares the name on purpose, or else the other maps of this name. Without any, it
- * means the plain map.
- *
- * @throws TroupeError the error of the list of maps, if the answer depends on it
+ * means the plain map if that has keys or shares the name on purpose, or else the other maps of this name. Without any, or
+ * without a list of maps, it means the plain map.
  */
-export async function mapsMeant(
+export async function mapsMeant(lister: MapLister, given: GivenMap, options: CallOptions): Promise<MeantMaps> {
+  const { name, placement } = placeOf(given.name)
+  checkName('the name of a map', name)
+  if (placement?.startsWith('+') === true && placement !== HASH_PLACEMENT && !isRanged(given.name))
+    throw new TroupeError('INVALID_ARGUMENT', unknownName('there is no sharding', placement, SHARDINGS))
+  const plain = { name: placement === HASH_PLACEMENT ? name : given.name, kind: given.kind ?? 'strong' }
+  const named = { maps: [plain], needsFullName: false }
+  if (placement !== undefined || plain.kind !== 'strong' || (await hasKeys(lister, plain, options))) return named
+  try {
+    const maps = await namesakesMeant(lister, given, impatient(options, LIST_PATIENCE_MS))
+    return maps.length === 0 ? named : { maps, needsFullName: given.isCleared === true }
+  } catch (error) {
+    if (!isTroupeError(error)) throw error
+    given.onUnlisted?.(error)
+    return named
+  }
+}
+
+/** Returns the maps that a short name means in the place of the plain map; none if it means that one. */
+async function namesakesMeant(
   lister: MapLister,
-  { name: given, kind }: GivenMap,
+  { name, kind, isCleared }: GivenMap,
   options: CallOptions,
 ): Promise<readonly MapIdentity[]> {
-  const { name, placement } = placeOf(given)
-  checkName('the name of a map', name)
-  if (placement?.startsWith('+') === true && placement !== HASH_PLACEMENT && !isRanged(given))
-    throw new TroupeError('INVALID_ARGUMENT', unknownName('there is no sharding', placement, SHARDINGS))
-  const plain = { name: placement === HASH_PLACEMENT ? name : given, kind: kind ?? 'strong' }
-  if (placement !== undefined || plain.kind !== 'strong' || (await hasKeys(lister, plain, options))) return [plain]
+  const isPlain = (map: MapIdentity): boolean => isSameMap(map, { name, kind: 'strong' })
   const fits = (map: MapIdentity): boolean => shortName(map.name) === name && map.kind === (kind ?? map.kind)
-  const listed = (await listedMaps(lister, name, options)).filter(fits)
-  const known = listed.length > 0 ? listed : (await definedMaps(lister, name, options)).filter(fits)
-  if (known.length === 0 || known.some((map) => isSameMap(map, plain))) return [plain]
-  // A script that clears the plain map twice must not clear its namesake.
-  if ((await mapsOf(lister, entryKey('accepted', name), options)).some((map) => isSameMap(map, plain))) return [plain]
+  const listed = (await listedMaps(lister, options)).filter(fits)
+  const known =
+    listed.length > 0 || isCleared === true ? listed : (await definedMaps(lister, name, options)).filter(fits)
+  if (known.length === 0 || known.some(isPlain)) return []
+  if ((await mapsOf(lister, entryKey('accepted', name), options)).some(isPlain)) return []
   return known.map((map) => ({ name: map.name, kind: map.kind })).sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
 /**
- * Adds the `ttl` and `limit` that programs give a map, so that a tool writes keys as they do. An eventually consistent map
- * must take writes in a partition, so it goes without them if no replica of the catalogue answers.
+ * Adds the `ttl` and `limit` that programs give a map, so that a tool writes keys as they do. A write needs only the shard
+ * of its key, so it goes without them if no replica of the catalogue answers.
  */
 export async function withLifetime(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<KnownMap> {
-  const isEventual = map.kind === 'eventual'
   try {
-    const known = await definedMaps(opener, map.name, isEventual ? impatient(options) : options)
+    const patience = map.kind === 'eventual' ? PATIENCE_MS : LIST_PATIENCE_MS
+    const known = await definedMaps(opener, map.name, impatient(options, patience))
     return known.find((one) => isSameMap(one, map)) ?? map
   } catch (error) {
-    if (isEventual && isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) return map
+    if (isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) return map
     throw error
   }
 }
 
-function impatient(options: CallOptions): CallOptions {
-  return { ...options, timeout: Math.min(PATIENCE_MS, options.timeout ?? PATIENCE_MS) }
+function impatient(options: CallOptions, patience: Millis): CallOptions {
+  return { ...options, timeout: Math.min(patience, options.timeout ?? patience) }
 }
 
 function definedMaps(opener: MapOpener, name: string, options: CallOptions): Promise<readonly KnownMap[]> {
@@ -90,7 +114,7 @@ async function mapsOf(opener: MapOpener, key: string, options: ReadOptions): Pro
 
 /** Asks the nearest replicas, which need no majority. False can also mean that they have not answered. */
 async function hasKeys(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<boolean> {
-  const first = { ...impatient(options), limit: 1, read: 'local', onMissing: (): void => {} }
+  const first = { ...impatient(options, PATIENCE_MS), limit: 1, read: 'local', onMissing: (): void => {} }
   try {
     for await (const _ of mapOfKind(opener, map).scan(first)) return true
   } catch (error) {
@@ -100,14 +124,11 @@ async function hasKeys(opener: MapOpener, map: MapIdentity, options: CallOptions
   return false
 }
 
-async function listedMaps(lister: MapLister, name: string, options: CallOptions): Promise<readonly MapIdentity[]> {
+async function listedMaps(lister: MapLister, options: CallOptions): Promise<readonly MapIdentity[]> {
   try {
     return await lister.cluster.maps(options)
   } catch (error) {
     if (isTroupeError(error, 'UNSUPPORTED')) return []
-    if (!isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) throw error
-    const remedy = `Until then, give its full name: ${name}@${HASH_PLACEMENT} for a map without options`
-    const message = `the cluster cannot tell which map '${name}' means: ${error.message}. ${remedy}`
-    throw new TroupeError(error.code, message, { details: error.details, cause: error })
+    throw error
   }
 }

@@ -3,6 +3,7 @@
 import { isSameMap, type KnownMap, type MapKind, mapWords, shortName } from '../../../api/data/map/catalogue.ts'
 import { HASH_PLACEMENT, mapsMeant, withLifetime } from '../../../api/data/map/find-map.ts'
 import { MAP_KINDS } from '../../../api/data/map/map-kind.ts'
+import type { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { ALL_NAMESPACES, Namespace } from '../../../contract/convention/namespace.ts'
 import type { Client, Terminal } from '../line/command.ts'
@@ -17,6 +18,8 @@ export interface NameOnLine {
   readonly name: string
   /** Whether the command writes keys, and so needs the `ttl` and `limit` of the map. */
   readonly isChanged: boolean
+  /** Whether the command deletes all keys, and so needs the full name of a map with options. */
+  readonly isCleared?: boolean
 }
 
 /** Returns the map that a name and `--kind` mean. Refuses a name that is ambiguous. */
@@ -24,20 +27,24 @@ export async function meantMap(
   client: Client,
   line: CommandLine,
   terminal: Terminal,
-  { name, isChanged }: NameOnLine,
+  { name, isChanged, isCleared }: NameOnLine,
 ): Promise<KnownMap> {
   // The full name of a map in another namespace is no name that programs could define.
   if (name.includes('~')) return { name, kind: kindOf(line) ?? 'strong' }
   const options = callOptions(line)
-  const meant = await mapsMeant(client, { name, kind: kindOf(line) }, options)
-  const [map] = meant
-  if (map !== undefined && meant.length === 1) {
+  const onUnlisted = ({ code }: TroupeError): void =>
+    terminal.printError(`troupe: cannot list the maps (${code}), so ${name} means the plain map of this name`)
+  const { maps, needsFullName } = await mapsMeant(client, { name, kind: kindOf(line), isCleared, onUnlisted }, options)
+  const [map] = maps
+  if (map !== undefined && maps.length === 1 && !needsFullName) {
     if (map.name === name && map.kind === 'strong' && !line.has('kind')) await noteNamesakes(client, terminal, name)
     return isChanged ? withLifetime(client, map, options) : map
   }
-  const choices = meant.map(mapWords).join(' or ')
+  const [choices, plain] = [maps.map(mapWords).join(' or '), `${name}@${HASH_PLACEMENT}`]
   throw line.wrong(
-    `several maps have the name ${name}: write ${choices}, or ${shortName(name)}@${HASH_PLACEMENT} for the plain one, which is empty`,
+    needsFullName
+      ? `the map ${name} has no keys: write ${choices} if you mean that map, or ${plain} for the empty one`
+      : `several maps have the name ${name}: write ${choices}, or ${plain} for the plain one, which is empty`,
   )
 }
 

@@ -35,21 +35,23 @@ export const EXPIRY_FLAGS: Flags = {
 /** A map of any kind. It refuses the calls and options that its kind does not have, with a coded error. */
 export type AnyMap = TroupeMap<unknown>
 
+type Access = 'read' | 'change' | 'clear'
+
 type Use = (map: AnyMap, line: CommandLine, terminal: Terminal) => Results
 
 /** Runs a command that gets, sets, deletes or scans keys of the map in its first parameter. It sees values in conflict. */
-export function withMap(access: 'read' | 'change', use: Use): Command['run'] {
+export function withMap(access: Access, use: Use): Command['run'] {
   return running(access, use, mapOfKind)
 }
 
 /** Runs any other command on the map in its first parameter. Of values in conflict, it sees the newest. */
-export function withHandle(access: 'read' | 'change', use: Use): Command['run'] {
+export function withHandle(access: Access, use: Use): Command['run'] {
   return running(access, use, handleOf)
 }
 
-function running(access: 'read' | 'change', use: Use, open: (client: Client, map: KnownMap) => object): Command['run'] {
+function running(access: Access, use: Use, open: (client: Client, map: KnownMap) => object): Command['run'] {
   return (line, terminal) => {
-    const given = { name: line.parameter(0), isChanged: access === 'change' }
+    const given = { name: line.parameter(0), isChanged: access === 'change', isCleared: access === 'clear' }
     checkName('the name of a map', placeOf(given.name).name)
     return withClient(line, terminal, async (client) => {
       const map = await meantMap(client, line, terminal, given)

@@ -143,7 +143,7 @@ export const MAP_ROUTES: Routes = {
     query: { map: MAP, kind: KIND },
     isAction: true,
     answer: async (services, call) => ({
-      changed: await (await requestedMap(services, call, 'admin')).clear(call.options),
+      changed: await (await requestedMap(services, { ...call, isCleared: true }, 'admin')).clear(call.options),
     }),
   }),
   'GET /api/watch': route({

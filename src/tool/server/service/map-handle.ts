@@ -15,6 +15,8 @@ type MapServices = Pick<Services, 'troupe' | 'recentMaps'>
 interface MapCall {
   readonly query: { readonly map: string; readonly kind?: MapKind | undefined }
   readonly options: CallOptions
+  /** Whether the request deletes all keys, and so needs the full name of a map with options. */
+  readonly isCleared?: boolean
   readonly may: (right: Right, kind: 'map', name: string) => boolean
 }
 
@@ -25,20 +27,20 @@ interface MapCall {
  */
 export async function meantMap(
   { troupe, recentMaps }: MapServices,
-  { query, options, may }: MapCall,
+  { query, options, may, isCleared }: MapCall,
   ...rights: readonly Right[]
 ): Promise<KnownMap> {
   const { map: name, kind } = query
   const isOpen = (map: MapIdentity, needed: Right): boolean => name.startsWith(map.name) || may(needed, 'map', map.name)
+  const { maps, needsFullName } = await mapsMeant(recentMaps.listerOf(name), { name, kind, isCleared }, options)
   // A token learns nothing about the maps on which it has no right.
-  const known = (await mapsMeant(recentMaps.listerOf(name), { name, kind }, options)).filter(
-    (one) => isOpen(one, 'read') || rights.some((right) => isOpen(one, right)),
-  )
+  const known = maps.filter((one) => isOpen(one, 'read') || rights.some((right) => isOpen(one, right)))
   const [map = { name, kind: kind ?? 'strong' }, another] = known
-  if (another !== undefined) {
+  if (another !== undefined || (needsFullName && known.length > 0)) {
     const choices = known.map((one) => (one.kind === 'strong' ? `map=${one.name}` : `kind=${one.kind}`))
     const all = `${choices.join(' or ')}, or map=${name}@${HASH_PLACEMENT}`.replaceAll('+', '%2B')
-    throw invalidArgument(`several maps have the name '${name}': pass ${all} for the plain one, which is empty`)
+    const cause = needsFullName ? `the map '${name}' has no keys` : `several maps have the name '${name}'`
+    throw invalidArgument(`${cause}: pass ${all} for the plain one, which is empty`)
   }
   const missing = rights.find((right) => !isOpen(map, right))
   if (missing !== undefined)

@@ -36,8 +36,9 @@ const list: Command = {
   notes: [
     'A map exists while it has keys.',
     `The full name of a map with \`sharding\` or a placement has a suffix, as in events@+range or credits@shop. All commands
-also take the short name events, and find the map of any kind. If several maps have the name, it means the plain one,
-which has no options; if that is empty, give the full name or --kind. The full name of a plain map is events@+hash.`,
+but 'map clear' also take the short name events, and find the map of any kind. If several maps have the name, it means
+the plain one, which has no options; if that is empty, give the full name or --kind. The full name of a plain map is
+events@+hash.`,
   ],
   run: onCluster(async (client, line) => {
     const found = await client.cluster.maps(callOptions(line))
@@ -107,8 +108,11 @@ const clear: Command = {
   parameters: ['MAP'],
   flags: { yes: { help: 'confirm the deletion (required)' }, ...KIND_FLAG, ...CLIENT_FLAGS },
   examples: [['troupe map clear users --yes', 'however many keys it has']],
-  notes: ['Prints the number of deleted keys. Keys that are written at the same time may stay.'],
-  run: withHandle('change', async (map, line) => {
+  notes: [
+    'Prints the number of deleted keys. Keys that are written at the same time may stay.',
+    'A map with options needs its full name, such as events@+range, or --kind.',
+  ],
+  run: withHandle('clear', async (map, line) => {
     if (!line.has('yes')) throw line.wrong(`'map clear' cannot be undone: confirm it with --yes`)
     const keys = await map.clear(callOptions(line))
     return { json: { map: map.name, keys }, text: `deleted ${keys} keys` }

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
+import { TroupeError } from '../../../../../src/base/error.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { planCron } from '../../../api/message/world.ts'
 import { VirtualTime } from '../../../native/client/world.ts'
@@ -134,4 +135,17 @@ test('requests with a short name share a list of maps for a second, unless the l
   await time.until(api.troupe.map(defineMap('m', { placement: 'other' })).set('k', 1))
   await time.advance(1000)
   expect(await ask(`PUT /api/value${KEY}`, 6)).toMatchObject(failure('INVALID_ARGUMENT', 'several maps'))
+})
+
+test('a request clears a map with options only by its full name', async () => {
+  await time.until(api.troupe.map(defineMap('m', { placement: 'shop' })).set('k', 1))
+  for (const query of ['map=m', 'map=m&kind=strong'])
+    expect(await ask(`POST /api/map/clear?${query}`)).toMatchObject(failure('INVALID_ARGUMENT', 'pass map=m@shop'))
+  expect(await ask('POST /api/map/clear?map=m@shop')).toEqual({ changed: 1 })
+})
+
+test('while the cluster cannot list its maps, a request with a short name takes the plain map', async () => {
+  vi.spyOn(api.troupe.cluster, 'maps').mockRejectedValue(new TroupeError('NO_QUORUM', 'a shard has no leader'))
+  await ask(`PUT /api/value${KEY}`, 1)
+  expect(await ask(`GET /api/value${KEY}`)).toMatchObject({ value: 1 })
 })
