@@ -237,6 +237,60 @@ test('an interrupted conversion is a problem, outlasts restarts, and ends when t
   expect([await scene.count(plain), await problems()]).toEqual([40, []])
 })
 
+test('a cancelled conversion opens the old map and deletes the copies, also while a disk is full', {
+  tags: 'long',
+}, async () => {
+  scene.close()
+  scene = await Scene.begin({ diskBytes: 2 ** 20 })
+  troupe = scene.application().troupe
+  terminal.replaced = { map: troupe.map.bind(troupe), ...troupe.cluster }
+  await fill(plain)
+  await interrupt(placed, 'copying')
+  const disk = scene.cluster.storageOf(scene.followers[0] ?? scene.leader)
+  disk.crowd()
+  await scene.pass(2000)
+  await expect(scene.settled(troupe.cluster.convert(plain, placed))).rejects.toMatchObject({ code: 'OVERLOADED' })
+  expect(await printed('map convert counts --cancel')).toBe('cancelled: counts has all keys, and takes writes again')
+  await scene.settled(troupe.map(plain).delete('t0/0'))
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'counts', kind: 'strong', keys: 39 }])
+  await expect(scene.settled(troupe.map(placed).get('t0/0'))).rejects.toMatchObject({ code: 'CONVERTED' })
+  expect([await problems(), await scene.settled(terminal.run('map convert counts --cancel'))]).toEqual([[], 1])
+  disk.repair()
+  await scene.pass(2000)
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  expect(await scene.count(placed)).toBe(39)
+})
+
+test.each([1, 2, 3, 4])(
+  'a cancellation at report %i of a running conversion loses no key',
+  { tags: 'long' },
+  async (report) => {
+    await fill(plain)
+    let reports = 0
+    let cancelled: Promise<unknown> | undefined
+    const ignoreLoser = ({ code }: { readonly code: string }): void => {
+      expect(['NOT_FOUND', 'CONFLICT', 'FENCED']).toContain(code)
+    }
+    const onProgress = (): void => {
+      if (++reports === report) cancelled = troupe.cluster.convert(plain, ranged, { cancel: true }).catch(ignoreLoser)
+    }
+    await scene.settled(troupe.cluster.convert(plain, ranged, { onProgress }).catch(ignoreLoser))
+    const map = (await scene.settled(cancelled ?? Promise.reject())) === undefined ? ranged : plain
+    await scene.settled(troupe.map(map).set('t0/0', 1))
+    expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ name: map.name, keys: 40 }])
+  },
+)
+
+test('a conversion that has mixed its copies with other keys cannot be cancelled', async () => {
+  await fill(plain)
+  await scene.settled(troupe.map(placed).set('own', 1))
+  await interrupt(placed, 'copying')
+  const cancelled = troupe.cluster.convert(plain, placed, { cancel: true })
+  await expect(scene.settled(cancelled)).rejects.toMatchObject({ code: 'CONFLICT' })
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  expect(await scene.count(placed)).toBe(41)
+})
+
 test('on a slow machine, the command prints its progress apart from its errors', async () => {
   await fill(plain)
   let now = 0

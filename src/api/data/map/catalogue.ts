@@ -5,6 +5,7 @@
 
 import type { ErrorCode } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { placeOf } from '../name.ts'
 import type { Lifetime } from './expiry.ts'
 import { defineMap, type MapDefinition, type TroupeMap } from './map.ts'
@@ -25,9 +26,6 @@ export interface KnownMap extends MapIdentity, Lifetime {}
 export interface MapOpener {
   map(definition: MapDefinition<unknown>): object
 }
-
-/** The name of the map that stores the catalogue. Lists of maps leave it out. */
-export const CATALOGUE = 'troupe/catalogue'
 
 /** The names of the maps that store entities begin with this. */
 export const ENTITY_PREFIX = 'troupe/entity/'
@@ -87,6 +85,8 @@ export interface Converting {
   readonly to: MapIdentity
   /** After `checking` come `copying` and `moved`, or `undoing`. */
   readonly phase: 'checking' | 'copying' | 'moved' | 'undoing'
+  /** Whether the target had no keys when the copying began. It then has only copies, which a cancellation may delete. */
+  readonly wasEmpty?: boolean
   /** How many keys have moved. */
   readonly keys?: number
   /** Why the conversion is undone. */

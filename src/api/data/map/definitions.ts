@@ -9,10 +9,10 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
+import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import {
-  CATALOGUE,
   catalogueOf,
   entryKey,
   isOwnMap,

@@ -3,8 +3,9 @@
 import { defined } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions, MapLimit, MapSize } from '../../../contract/contract.ts'
+import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
-import { CATALOGUE, isSameMap, type MapOpener, readTopic, shortName } from './catalogue.ts'
+import { isSameMap, type MapOpener, readTopic, shortName } from './catalogue.ts'
 
 /** A map with the number of its keys. */
 export interface NamedMap extends MapSize {

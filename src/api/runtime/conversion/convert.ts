@@ -24,7 +24,7 @@ import type { TroupeMap } from '../../data/map/map.ts'
 import { type AnyMapDefinition, openMap } from '../../data/map/open-map.ts'
 import { type ConversionProgress, Copy, replacedMapOf } from './copy.ts'
 
-const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'onProgress', 'stopped'])
+const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'onProgress', 'stopped', 'cancel'])
 
 /** The result of `defineMap` or `defineEntity`. */
 export type Convertible =
@@ -37,6 +37,11 @@ export interface ConvertOptions extends CallOptions {
   readonly onProgress?: (progress: ConversionProgress) => void
   /** Confirms that no program uses the eventually consistent or Paxos map of the conversion. Such a map cannot be barred. */
   readonly stopped?: boolean
+  /**
+   * Abandons the conversion that has not ended: deletes its copies, and lets the old definition take writes again. Rejects
+   * with `NOT_FOUND` without such a conversion, and with `CONFLICT` if it can only be finished.
+   */
+  readonly cancel?: boolean
 }
 
 /** The result of a conversion. */
@@ -58,9 +63,10 @@ export async function convertMap(
   options: ConvertOptions,
 ): Promise<Converted> {
   checkCall('troupe.cluster.convert', options, OPTIONS)
-  const { onProgress = (): void => {}, stopped = false } = options
+  const { onProgress = (): void => {}, stopped = false, cancel = false } = options
   checkFunction('onProgress', onProgress)
   checkFlag('stopped', stopped)
+  checkFlag('cancel', cancel)
   const [from, to] = [mapIn('from', given[0]), mapIn('to', given[1])]
   if (shortName(from.name) !== shortName(to.name))
     throw badArgument('to', `a definition of '${shortName(from.name)}'`, to.name)
@@ -73,7 +79,8 @@ export async function convertMap(
   }
   const opener: MapOpener = { map: (definition) => openMap(definition, parts) }
   const call = callOf(options)
-  return new Conversion(new Copy({ parts, opener, call, onProgress }, from, to), { opener, call, from, to }).run()
+  const conversion = new Conversion(new Copy({ parts, opener, call, onProgress }, from, to), { opener, call, from, to })
+  return cancel ? conversion.cancel() : conversion.run()
 }
 
 interface Subject {
@@ -106,12 +113,31 @@ class Conversion {
         run = await this.#advance(run, { phase: 'moved', keys: await this.#copy.run(Number(run.revision)) })
       }
       if (run.entry.phase === 'moved') return await this.#finish(run)
-      await this.#undo(run)
+      await this.#undo(run, 'open')
     } catch (error) {
       throw interrupted(error, run.entry)
     }
     const { code = 'INTERNAL', message } = run.entry.reason ?? {}
     throw new TroupeError(code, `${message}. Nothing has moved`)
+  }
+
+  /** Stores nothing, so that it works in a full cluster. It can be repeated after an interruption. */
+  async cancel(): Promise<Converted> {
+    const { from, to, call } = this.#subject
+    const found = await this.#catalogue.get(this.#key, call)
+    if (found === undefined || !isSameMap(found.value.from, from) || !isSameMap(found.value.to, to)) {
+      const message = `no conversion from ${mapWords(from)} to ${mapWords(to)} is under way: \`troupe doctor\` shows those that are`
+      throw new TroupeError('NOT_FOUND', message)
+    }
+    const { value: entry } = found
+    checkCancellable(entry)
+    // The new revision fences the run that may still be under way.
+    const { revision } = await this.#catalogue
+      .touch(this.#key, Number.POSITIVE_INFINITY, { ...call, ifRevision: found.revision })
+      .catch(overtaken)
+    // The target stays barred, because a repeated cancellation would delete the writes that it has taken.
+    await this.#undo({ entry, revision }, entry.phase === 'copying' ? 'converted' : 'open')
+    return { keys: 0 }
   }
 
   /** Begins a conversion whose keys all fit, or takes over the one that has not ended. Undefined if it has ended. */
@@ -149,7 +175,7 @@ class Conversion {
       if (!isTroupeError(error, 'INVALID_ARGUMENT', 'TOO_LARGE', 'UNSUPPORTED')) throw error
       return this.#advance(run, { phase: 'undoing', reason: { code: error.code, message: error.message } })
     }
-    return this.#advance(run, { phase: 'copying' })
+    return this.#advance(run, { phase: 'copying', wasEmpty: await this.#copy.isTargetEmpty() })
   }
 
   async #bar({ revision }: Run): Promise<void> {
@@ -177,26 +203,37 @@ class Conversion {
     if (left !== undefined) await catalogue.set(key, left, call)
   }
 
-  async #undo({ revision }: Run): Promise<void> {
-    for (const side of [this.#copy.source, this.#copy.target]) {
-      // A cluster that cannot take the mark has not taken the earlier one either.
-      await side.mark({ state: 'open', step: Number(revision) }).catch((error: unknown) => {
-        if (!isTroupeError(error, 'TOO_LARGE', 'UNSUPPORTED')) throw error
-      })
-    }
+  /** @param state the new state of the target. It comes first, so that no copy outlasts a change of its key. */
+  async #undo({ revision }: Run, state: 'open' | 'converted'): Promise<void> {
+    await this.#copy.target.mark({ state, step: Number(revision) }).catch(ignoreUnmarked)
+    await this.#copy.source.mark({ state: 'open', step: Number(revision) }).catch(ignoreUnmarked)
     await this.#catalogue.delete(this.#key, { ...this.#subject.call, ifRevision: revision })
   }
 
   async #advance({ entry: former, revision: ifRevision }: Run, change: Partial<Converting>): Promise<Run> {
     const entry = { ...former, ...change }
-    try {
-      const { revision } = await this.#catalogue.set(this.#key, entry, { ...this.#subject.call, ifRevision })
-      return { entry, revision }
-    } catch (error) {
-      if (!isTroupeError(error, 'CONFLICT')) throw error
-      throw new TroupeError('FENCED', 'another run has taken this conversion over: let that one finish')
-    }
+    const options = { ...this.#subject.call, ifRevision }
+    const { revision } = await this.#catalogue.set(this.#key, entry, options).catch(overtaken)
+    return { entry, revision }
   }
+}
+
+function overtaken(error: unknown): never {
+  if (!isTroupeError(error, 'CONFLICT')) throw error
+  throw new TroupeError('FENCED', 'another run has taken this conversion over: let that one finish')
+}
+
+/** A cluster that cannot take a mark has not taken the earlier one either. */
+function ignoreUnmarked(error: unknown): void {
+  if (!isTroupeError(error, 'TOO_LARGE', 'UNSUPPORTED')) throw error
+}
+
+function checkCancellable(entry: Converting): void {
+  const { phase, to, wasEmpty } = entry
+  if (phase !== 'moved' && (phase !== 'copying' || wasEmpty === true)) return
+  const cause = phase === 'moved' ? 'all keys have moved' : `${mapWords(to)} has keys of its own among the copies`
+  const message = `the conversion cannot be cancelled, because ${cause}: run \`${convertCommand(entry)}\` to finish it`
+  throw new TroupeError('CONFLICT', message)
 }
 
 function mapIn(name: string, given: Convertible): KnownMap {
@@ -215,6 +252,6 @@ function renamed(maps: readonly KnownMap[], from: KnownMap, to: KnownMap): reado
 /** Maps may stay barred after an error, so the error tells how to go on. */
 function interrupted(error: unknown, entry: Converting): unknown {
   if (!isTroupeError(error) || error.code === 'FENCED') return error
-  const message = `${error.message}. The conversion has not ended: run \`${convertCommand(entry)}\` to go on`
+  const message = `${error.message}. The conversion has not ended: run \`${convertCommand(entry)}\` to go on, or add --cancel`
   return new TroupeError(error.code, message, { details: error.details, cause: error, outcome: 'unknown' })
 }

@@ -7,7 +7,8 @@ import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ScannedEntry } from '../../../contract/contract.ts'
 import { checkKeyOf } from '../../data/key.ts'
-import { ENTITY_PREFIX, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
+import { ENTITY_PREFIX, isSameMap, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
+import { listMaps } from '../../data/map/listing.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
 import { forEachEntry, type Side, type SidePorts, type Stored, sideOf } from './side.ts'
 
@@ -54,6 +55,13 @@ export class Copy {
   /** Throws `INVALID_ARGUMENT` or `TOO_LARGE` for a key that the target cannot have. */
   async check(): Promise<void> {
     await this.#pass('checking', (entry) => checkEntry(this.#to, entry, this.#ports.parts.codec))
+  }
+
+  /** Asks the list of maps, because the mark of the target bars its scans. */
+  async isTargetEmpty(): Promise<boolean> {
+    const { parts, call } = this.#ports
+    const maps = await listMaps(parts.driver, call, this.#to.kind === 'paxos' ? [this.#to.name] : [])
+    return !maps.some((map) => isSameMap(map, this.#to))
   }
 
   /** Resolves with the number of keys, once a whole pass has found each of them in the target. */

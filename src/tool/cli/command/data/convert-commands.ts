@@ -32,6 +32,7 @@ const convert: Command = {
     placement: { value: 'NAME', help: 'the new placement; --sharding hash alone removes it' },
     'to-kind': { value: 'KIND', help: 'the new kind: strong (default), eventual or paxos' },
     stopped: { help: 'confirm that no program uses the eventual or Paxos map of the conversion' },
+    cancel: { help: 'abandon the conversion of this map that has not ended' },
     ...KIND_FLAG,
     ...CLIENT_FLAGS,
   },
@@ -39,14 +40,17 @@ const convert: Command = {
     ['troupe map convert events --sharding range', "for defineMap('events', { sharding: 'range' })"],
     ['troupe map convert credits --placement shop', 'add or change a placement'],
     ['troupe map convert troupe/entity/wallet --placement shop', 'the entities of a definition'],
+    ['troupe map convert events --cancel', 'go back to the old definition after an interruption'],
   ],
   notes: [
     `From the start on, writes under the old definition fail with CONVERTED, and so do reads after the end. Calls under
 the new definition wait until all keys have moved. Keys keep their remaining time, and get new revisions.`,
     'If both definitions have a key, the later write stays. The map troupe/replaced/NAME gets the other value.',
     'After an interruption, run the same command again. Until then, both definitions stay barred.',
+    '--cancel deletes the copies, also in a full cluster. It is refused if the new definition had keys before.',
   ],
   run: (line, terminal) => {
+    if (line.has('cancel')) return withClient(line, terminal, (client) => cancel(client, line))
     const to = targetOf(line)
     return withClient(line, terminal, (client) => convertTo(to, client, line, terminal))
   },
@@ -84,7 +88,7 @@ function targetOf(line: CommandLine): MapIdentity {
 
 async function convertTo(to: MapIdentity, client: Client, line: CommandLine, terminal: Terminal): Promise<Result> {
   const name = shortName(to.name)
-  const begun = (await catalogueOf<Converting>(client).get(entryKey('converting', name), callOptions(line)))?.value
+  const begun = await begunConversion(client, line)
   const all = await namesakesOf(client, line, name)
   const others = all.filter((map) => !isSameMap(map, to))
   const isNamed = line.parameter(0) !== name || line.has('kind')
@@ -106,6 +110,22 @@ async function convertTo(to: MapIdentity, client: Client, line: CommandLine, ter
   const note = replaced && `troupe: both definitions had ${replaced.keys} keys: ${replaced.map} has their older values`
   const text = `moved ${keys} keys from ${mapWords(from)} to ${mapWords(to)}, and read each one back`
   return { json: { from: { name: from.name, kind: from.kind }, to, ...done }, text, note }
+}
+
+async function cancel(client: Client, line: CommandLine): Promise<Result> {
+  const begun = await begunConversion(client, line)
+  if (begun === undefined) return failed(`no conversion of ${line.parameter(0)} is under way: see 'troupe maps'`)
+  const options = { ...callOptions(line), stopped: line.has('stopped'), cancel: true }
+  await client.cluster.convert(toolDefinition(begun.from), toolDefinition(begun.to), options)
+  return {
+    json: { isCancelled: true },
+    text: `cancelled: ${mapWords(begun.from)} has all keys, and takes writes again`,
+  }
+}
+
+async function begunConversion(client: Client, line: CommandLine): Promise<Converting | undefined> {
+  const key = entryKey('converting', line.parameter(0))
+  return (await catalogueOf<Converting>(client).get(key, callOptions(line)))?.value
 }
 
 async function namesakesOf(client: Client, line: CommandLine, name: string): Promise<readonly MapIdentity[]> {
