@@ -9,14 +9,18 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, EventualOptions } from '../../../contract/contract.ts'
+import { type Binding, readBinding } from '../../format/command/binding.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { DRAIN_MS, INTENT_COMMAND } from '../../format/command/intent.ts'
 import { readRecord } from '../../format/command/interval.ts'
 import { NO_END } from '../../format/command/key.ts'
+import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { type NamedMark, readMarks } from '../../format/command/mark.ts'
 import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { encodeValue, idempotentVerb, requestVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
+import { orderedKey } from '../route/write-order.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
 import { type BackupBlock, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
 
@@ -98,6 +102,8 @@ export class Backup {
     options: EventualOptions,
   ): AsyncGenerator<BackupBlock, readonly number[] | undefined> {
     const { backup } = header
+    const leased = await this.#leasedKeys(header, options)
+    if (leased === undefined) return undefined
     const counts = [...parts]
     const entries = new EntryBlocks()
     const waiting = shardsOf(header)
@@ -114,7 +120,7 @@ export class Backup {
         const found = await this.#ask(shard, { step: 'read', backup, part }, options)
         if (found.state === COPY_ANSWER.gone) return undefined
         if (found.state === COPY_ANSWER.done) break
-        if (isRange) addRecords(found.part, entries)
+        if (isRange) addRecords(found.part, entries, leased)
         else yield { type: 'part', shard, part, frames: found.part }
         yield* entries.take()
       }
@@ -122,6 +128,21 @@ export class Backup {
     }
     yield* leaderlessBlocks(this.#maps, entries, options)
     return counts
+  }
+
+  /** Returns the `versionName` of each key of a range shard that ends with a lease; undefined if a copy is gone. */
+  async #leasedKeys(header: BackupHeader, options: CallOptions): Promise<ReadonlySet<string> | undefined> {
+    const names = new Set<string>()
+    if (header.level < LOSSLESS_LEVEL || (header.ranges ?? []).length === 0) return names
+    const readAll = async (shard: number): Promise<boolean> => {
+      for (let part = 0; ; ) {
+        const found = await this.#ask(shard, { step: 'leased', backup: header.backup, part }, options)
+        if (found.state !== COPY_ANSWER.more) return found.state === COPY_ANSWER.done
+        for (const reader = new ByteReader(found.part); reader.remaining > 0; part++)
+          names.add(versionName(readBinding(reader)))
+      }
+    }
+    return (await Promise.all(shardsOf(header).map(readAll))).includes(false) ? undefined : names
   }
 
   /** Copies all shards at one moment. Each leader confirms that its log has stood still until all had their copies. */
@@ -144,9 +165,17 @@ export class Backup {
         .slice(shards)
         .map(({ part }, at) => ({ shard: ranged[at] ?? 0, owned: readIntervals(new ByteReader(part)) }))
       const hasNewRanges = ranged.length === 0 && this.#router.routes.ranges.length > 0
-      if (confirmed.every(({ state }) => state === COPY_ANSWER.done) && areComplete(ranges) && !hasNewRanges) {
-        const { cluster, sessions } = this.#router
-        return { format: FORMAT, backup, cluster, savedAt, shards, level: sessions.level, ranges }
+      const { cluster, sessions } = this.#router
+      const { level } = sessions
+      const marked = await this.#inAll(
+        level < LOSSLESS_LEVEL ? [] : ranged,
+        { step: 'marks', backup, part: 0 },
+        options,
+      )
+      const isCopied = [...confirmed, ...marked].every(({ state }) => state === COPY_ANSWER.done)
+      if (isCopied && areComplete(ranges) && !hasNewRanges) {
+        const marks = barsIn(marked)
+        return { format: FORMAT, backup, cluster, savedAt, shards, level, ranges, ...(marks.length > 0 && { marks }) }
       }
       await this.#inAll(all, { step: 'end', backup, part: 0 }, options)
       await pause(this.#router, backoff.next())
@@ -199,13 +228,28 @@ function areComplete(ranges: readonly CopiedRange[]): boolean {
   return ranges.length === 0 || (all.length > 0 && isJoined && all.at(-1)?.until === undefined)
 }
 
+/** Returns the latest mark of each map, unless it is open. A shard that has handed a map over keeps an earlier mark. */
+function barsIn(answers: readonly CopyAnswer[]): readonly NamedMark[] {
+  const all = answers.flatMap(({ part }) => readMarks(new ByteReader(part), part.length))
+  const latest = new Map(all.sort(([, one], [, other]) => one.step - other.step))
+  return [...latest].filter(([, { state }]) => state !== 'open')
+}
+
+/** Names one revision of a key. */
+function versionName({ map, key, revision }: Pick<Binding, 'map' | 'key' | 'revision'>): string {
+  return `${revision} ${orderedKey(map, key)}`
+}
+
 /**
  * Adds the records in a part of a range shard's copy to the blocks; see `writeRecord`. A restoration divides them anew.
+ * It also gives them new revisions, by which no lease would know its keys, so these are left out.
  */
-function addRecords(part: Uint8Array, blocks: EntryBlocks): void {
+function addRecords(part: Uint8Array, blocks: EntryBlocks, leased: ReadonlySet<string>): void {
   for (const reader = new ByteReader(part); reader.remaining > 0; ) {
-    const { map, key, value, end } = readRecord(reader)
-    const writer = blocks.add(end === NO_END ? 'ranged' : 'expiring', { map, key: DECODER.decode(key) })
+    const { map, key: bytes, revision, value, end } = readRecord(reader)
+    const key = DECODER.decode(bytes)
+    if (leased.size > 0 && leased.has(versionName({ map, key, revision }))) continue
+    const writer = blocks.add(end === NO_END ? 'ranged' : 'expiring', { map, key })
     writer.blob(value)
     if (end !== NO_END) writer.u53(end)
   }

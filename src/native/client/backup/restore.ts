@@ -1,6 +1,6 @@
 /** Restores a backup into a cluster without data. */
 
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/command/command.ts'
 import { encodeRestore, type RestoreStep } from '../../format/command/restore.ts'
@@ -51,6 +51,14 @@ export class Restoration {
 
   /** Restores a backup into a cluster without data. Continues after an interruption. */
   async restore(open: OpenBackup, options: RestoreOptions = {}): Promise<RestoredBackup> {
+    const restored = await this.#load(open, options)
+    // The marks come last, because they would bar the keys of the backup, and a cancellation could not remove them.
+    for (const [map, mark] of restored.header.marks ?? [])
+      await this.#maps.maps.mark(map, mark, options).catch(ignoreLater)
+    return restored
+  }
+
+  async #load(open: OpenBackup, options: RestoreOptions): Promise<RestoredBackup> {
     const checked = await checkBackup(open)
     const { header, parts } = checked
     const { backup } = header
@@ -152,6 +160,11 @@ export class Restoration {
   }
 }
 
+/** A conversion in this cluster has given the map a later mark, which counts. */
+function ignoreLater(error: unknown): void {
+  if (!isTroupeError(error, 'FENCED')) throw error
+}
+
 /** Whether the shard serves the data of this backup. */
 function isLoaded({ status }: CommandReply): boolean {
   return status === 'duplicate'
@@ -183,7 +196,7 @@ function hasData(shard: number): TroupeError {
   return new TroupeError(
     'CONFLICT',
     `the cluster has data already (in shard ${shard}), which the backup would replace. Nothing was changed: restore into ` +
-      'a new cluster, or delete all maps, queues, topics and schedules first',
+      'a new cluster, or delete all maps, queues, topics and schedules first. That does not help if it has converted a map with `sharding`',
     { details: { shard } },
   )
 }

@@ -10,8 +10,14 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
  * - `confirm`: the log goes on. The answer says whether it has stood still since `begin`.
  * - `read`: the answer has the next part of the copy: frames of a snapshot, or the records that a range shard owns.
  * - `end`: the copy is not needed any more.
+ *
+ * From level 4 on, a backup with range shards also asks for these facts of a copy:
+ *
+ * - `marks`: the answer has the marks of the shard's maps; see `writeMark`.
+ * - `leased`: the answer has some bindings of the keys of range shards that end with a lease, from the one with the number
+ *   `part` on; see `writeBinding`. After the last one, it is `done`.
  */
-const STEPS = ['begin', 'confirm', 'read', 'end'] as const
+const STEPS = ['begin', 'confirm', 'read', 'end', 'marks', 'leased'] as const
 
 export interface CopyRequest {
   readonly step: (typeof STEPS)[number]

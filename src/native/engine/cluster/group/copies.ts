@@ -11,7 +11,9 @@ import {
   writeInterval,
 } from '../../../../base/key/key-interval.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
+import { type Binding, writeBinding } from '../../../format/command/binding.ts'
 import { writeRecord } from '../../../format/command/interval.ts'
+import { type NamedMark, writeMark } from '../../../format/command/mark.ts'
 import { COPY_ANSWER, type CopyRequest, readCopyRequest } from '../../../format/wire/copy.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { FrozenState, Machine } from '../../machine/machine.ts'
@@ -47,6 +49,8 @@ interface Copy {
   /** The shard's time and revision in the copy. */
   readonly at: Pick<Machine, 'time' | 'revision'>
   readonly parts: Iterator<Uint8Array, void>
+  readonly marks: readonly NamedMark[]
+  readonly leased: readonly Binding[]
   next: number
   /** The answer with the part that was sent last, to repeat it if it gets lost. */
   answer: Uint8Array
@@ -131,6 +135,11 @@ export class Copies {
 
   #answer({ step, backup, part }: CopyRequest): Uint8Array {
     if (step === 'read') return this.#read(backup, part)
+    if (step === 'marks' || step === 'leased') {
+      const copy = this.#copies.get(backup)
+      if (copy === undefined) return GONE
+      return step === 'marks' ? marksOf(copy) : leasedFrom(copy, part)
+    }
     if (step === 'end') {
       this.#delete(backup)
       return DONE
@@ -183,7 +192,8 @@ export class Copies {
     const { owned, version } = machine.view.intervals
     const parts = version > 0 ? ownedRecords(frozen, owned, PART_BYTES) : partsOf(frozen, pieces, this.#ports)
     const at = { time: machine.time, revision: machine.revision }
-    this.#copies.set(backup, { frozen, at, parts, next: 0, answer: GONE, timer: this.#expire(backup) })
+    const facts = { marks: machine.view.marks.all, leased: machine.view.leases.bindings() }
+    this.#copies.set(backup, { frozen, at, parts, ...facts, next: 0, answer: GONE, timer: this.#expire(backup) })
   }
 
   #delete(backup: number): void {
@@ -197,6 +207,24 @@ export class Copies {
     const { clock, scheduler } = this.#ports
     return scheduler.at(clock.now() + KEEP_MS, () => this.#delete(backup))
   }
+}
+
+function marksOf({ marks }: Copy): Uint8Array {
+  const answer = new ByteWriter()
+  answer.u8(COPY_ANSWER.done)
+  for (const mark of marks) writeMark(answer, mark)
+  return answer.take()
+}
+
+function leasedFrom({ leased }: Copy, first: number): Uint8Array {
+  if (first >= leased.length) return DONE
+  const answer = new ByteWriter()
+  answer.u8(COPY_ANSWER.more)
+  for (const binding of leased.slice(first)) {
+    writeBinding(answer, binding)
+    if (answer.length >= PART_BYTES) break
+  }
+  return answer.take()
 }
 
 /** Yields the frames of the frozen state, then the pieces of its large payloads, in parts of whole frames. */

@@ -90,6 +90,13 @@ export class LeaseTable implements Table, LeaseView {
     return [...this.#attached.keys()].some((name) => name.startsWith(prefix))
   }
 
+  bindings(): readonly Binding[] {
+    const attached = [...this.#leases.values()].flatMap(({ id, keys }) =>
+      [...keys.values()].filter(({ map }) => isRanged(map)).map((key) => ({ ...key, lease: id, home: 0 })),
+    )
+    return [...attached, ...this.errands.values()]
+  }
+
   has(lease: number): boolean {
     return this.#leases.has(lease)
   }
@@ -171,13 +178,15 @@ export class LeaseTable implements Table, LeaseView {
 
   load(section: ByteReader, renewal?: Renewal): void {
     const age = renewal?.age ?? 0
+    // A backup has none of the keys of range shards that end with a lease.
+    const isKept = (map: string): boolean => renewal === undefined || !isRanged(map)
     readLeases(section, {
       lease: (id, ttlMs) => this.#begin(id, ttlMs),
       remaining: (id, leftMs) => {
         this.#known(id).leftMs = leftMs
       },
-      attached: (lease, key) => this.#attachTo(this.#known(lease), key),
-      errand: (number, errand) => void this.errands.set(number, errand),
+      attached: (lease, key) => void (isKept(key.map) && this.#attachTo(this.#known(lease), key)),
+      errand: (number, errand) => void (isKept(errand.map) && this.errands.set(number, errand)),
       lock: (lock) => this.#loadLock({ ...lock, shutUntil: lock.shutUntil && lock.shutUntil + age }),
       claim: (name, claim, held) => this.#loadClaim(name, claim, held),
       fence: (name, token, touched) => this.#fences.load(name, token, touched + age),

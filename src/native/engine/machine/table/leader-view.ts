@@ -88,6 +88,8 @@ export interface LeaseView {
   has(lease: number): boolean
   /** The commands that other shards must still execute, by their numbers: see `BINDING_COMMAND`. */
   readonly errands: ReadonlyMap<number, Binding>
+  /** Lists the keys of range shards that have a lease, or whose lease has ended, as far as this shard knows them. */
+  bindings(): readonly Binding[]
   readonly hasWaiters: boolean
   waiters(): Iterable<{ readonly lease: number; readonly lock: string }>
   /** A number that changes whenever a lease begins or ends. */
