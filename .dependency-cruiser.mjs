@@ -3,7 +3,7 @@
 /** The subfolders of each folder, from the lowest layer to the highest. Folders of one layer do not see each other. */
 const LAYERS = {
   src: ['base', 'telemetry', 'call', 'contract', 'api native', 'testing', 'platform', 'adapter', 'tool'],
-  'src/api': ['data', 'message', 'link', 'actor entity', 'runtime'],
+  'src/api': ['data', 'message', 'link', 'actor entity', 'workflow', 'runtime'],
   'src/native': ['format', 'client engine'],
   'src/native/engine': ['records', 'protocol', 'machine', 'wire', 'host', 'cluster'],
 }

@@ -219,6 +219,40 @@ export type {
   TroupeWith,
   WithoutOptions,
 } from './api/runtime/troupe-with.ts'
+export { defineWorkflow } from './api/workflow/definition/define.ts'
+export type {
+  ForkOptions,
+  RunEvent,
+  RunFilter,
+  RunHandle,
+  RunListOptions,
+  RunSignalOptions,
+  RunState,
+  RunStatus,
+  RunSummary,
+  RunWatchOptions,
+  SignalArguments,
+  StartOptions,
+  TroupeWorkflow,
+  TroupeWorkflows,
+  WorkflowSummary,
+} from './api/workflow/definition/handle.ts'
+export type {
+  AnySignals,
+  ChildRunOptions,
+  Continuation,
+  ErrorClass,
+  ReceivedSignals,
+  SentSignals,
+  SignalSchemas,
+  StepContext,
+  StepOptions,
+  WorkflowDefinition,
+  WorkflowLimit,
+  WorkflowLimits,
+  WorkflowOptions,
+  WorkflowRun,
+} from './api/workflow/definition/workflow.ts'
 export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
 export { isTroupeError, TroupeError } from './base/error.ts'
 export type { Random } from './base/random.ts'

@@ -50,6 +50,8 @@ export type ErrorCode =
   | 'OUTCOME_UNKNOWN'
   | 'ACTOR_ENDED'
   | 'DEADLOCK'
+  | 'CANCELLED'
+  | 'DIVERGED'
   | 'INTERNAL'
 
 /** The meaning of each code. `docs/reference/errors.md` shows this table, and a test compares the two. */
@@ -188,6 +190,14 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   DEADLOCK: failed(
     false,
     'Actors or entities wait for each other in a cycle, which `details.cycle` lists. Let one of them reply before the next call, or send a message (`cast`, `emit`) instead of calling.',
+  ),
+  CANCELLED: failed(
+    false,
+    'The run of a workflow was cancelled or killed, as `details.state` says. In the code of the run, let this error pass, so that the run is undone.',
+  ),
+  DIVERGED: failed(
+    false,
+    'The code of a workflow does not fit the history of a run, or awaits something other than the run. The run is paused. Correct the code: the run goes on after the deploy.',
   ),
   INTERNAL: failed(false, 'This is a bug in Troupe. Please report it with the message.'),
 }

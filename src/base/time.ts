@@ -35,6 +35,8 @@ export interface Scheduler {
   at(at: Millis, task: () => void): Timer
   /** Calls `task` at the end of the event-loop turn: after all input that has already arrived, as a rule. */
   defer(task: () => void): void
+  /** Calls `task` when no promise is left that can settle by itself, before any input or timer. Default: `defer`. */
+  afterPromises?(task: () => void): void
   /** Calls `task` at once, outside of the caller's `AsyncLocalStorage`. Timers and deferred tasks run outside it, too. */
   detach?<Result>(task: () => Result): Result
   /** Whether a test has replaced the timers. A late timer then says nothing about the event loop. */

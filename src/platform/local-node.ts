@@ -134,6 +134,7 @@ async function startEngine(
     drivers: _drivers,
     connect: _connect,
     entities: _entities,
+    workflows: _workflows,
     logger: _logger,
     engine,
     ...own

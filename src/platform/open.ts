@@ -168,7 +168,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
   })
   const ports = programPorts(log)
   const { own, failed } = node
-  const { entities, namespace } = settings
+  const { entities, workflows, namespace } = settings
   const household = householdOf(settings)
   const driver = nativeDriver({
     ...ports,
@@ -197,6 +197,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
     ...ports,
     entities,
+    workflows,
     namespace,
     troupes: household?.troupes,
     drain: (timeout) => node.drain(timeout),
@@ -266,6 +267,7 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
     ...ports,
     entities: settings.entities,
+    workflows: settings.workflows,
     namespace: settings.namespace,
     metrics: { memories: [counting.memory], origin: {}, usage: processUsage, counting },
     close: async () => {
@@ -276,7 +278,8 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
 }
 
 /** Opens a Troupe with the option `driver`. Its timers follow the fake timers of a test. */
-async function openDriver(driver: FacetDriver, { entities, namespace }: Settings, log: ProcessLog): Promise<Troupe> {
+async function openDriver(driver: FacetDriver, settings: Settings, log: ProcessLog): Promise<Troupe> {
+  const { entities, workflows, namespace } = settings
   await driver.connect?.({}).catch(async (error: unknown) => {
     await driver.close()
     throw error
@@ -290,7 +293,7 @@ async function openDriver(driver: FacetDriver, { entities, namespace }: Settings
     usage: processUsage,
     counting: { ...counting, isForCalls: true },
   }
-  return createTroupe({ driver, ...ports, entities, namespace, metrics, close: keepAlive(log, counting) })
+  return createTroupe({ driver, ...ports, entities, workflows, namespace, metrics, close: keepAlive(log, counting) })
 }
 
 /** Keeps the process alive until the Troupe is closed, so that no pending work is lost. Troupe's own timers do not keep it alive. */

@@ -4,7 +4,13 @@ import { badArgument } from '../../base/argument.ts'
 
 const NAME_PATTERN = /^[A-Za-z0-9._:/-]{1,128}$/
 
-const MAKERS = { map: 'defineMap', queue: 'defineQueue', topic: 'defineTopic', entity: 'defineEntity' } as const
+const MAKERS = {
+  map: 'defineMap',
+  queue: 'defineQueue',
+  topic: 'defineTopic',
+  entity: 'defineEntity',
+  workflow: 'defineWorkflow',
+} as const
 
 export function isName(name: string): boolean {
   return NAME_PATTERN.test(name)

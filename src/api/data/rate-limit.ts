@@ -44,9 +44,9 @@ export interface RateLimiter {
   reset(key: string, options?: CallOptions): Promise<void>
 }
 
-export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule: RateLimitOptions): RateLimiter {
-  checkName('the name of a rate limit', name)
-  refuseUnknownOptions('troupe.rateLimit', rule, RULE_OPTIONS)
+/** Checks a rule. Returns the time in microseconds in which one unit comes back. */
+export function intervalOf(what: string, rule: RateLimitOptions): number {
+  refuseUnknownOptions(what, rule, RULE_OPTIONS)
   const { limit, per, burst = limit } = rule
   checkDuration('per', per, 1)
   checkInteger('limit', limit, 1, Math.floor(per * 1000))
@@ -54,6 +54,13 @@ export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule:
   const intervalMicros = Math.ceil((per * 1000) / limit)
   if ((burst * intervalMicros) / 1000 > TTL_LIMIT_MS)
     throw badArgument('per', 'so short that all units come back within ten years', per)
+  return intervalMicros
+}
+
+export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule: RateLimitOptions): RateLimiter {
+  checkName('the name of a rate limit', name)
+  const intervalMicros = intervalOf('troupe.rateLimit', rule)
+  const { limit, burst = limit } = rule
   const keyOf = (key: string): string => {
     checkBound('key', key, KEY_LIMIT_BYTES - name.length - 1)
     return `${name} ${key}`

@@ -59,6 +59,8 @@ export interface TransactionCall {
   /** The key in whose shard the transaction commits, if the caller has chosen one. */
   readonly place: Place | undefined
   readonly fence: Fence | undefined
+  /** Commits the changes instead of the driver. */
+  readonly commit?: (effects: readonly TransactionEffect[]) => Promise<void>
 }
 
 interface Read extends Place {
@@ -210,7 +212,7 @@ export class TransactionRun implements Transaction {
 
   /** Commits the effects if nobody has changed the keys that the function has read. */
   async #commit(effects: readonly TransactionEffect[]): Promise<void> {
-    const { parts, fence } = this.#call
+    const { parts, fence, commit } = this.#call
     const all: TransactionEffect[] = []
     for (const read of this.#reads.values()) {
       const { map, key } = read
@@ -222,7 +224,8 @@ export class TransactionRun implements Transaction {
       if ('map' in effect && !parts.writes.isFree(effect.map, effect.key)) await this.#afterEarlierWrites(effect)
     }
     try {
-      await parts.driver.transactions.commit(this.#placeOf(all), all, { ...this.#left(), ...plainFence(fence) })
+      if (commit !== undefined && effects.length > 0) await commit(all)
+      else await parts.driver.transactions.commit(this.#placeOf(all), all, { ...this.#left(), ...plainFence(fence) })
     } catch (error) {
       this.hasConflict = isKeyConflict(error)
       throw error

@@ -27,6 +27,7 @@ import { Turn } from './transaction-turn.ts'
 const PAUSES: Pauses = { firstMs: 2, longestMs: 32 }
 /** After so many conflicts, a transaction also takes a turn for the keys that it only reads. */
 const MANY_CONFLICTS = 3
+const NO_END = { deadline: Number.POSITIVE_INFINITY } as const
 
 /** The access of a function to the transaction of a tenant. */
 export type TenantTransaction = Pick<Transaction, 'get' | 'set' | 'delete'>
@@ -55,6 +56,15 @@ export async function transact<Result>(
 ): Promise<Result> {
   checkUse(use, options)
   return repeat({ parts, end: endOfCall(parts, options), place: undefined, fence: options.fence }, use)
+}
+
+/** Runs a transaction without a time limit. If it changes anything, `commit` makes it a part of a larger commit. */
+export function transactWith<Result>(
+  parts: TransactionParts,
+  use: Use<Result>,
+  commit: NonNullable<TransactionCall['commit']>,
+): Promise<Result> {
+  return repeat({ parts, end: NO_END, place: undefined, fence: undefined, commit }, use)
 }
 
 /** Runs a transaction that commits in the shard of a key of a placement. */

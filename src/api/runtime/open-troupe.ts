@@ -72,6 +72,8 @@ import {
 } from '../message/transaction.ts'
 import type { TransactionParts } from '../message/transaction-run.ts'
 import { WorkerProblems } from '../message/worker-problems.ts'
+import { Workflows, workflowCalls } from '../workflow/call/workflows.ts'
+import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { actorCalls } from './actors.ts'
 import { clusterCalls } from './cluster.ts'
 import { type CallGroups, callable, type DeprecatedCalls, defineAliases } from './deprecated.ts'
@@ -100,6 +102,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly cluster: Troupe['cluster']
   readonly actors: Troupe['actors']
   readonly schedules: Troupe['schedules']
+  readonly workflows: Troupe['workflows']
   readonly #groups: CallGroups
   readonly #parts: TransactionParts & CachedParts & EntityParts
   readonly #ending: Ending
@@ -111,6 +114,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   readonly #metrics: Metrics
   /** The entities of this program, created when they are needed. */
   #entities: Entities | undefined
+  #workflows: Workflows | undefined
 
   constructor(parts: TroupeParts) {
     const { driver: traced, untraced, tracer } = driverLayers(parts)
@@ -164,10 +168,14 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       counting.regularly(() => actors.measure())
     }
     this.#metrics = new Metrics({ ...parts, source: parts.metrics, measures: driver.measures })
-    if (parts.entities !== undefined && parts.entities.length > 0)
-      this.#entities = new Entities(this.#parts, parts.entities)
+    this.workflows = workflowCalls(this.#parts, () => this.#workflowsOf())
+    this.#begin(parts)
+  }
+
+  #begin({ entities = [], workflows = [], failed }: TroupeParts): void {
+    if (entities.length > 0) this.#entities = new Entities(this.#parts, entities)
+    if (workflows.length > 0) this.#workflows = new Workflows(this.#parts, workflows)
     this.signal.addEventListener('abort', () => this.#parts.hotReload?.leave())
-    const { failed } = parts
     if (failed?.aborted === true) this.#ending.end(failed.reason)
     else failed?.addEventListener('abort', () => this.#ending.fail(failed.reason), { once: true })
   }
@@ -208,6 +216,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   entities(definition: EntityDefinition): EntityCollection {
     checkDefinition('definition', definition, 'entity')
     return this.#entitiesOf().collection(definition)
+  }
+
+  workflow(workflow: WorkflowDefinition | string): never {
+    // The declaration of `Troupe` has the types of the input, the result and the signals.
+    return this.#workflowsOf().handle(workflow) as never
   }
 
   transaction<Result>(use: Use<Result>, options?: FencedCall): Promise<Result>
@@ -381,6 +394,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   #entitiesOf(): Entities {
     this.#entities ??= new Entities(this.#parts, [])
     return this.#entities
+  }
+
+  #workflowsOf(): Workflows {
+    this.#workflows ??= new Workflows(this.#parts, [])
+    return this.#workflows
   }
 
   /** Shows the actors of this program to other programs, from the first actor on, if the engine connects programs. */

@@ -7,6 +7,7 @@ import type { FacetDrivers } from '../../contract/middleware/combined.ts'
 import { DEFAULT_LEVELS, type LevelTable } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { type Address, parseAddress } from './address.ts'
 import { OTLP, parseCollector, ZIPKIN } from './collector-url.ts'
 import {
@@ -27,6 +28,7 @@ import {
   oneOf,
   secret,
   text,
+  workflows,
 } from './option-value.ts'
 
 /**
@@ -98,6 +100,7 @@ export interface Defaults {
   readonly logFormat: LogFormat
   readonly logErrors: 'hidden' | 'shown'
   readonly entities: readonly EntityDefinition[]
+  readonly workflows: readonly WorkflowDefinition[]
 }
 
 export const DEFAULTS: Defaults = {
@@ -119,6 +122,7 @@ export const DEFAULTS: Defaults = {
   logFormat: 'text',
   logErrors: 'hidden',
   entities: [],
+  workflows: [],
 }
 
 export type OptionName = keyof OptionValues
@@ -510,13 +514,23 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     cost: 'The entities are spread evenly over all processes that list them. If no running process lists a definition, calls of its entities time out.',
     read: entities,
   },
+  workflows: {
+    kind: 'object',
+    type: 'definitions',
+    default: 'none',
+    variable: undefined,
+    meaning:
+      'The workflows that this process executes, as `defineWorkflow` returns them. Others can only start and operate runs.',
+    cost: 'The runs are spread evenly over all processes that list their workflow. If no running process lists it, its runs wait.',
+    read: workflows,
+  },
   driver: {
     kind: 'object',
     type: 'Driver',
     default: "Troupe's own engine",
     variable: undefined,
     meaning:
-      'Another engine for the same API. Of the other options, only `entities` and those of the log can be combined with it, and environment variables are ignored.',
+      'Another engine for the same API. Of the other options, only `entities`, `workflows` and those of the log can be combined with it, and environment variables are ignored.',
     cost: 'The guarantees are those of that engine.',
     read: driver,
   },
@@ -527,7 +541,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     variable: undefined,
     meaning:
       "Other engines for `maps`, `queues`, `topics` or `locks`. The rest belongs to Troupe's own engine if an option for a node or a client is set in the code; otherwise it is missing, and environment variables are ignored.",
-    cost: 'A handler cannot commit changes in several engines together. Entities need maps, queues and locks in Troupe itself.',
+    cost: 'A handler cannot commit changes in several engines together. Entities and workflows need maps, queues and locks in Troupe itself.',
     read: drivers,
   },
 }

@@ -11,6 +11,7 @@ import { type LevelTable, readLevels } from '../../telemetry/log/levels.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import { checkDefinition } from '../data/name.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { type Address, parseAddress } from './address.ts'
 
 export const LEAST_SECRET_BYTES = 32
@@ -114,9 +115,21 @@ export function logger(raw: unknown, name: string): Logger {
 }
 
 export function entities(raw: unknown, name: string): readonly EntityDefinition[] {
+  return definitionsOf<EntityDefinition>(raw, name, 'entity')
+}
+
+export function workflows(raw: unknown, name: string): readonly WorkflowDefinition[] {
+  return definitionsOf<WorkflowDefinition>(raw, name, 'workflow')
+}
+
+function definitionsOf<Definition extends EntityDefinition | WorkflowDefinition>(
+  raw: unknown,
+  name: string,
+  kind: Definition['kind'],
+): readonly Definition[] {
   if (!Array.isArray(raw)) throw badArgument(name, 'an array of definitions', raw)
-  const definitions = raw as readonly EntityDefinition[]
-  for (const definition of definitions) checkDefinition(`an element of \`${name}\``, definition, 'entity')
+  const definitions = raw as readonly Definition[]
+  for (const definition of definitions) checkDefinition(`an element of \`${name}\``, definition, kind)
   const names = definitions.map((definition) => definition.name)
   const repeated = names.find((each, at) => names.indexOf(each) !== at)
   if (repeated !== undefined) throw badArgument(name, 'definitions with different names', repeated)

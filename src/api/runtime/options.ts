@@ -8,6 +8,7 @@ import type { Driver, FacetDriver } from '../../contract/contract.ts'
 import type { Drivers } from '../../contract/middleware/combined.ts'
 import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
+import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { formatAddress, isLoopback, isWildcard, parseAddress } from './address.ts'
 import {
   DEFAULTS,
@@ -141,9 +142,11 @@ export interface OpenOptions extends LogOptions {
   readonly zipkin?: string
   /** The entities that this process runs. Others can only call them. Default: none. */
   readonly entities?: readonly EntityDefinition[]
+  /** The workflows that this process executes. Others can only start and operate runs. Default: none. */
+  readonly workflows?: readonly WorkflowDefinition[]
   /**
-   * Another engine instead of Troupe's own. Of the other options, only `entities` and those of the log can be combined
-   * with it.
+   * Another engine instead of Troupe's own. Of the other options, only `entities`, `workflows` and those of the log can
+   * be combined with it.
    */
   readonly driver?: Driver
   /**
@@ -176,6 +179,8 @@ export interface DriverOptions<Given extends FacetDriver = FacetDriver> extends 
   readonly namespace?: string
   /** The entities that this process runs. */
   readonly entities?: readonly EntityDefinition[]
+  /** The workflows that this process executes. */
+  readonly workflows?: readonly WorkflowDefinition[]
 }
 
 /** The options of `open` with an engine for each kind of data. */
@@ -209,7 +214,7 @@ const SERVICE_VARIABLE = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//
 const DEFAULT_LISTEN = '127.0.0.1:7400'
 /** The options that every program can have, whatever engine it uses. */
-const PROGRAM_OPTIONS = ['namespace', 'entities', 'logger', 'logLevel', 'logFormat', 'logErrors'] as const
+const PROGRAM_OPTIONS = ['namespace', 'entities', 'workflows', 'logger', 'logLevel', 'logFormat', 'logErrors'] as const
 /** The options by which a process proves who it is. */
 const CREDENTIAL_OPTIONS = ['secret', 'secretFile', 'tlsCertificate', 'tlsKey', 'tlsAuthority'] as const
 /** The options of a client, which starts no node. */

@@ -7,6 +7,7 @@ import type { ActorPorts } from '../actor/actors.ts'
 import type { Predecessor } from '../data/hot-reload.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
 import type { AsyncContexts } from '../entity/run/context.ts'
+import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import type { MetricSource } from './metrics.ts'
 
 /** The parts from which a Troupe is made: its driver, and its access to clock, node and threads. */
@@ -16,6 +17,7 @@ export interface TroupeParts extends TimePorts {
   /** The namespace of the program; see `namespacedDriver`. Default: none. */
   readonly namespace?: string
   readonly entities?: readonly EntityDefinition[]
+  readonly workflows?: readonly WorkflowDefinition[]
   /** The open Troupes of this process on the same node, whose handlers this one replaces; see `HotReload`. */
   readonly troupes?: Set<Predecessor> | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */

@@ -25,6 +25,8 @@ export interface FacetNeeds {
     readonly map: 'maps'
     readonly entity: 'maps' | 'queues' | 'locks' | 'transactions' | 'maps.entities'
     readonly entities: 'maps' | 'queues' | 'locks' | 'transactions' | 'maps.entities'
+    readonly workflow: 'maps' | 'queues' | 'locks' | 'transactions' | 'expiry' | 'maps.entities'
+    readonly workflows: 'maps' | 'queues' | 'locks' | 'transactions' | 'expiry' | 'maps.entities'
     readonly transaction: 'maps' | 'transactions'
     readonly tenantTransaction: 'maps' | 'transactions'
     readonly latch: 'maps' | 'watches'

@@ -26,6 +26,8 @@ import type { ScheduleOptions, ScheduleState, ScheduleTime } from '../message/sc
 import type { PatternSubscribeOptions, TopicBatch, TopicDefinition, TroupeTopic } from '../message/topic.ts'
 import type { TenantTransaction } from '../message/transaction.ts'
 import type { Transaction } from '../message/transaction-run.ts'
+import type { TroupeWorkflow, TroupeWorkflows } from '../workflow/definition/handle.ts'
+import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import type { TroupeActors } from './actors.ts'
 import type { TroupeCluster } from './cluster.ts'
 import type { DeprecatedCalls, DeprecatedList } from './deprecated.ts'
@@ -112,6 +114,21 @@ export interface Troupe extends DeprecatedCalls {
 
   /** Lists, inspects, repairs and deletes entities of a definition. See {@link EntityCollection}. */
   entities(definition: EntityDefinition): EntityCollection
+
+  /**
+   * Returns a handle on a workflow, which starts runs and finds them. See {@link TroupeWorkflow}.
+   *
+   * @example
+   * const started = await troupe.workflow(order).start(input, { id: 'order-7' })
+   */
+  workflow<Input, Result, Signals>(
+    definition: WorkflowDefinition<Input, Result, Signals>,
+  ): TroupeWorkflow<Input, Result, Signals>
+  /** Finds a workflow by its name, for tools. Starts and signals then need a running program that checks them. */
+  workflow(name: string): TroupeWorkflow
+
+  /** Lists, watches and counts the runs of all workflows. See {@link TroupeWorkflows}. */
+  readonly workflows: TroupeWorkflows
 
   /**
    * Reads and changes any keys of any strong maps, and sends messages, as one strictly serializable transaction: all

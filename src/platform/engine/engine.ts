@@ -33,6 +33,7 @@ type ForProgram =
   | 'hasEngine'
   | 'driver'
   | 'entities'
+  | 'workflows'
   | 'connect'
   | 'engine'
   | 'http'

@@ -1,6 +1,7 @@
 /** The machine's clock, and a scheduler on Node's event loop. */
 
 import { performance } from 'node:perf_hooks'
+import { nextTick } from 'node:process'
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import {
   type Clock,
@@ -92,6 +93,11 @@ export class RealScheduler implements Scheduler {
   defer(task: () => void): void {
     const create = (): unknown => this.#source.setImmediate(task)
     createDetached(create)
+  }
+
+  /** Node runs a tick that a microtask has queued only after all microtasks. */
+  afterPromises(task: () => void): void {
+    void Promise.resolve().then(() => nextTick(task))
   }
 
   detach<Result>(task: () => Result): Result {

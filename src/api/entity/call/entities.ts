@@ -8,6 +8,8 @@ import { checkKey } from '../../data/key.ts'
 import type { MessageParts, Working } from '../../message/parts.ts'
 import type { EntityCollection } from '../definition/collection.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
+import { Instances } from '../owner/instances.ts'
+import type { OwnedShard, Residents } from '../owner/owned-shard.ts'
 import { EntityNetwork } from '../peer/network.ts'
 import type { AsyncContexts } from '../run/context.ts'
 import type { EntityRun } from '../run/run.ts'
@@ -27,21 +29,38 @@ export interface EntityParts extends MessageParts {
   readonly contexts: AsyncContexts
 }
 
+/** The things that live in owned shards. Those of workflows are runs. */
+export interface ResidentKind {
+  /** The name under which the programs join each other. */
+  readonly room: string
+  readonly residentsOf: (shard: OwnedShard) => Residents
+  /** Begins the workers of a definition that this program runs. */
+  readonly begin: (router: EntityRouter) => void
+}
+
+const ENTITIES: ResidentKind = {
+  room: 'entities',
+  residentsOf: (shard) => new Instances(shard),
+  begin: (router) => new TimerWorker(router.definition, router, router.parts).begin(),
+}
+
 export class Entities implements Working {
+  readonly #kind: ResidentKind
   readonly #parts: EntityParts
   readonly #cronTimes = new CronTimes()
   readonly #routers = new Map<string, EntityRouter>()
   readonly #network: EntityNetwork
 
   /** @param definitions the entities that this program runs */
-  constructor(parts: EntityParts, definitions: readonly EntityDefinition[]) {
+  constructor(parts: EntityParts, definitions: readonly EntityDefinition[], kind: ResidentKind = ENTITIES) {
     this.#parts = parts
-    this.#network = new EntityNetwork(parts, definitions, (name) => this.#routers.get(name))
+    this.#kind = kind
+    this.#network = new EntityNetwork({ ...parts, room: kind.room }, definitions, (name) => this.#routers.get(name))
     for (const definition of definitions) {
-      const router = this.#of(definition)
+      const router = this.routerOf(definition)
       router.open().catch(() => {})
       // Begin in an empty context: the application may open its Troupe while it serves a request.
-      parts.contexts.run(undefined, () => new TimerWorker(definition, router, parts).begin())
+      parts.contexts.run(undefined, () => kind.begin(router))
       const ended = parts.hotReload?.add(`entity ${definition.name}`, () => {
         ended?.()
         return this.#resign(definition.name, router)
@@ -51,11 +70,11 @@ export class Entities implements Working {
 
   handle(definition: EntityDefinition, id: string, run?: EntityRun): AnyHandle {
     checkKey(id)
-    return this.#of(definition).handle(id, run)
+    return this.routerOf(definition).handle(id, run)
   }
 
   collection(definition: EntityDefinition): EntityCollection {
-    const router = this.#of(definition)
+    const router = this.routerOf(definition)
     return new StoredEntities(definition, router.parts, router)
   }
 
@@ -83,7 +102,7 @@ export class Entities implements Working {
     this.#network.withdraw(name)
   }
 
-  #of(definition: EntityDefinition): EntityRouter {
+  routerOf(definition: EntityDefinition): EntityRouter {
     const present = this.#routers.get(definition.name)
     if (present !== undefined) {
       if (present.definition === definition) return present
@@ -94,6 +113,7 @@ export class Entities implements Working {
     }
     const parts = {
       ...this.#parts,
+      residentsOf: this.#kind.residentsOf,
       placement: new PlacementCheck(definition, this.#parts.driver.maps),
       nextTime: (cron: { readonly cron: string; readonly timeZone: string }, after: WallMillis) =>
         this.#next(cron, after),

@@ -106,7 +106,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     const { shard } = call
     const owned = this.ownership?.ownedShards[shard]
     if (owned?.takes(call) === true) {
-      if (call.mayRun()) owned.add(call)
+      if (call.mayRun()) owned.residents.add(call)
       return
     }
     const owner = this.network.directory.ownerOf(this.entity, shard)
@@ -154,12 +154,12 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   }
 
   runOf(id: string): EntityRun | undefined {
-    return this.ownership?.ownedShards[this.#shardOf?.(id) ?? -1]?.runOf(id)
+    return this.ownership?.ownedShards[this.#shardOf?.(id) ?? -1]?.residents.runOf?.(id)
   }
 
   receive(call: Request): void {
     const owned = this.ownership?.ownedShards[this.#shardOf?.(call.id) ?? -1]
-    if (owned?.takes(call) === true) owned.add(call)
+    if (owned?.takes(call) === true) owned.residents.add(call)
     else call.moved()
   }
 
@@ -234,7 +234,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     this.#sweeping ??= scheduler.at(clock.now() + this.definition.idle, () => {
       this.#sweeping = undefined
       const ownedShards = this.ownership?.ownedShards.filter((owned) => owned !== undefined) ?? []
-      for (const owned of ownedShards) owned.sweep()
+      for (const owned of ownedShards) owned.residents.sweep?.()
       if (ownedShards.length > 0) this.#scheduleSweep()
     })
   }

@@ -5,30 +5,43 @@ import { pause } from '../../../call/pause.ts'
 import type { Fence, Hold } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 import { GroupCommit } from '../run/group-commit.ts'
-import { type EntityShard, Instance } from '../run/instance.ts'
+import type { EntityShard } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
 
-/**
- * How many entities stay in memory after their last use. Beyond that number, those that are idle leave the memory
- * earlier.
- */
-const RECENT_LIMIT = 10_000
 /** How long a busy shard takes calls after a handover has failed, if the next one is not urgent. */
 const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
 
+/** The entities or runs of a shard that are in memory. */
+export interface Residents {
+  /** Whether the shard can be handed over without stopping any work. */
+  readonly isIdle: boolean
+  /** The present runs of handlers. */
+  readonly runs?: readonly EntityRun[]
+  add(request: Request): void
+  runOf?(id: string): EntityRun | undefined
+  /** Drops those that were not used since the sweep before this one. */
+  sweep?(): void
+  /** Stops all work, because this program does not own the shard any more. */
+  close(reason: unknown): void
+}
+
 interface OwnedShardParts {
+  readonly number: number
   readonly definition: EntityDefinition
-  readonly parts: EntityShard['parts']
+  readonly parts: EntityShard['parts'] & { readonly residentsOf: (shard: OwnedShard) => Residents }
   readonly unanswered: EntityShard['unanswered']
   /** Asks the programs with the handler, or with a newer definition, to take over. See {@link EntityShard.yields}. */
   readonly askSuccessors: (handler: string | undefined) => readonly string[]
 }
 
 export class OwnedShard implements EntityShard {
+  /** The position of the shard in `Shards.keys`. */
+  readonly number: number
+  readonly residents: Residents
   readonly definition: EntityDefinition
-  readonly parts: EntityShard['parts']
+  readonly parts: OwnedShardParts['parts']
   readonly unanswered: EntityShard['unanswered']
   readonly fence: Fence
   readonly commits: GroupCommit
@@ -49,17 +62,13 @@ export class OwnedShard implements EntityShard {
   #isCalling = false
   /** When this program began to run the shard. */
   readonly since: Millis
-  /** The entities that were used since the last sweep, and those that were used between the last two sweeps. */
-  #recent = new Map<string, Instance>()
-  #older = new Map<string, Instance>()
-  /** How many recent entities there are when the next sweep begins. */
-  #limit = RECENT_LIMIT
 
   constructor(ports: OwnedShardParts, hold: Hold) {
     this.#askSuccessors = ports.askSuccessors
     this.unanswered = ports.unanswered
     this.definition = ports.definition
     this.parts = ports.parts
+    this.number = ports.number
     this.#hold = hold
     this.since = ports.parts.clock.now()
     this.fence = { name: hold.name, token: hold.token }
@@ -68,11 +77,17 @@ export class OwnedShard implements EntityShard {
       this.#end = resolve
     })
     hold.lost.addEventListener('abort', () => this.lose(), { once: true })
+    this.residents = ports.parts.residentsOf(this)
   }
 
   get isHeld(): boolean {
     // The lease compares the clock now, so this answer is right even after the process was suspended.
     return this.#state !== 'over' && !this.#hold.lost.aborted
+  }
+
+  /** Whether the shard is held, and no handover is under way. */
+  get isOpen(): boolean {
+    return this.#state === 'open' && this.isHeld
   }
 
   /**
@@ -90,46 +105,13 @@ export class OwnedShard implements EntityShard {
   }
 
   get isIdle(): boolean {
-    for (const instances of [this.#recent, this.#older])
-      for (const { isIdle } of instances.values()) if (!isIdle) return false
-    return true
-  }
-
-  get #runs(): readonly EntityRun[] {
-    const runs: EntityRun[] = []
-    for (const instances of [this.#recent, this.#older])
-      for (const { run } of instances.values()) if (run !== undefined) runs.push(run)
-    return runs
+    return this.residents.isIdle
   }
 
   yields(handler?: string): boolean {
     const successors = this.#askSuccessors(handler)
     for (const successor of successors) this.successors.add(successor)
     return successors.length > 0
-  }
-
-  add(request: Request): void {
-    const { id } = request
-    let instance = this.#recent.get(id)
-    if (instance === undefined) {
-      instance = this.#older.get(id) ?? new Instance(this, id)
-      this.#older.delete(id)
-      this.#recent.set(id, instance)
-      if (this.#recent.size > this.#limit) this.sweep()
-    }
-    instance.add(request)
-  }
-
-  runOf(id: string): EntityRun | undefined {
-    return (this.#recent.get(id) ?? this.#older.get(id))?.run
-  }
-
-  /** Drops the entities that were not used since the sweep before this one. */
-  sweep(): void {
-    const kept = [...this.#older].filter(([, instance]) => !instance.isIdle)
-    this.#older = this.#recent
-    this.#recent = new Map(kept)
-    this.#limit = kept.length + RECENT_LIMIT
   }
 
   /**
@@ -164,7 +146,7 @@ export class OwnedShard implements EntityShard {
 
   /** Returns whether a run is slow. */
   #look(slow: SlowRuns, now: Millis): boolean {
-    const runs = this.#runs
+    const { runs = [] } = this.residents
     this.#isCalling = runs.some(({ awaited }) => (awaited?.size ?? 0) > 0)
     return slow.look(runs, now)
   }
@@ -183,7 +165,7 @@ export class OwnedShard implements EntityShard {
     const reason = this.#hold.lost.aborted
       ? this.#hold.lost.reason
       : new Error('another program has taken over this entity')
-    for (const run of this.#runs) run.abort(reason)
+    this.residents.close(reason)
     this.#end(to)
   }
 }

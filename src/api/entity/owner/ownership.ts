@@ -299,6 +299,7 @@ export class Ownership implements OwnerEvents {
   async #hold(shard: number, hold: Hold): Promise<void> {
     const askSuccessors = (handler?: string): readonly string[] => this.#askSuccessors(shard, owned, handler)
     const ports = {
+      number: shard,
       definition: this.#definition,
       parts: this.#parts,
       unanswered: this.#network.unanswered,

@@ -14,8 +14,6 @@ import { type JoinInfo, type Offer, OtherProgram, type Sent } from './program.ts
 import { ReceivedCall, type ReceiverParts } from './received-call.ts'
 import { ANSWER, type CallNames, NO_ORIGIN, readCall, readOrigin, SIGNAL, writeCall, writeOrigin } from './signal.ts'
 
-/** The name under which the programs join each other. */
-const ROOM = 'entities'
 /** How long the calls of a lost program go on. The program may connect again and ask for their replies. */
 const LOST_CALLER_MS: Millis = 10_000
 
@@ -61,6 +59,8 @@ export interface NetworkParts {
   readonly random: Random
   readonly codec: ValueCodec
   readonly driver: { readonly peers: Peers }
+  /** The name under which the programs join each other. */
+  readonly room: string
 }
 
 export class EntityNetwork implements PeerHandler {
@@ -101,7 +101,7 @@ export class EntityNetwork implements PeerHandler {
   join(): void {
     const info: JoinInfo = { id: this.id, offers: this.#offers }
     try {
-      this.#membership = this.#parts.driver.peers.join(ROOM, this.#parts.codec.encode(info), this)
+      this.#membership = this.#parts.driver.peers.join(this.#parts.room, this.#parts.codec.encode(info), this)
       this.#membership.ready.catch(() => {})
     } catch (error) {
       if (!isTroupeError(error, 'UNSUPPORTED')) throw error
@@ -114,6 +114,11 @@ export class EntityNetwork implements PeerHandler {
     this.#membership?.leave()
     for (const peer of this.#programs.keys()) this.left(peer)
     this.join()
+  }
+
+  /** Resolves when the programs that had joined before this one are known. */
+  get ready(): Promise<void> {
+    return this.#membership?.ready ?? Promise.resolve()
   }
 
   get programs(): Iterable<OtherProgram> {

@@ -22,6 +22,14 @@ interface Group {
   readonly committed: Promise<Revision>
 }
 
+/**
+ * Whether a commit was refused because of its lock. The shard of another key may be unable to check an old token. The
+ * next holder of the lock gets a new one.
+ */
+export function isFencedOut(error: unknown): boolean {
+  return isTroupeError(error, 'FENCED') || (isTroupeError(error) && error.details.fence === 'forgotten')
+}
+
 export class GroupCommit {
   readonly #map: string
   readonly #fence: Fence

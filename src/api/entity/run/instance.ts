@@ -28,7 +28,7 @@ import {
 import { synchronous } from '../state/synchronous.ts'
 import { cleanupOf, isCleanup } from './cleanup.ts'
 import { cycleError, cycleOf } from './cycle.ts'
-import type { GroupCommit } from './group-commit.ts'
+import { type GroupCommit, isFencedOut } from './group-commit.ts'
 import { isStep, withRequest } from './repeat.ts'
 import { copyFor, pass, type Reply, type Request } from './request.ts'
 import { type Before, EntityRun, type RunParts } from './run.ts'
@@ -349,8 +349,7 @@ export class Instance implements Before {
       this.#view = view
       return true
     } catch (error) {
-      // The shard of another key may be unable to check an old token. The next holder of the lock gets a new one.
-      if (isTroupeError(error, 'FENCED') || (isTroupeError(error) && error.details.fence === 'forgotten')) {
+      if (isFencedOut(error)) {
         this.#shard.lose()
         return false
       }

@@ -3,6 +3,7 @@
 import type { EntityDefinition } from '../../../../src/api/entity/definition/entity.ts'
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
+import type { WorkflowDefinition } from '../../../../src/api/workflow/definition/workflow.ts'
 import { planCron } from '../../../../src/base/calendar/cron.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { TRACE_SCOPES } from '../../../../src/platform/otel/tracing.ts'
@@ -10,13 +11,15 @@ import type { SpanRecord } from '../../../../src/telemetry/span.ts'
 import { type MemoryDriver, memoryDriver } from '../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../src/testing/simulation/world/event-queue.ts'
 
+type Definition = EntityDefinition | WorkflowDefinition
+
 export interface EntityWorld {
   readonly driver: MemoryDriver
   readonly time: EventQueue
-  /** Opens one more program that runs these entities. */
-  readonly open: (...entities: readonly EntityDefinition[]) => Troupe
+  /** Opens one more program that runs these entities and workflows. */
+  readonly open: (...definitions: readonly Definition[]) => Troupe
   /** Opens a program that adds its spans to the list. */
-  readonly openTraced: (spans: SpanRecord[], ...entities: readonly EntityDefinition[]) => Troupe
+  readonly openTraced: (spans: SpanRecord[], ...definitions: readonly Definition[]) => Troupe
   /** Lets this many milliseconds pass. */
   readonly pass: (duration: number) => Promise<void>
   /** Resolves after this many milliseconds of virtual time. */
@@ -37,8 +40,10 @@ export function openWorld(replace: (driver: MemoryDriver) => Partial<MemoryDrive
     while (time.step(end))
     await settle()
   }
-  const partsOf = (entities: readonly EntityDefinition[]) => {
-    return { clock: time, scheduler: time, random: new SeededRandom(++seed), entities }
+  const partsOf = (definitions: readonly Definition[]) => {
+    const entities = definitions.filter((each) => each.kind === 'entity')
+    const workflows = definitions.filter((each) => each.kind === 'workflow')
+    return { clock: time, scheduler: time, random: new SeededRandom(++seed), entities, workflows }
   }
   return {
     driver,

@@ -96,10 +96,19 @@ const all =
     one(actor, calls)
 
 /**
- * The calls that are not drawn: actors and entities have tests and workloads of their own, changes of the members are
- * faults, and logs belong to the process, which the simulation lacks.
+ * The calls that are not drawn: actors, entities and workflows have tests and workloads of their own, changes of the
+ * members are faults, and logs belong to the process, which the simulation lacks.
  */
-type OtherCalls = 'retire' | 'entity' | 'entities' | 'spawn' | 'whereis' | 'actors' | 'tenantTransaction'
+type OtherCalls =
+  | 'retire'
+  | 'entity'
+  | 'entities'
+  | 'workflow'
+  | 'workflows'
+  | 'spawn'
+  | 'whereis'
+  | 'actors'
+  | 'tenantTransaction'
 type ClusterCalls = 'status' | 'nodes' | 'maps' | 'queues' | 'queueStats' | 'topics' | 'locks'
 /** The names of the generators for `troupe.schedules`. A seed draws by name, so other names would change its program. */
 type ScheduleCalls = 'unschedule' | 'pauseSchedule' | 'resumeSchedule' | 'nextFirings'

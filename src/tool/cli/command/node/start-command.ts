@@ -29,6 +29,7 @@ const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
   'logger',
   'secret',
   'waitForClusterMs',
+  'workflows',
 ])
 const NOTICE_MS = 5_000
 const ONLY_HERE =

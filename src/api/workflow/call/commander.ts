@@ -1,0 +1,158 @@
+/** Brings commands to the runs of a workflow: through the owner of their shard, or else straight to their logs. */
+
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { AGAIN_MS, endOfCall, isTransient, within } from '../../data/waiting.ts'
+import type { EntityRouter } from '../../entity/call/router.ts'
+import type { End } from '../history/changes.ts'
+import { changeFor, notFound } from '../history/commands.ts'
+import { hasEnded } from '../history/head.ts'
+import type { Command } from '../history/mail.ts'
+import { type Change, RunLog, type Writer } from '../history/run-log.ts'
+import { endOf, type RunStore } from '../history/store.ts'
+import { AWAIT_END, COMMAND } from '../owner/shard-runs.ts'
+import type { WorkflowParts } from '../run/host.ts'
+
+/** How long a command waits for the owner of its run, and how long it then tries without one. */
+const PATIENCE_MS: Millis = 2000
+/** How long a wait for the end of a run stays with the owner before it reads the run itself. */
+const WAIT_MS: Millis = 30_000
+/** The pause between such reads while no program executes the workflow. */
+const POLL_MS: Millis = 500
+
+export class Commander {
+  readonly store: RunStore
+  readonly #router: EntityRouter
+  readonly #parts: WorkflowParts
+  /** Whether this program executes the workflow. */
+  readonly #isRunner: boolean
+
+  constructor(store: RunStore, router: EntityRouter, parts: WorkflowParts, isRunner: boolean) {
+    this.store = store
+    this.#router = router
+    this.#parts = parts
+    this.#isRunner = isRunner
+  }
+
+  /** How many programs execute the workflow, as far as this one knows. */
+  get programs(): number {
+    const { network, entity } = this.#router
+    let count = this.#isRunner ? 1 : 0
+    for (const { offers } of network.programs) if (offers.has(entity)) count++
+    return count
+  }
+
+  /** Resolves when this program has met the others, so that `programs` is right. */
+  async met(options: CallOptions): Promise<void> {
+    await within(
+      this.#router.network.ready,
+      'the search for other programs',
+      endOfCall(this.#parts, options),
+      this.#parts,
+    )
+  }
+
+  /** Resolves with whether the command has applied. Only an owner can check a command that is unchecked. */
+  async send(id: string, command: Command, options: CallOptions): Promise<boolean> {
+    const { clock } = this.#parts
+    const { signal, deadline } = endOfCall(this.#parts, options)
+    const isForOwner = 'isUnchecked' in command
+    let mayHaveApplied = false
+    signal?.throwIfAborted()
+    this.#parts.closed.throwIfAborted()
+    for (let round = 0; ; round++) {
+      const call = { timeout: Math.max(1, Math.min(PATIENCE_MS, deadline - clock.now())), ...(signal && { signal }) }
+      const isDirect = !isForOwner && (round % 2 === 1 || this.programs === 0)
+      try {
+        return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call))
+      } catch (error) {
+        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
+        if (!isGivenUp && !isTransient(error)) throw error
+        const isUnknown = isTroupeError(error) && error.outcome === 'unknown'
+        mayHaveApplied ||= isUnknown || (!isDirect && this.programs > 0)
+        if (isGivenUp || clock.now() >= deadline) throw this.#gaveUp(id, command, error, mayHaveApplied)
+        if (!isTroupeError(error, 'TIMEOUT')) await pause(this.#parts, AGAIN_MS)
+      }
+    }
+  }
+
+  tellOwner(id: string, command: Command, options: CallOptions): Promise<boolean> {
+    return this.#call(id, COMMAND, [command], options) as Promise<boolean>
+  }
+
+  /** Commits a change without the owner. The change must send the message that lets the owner read the run again. */
+  change<Result>(id: string, change: Change<Result>, options: CallOptions): Promise<Result> {
+    const { clock, driver, closed } = this.#parts
+    const { signal, deadline } = endOfCall(this.#parts, options)
+    const writer: Writer = {
+      get isHeld() {
+        return clock.now() < deadline && signal?.aborted !== true && !closed.aborted
+      },
+      options,
+      commit: async (key, effects) =>
+        (await driver.transactions.commit({ map: this.store.map, key }, effects, options)).revision,
+    }
+    return new RunLog(this.store, id, writer).write(change)
+  }
+
+  async awaitEnd(id: string, { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions): Promise<End> {
+    const { clock } = this.#parts
+    const deadline = clock.now() + timeout
+    const left = (most: Millis): Millis => Math.max(1, Math.min(most, deadline - clock.now()))
+    const callOf = (): CallOptions => ({ timeout: left(WAIT_MS), ...(signal && { signal }) })
+    for (let isAsked = this.programs > 0; ; isAsked = !isAsked && this.programs > 0) {
+      try {
+        const end = await (isAsked ? this.#call(id, AWAIT_END, [], callOf()) : this.#readEnd(id, callOf()))
+        if (end === undefined) throw notFound(this.store.nameOf(id))
+        if (end !== 'later') return end as End
+      } catch (error) {
+        if (signal?.aborted === true || !isTransient(error)) throw error
+      }
+      if (clock.now() >= deadline)
+        throw new TroupeError(
+          'TIMEOUT',
+          `${this.store.nameOf(id)} did not end within ${timeout} ms, and goes on: wait again`,
+        )
+      if (!isAsked) await pause(this.#parts, left(this.programs > 0 ? AGAIN_MS : POLL_MS), signal)
+    }
+  }
+
+  async #readEnd(id: string, options: CallOptions): Promise<End | 'later' | undefined> {
+    const { head } = await this.store.readHead(id, options)
+    return head && (hasEnded(head) ? endOf(head) : 'later')
+  }
+
+  #write(id: string, command: Command, options: CallOptions): Promise<boolean> {
+    const change = changeFor(command, this.store, (draft) => draft.post(id, { type: 'wake', alarm: 0 }))
+    return this.change(id, change, options)
+  }
+
+  /** The router names an entity in its errors. Those of a run name the run themselves. */
+  #call(id: string, handler: string, input: readonly unknown[], options: CallOptions): Promise<unknown> {
+    return this.#router.call({ id, handler, input }, options, undefined).catch((error: unknown) => {
+      if (!isTroupeError(error) || error === options.signal?.reason) throw error
+      const { code, message, cause, outcome } = error
+      const { entity, id: _id, ...details } = error.details
+      throw new TroupeError(code, message.replace(`${String(entity)} '${id}': `, ''), { cause, outcome, details })
+    })
+  }
+
+  #gaveUp(id: string, { type }: Command, cause: unknown, mayHaveApplied: boolean): unknown {
+    const name = this.store.nameOf(id)
+    if (mayHaveApplied)
+      return new TroupeError(
+        'OUTCOME_UNKNOWN',
+        `the ${type} of ${name} may have happened: read its status, or repeat the call`,
+        {
+          cause,
+          details: { operationId: UNKNOWABLE_OPERATION, id },
+        },
+      )
+    if (this.programs > 0 || !isTroupeError(cause, 'TIMEOUT')) return cause
+    const message = `no running program lists workflow '${this.store.workflow}' in the option \`workflows\` of open, so none can check the ${type}: start one`
+    return new TroupeError('UNREACHABLE', message, { cause })
+  }
+}

@@ -1,0 +1,54 @@
+/** Starts a run with the beginning of another run's history. */
+
+import { invalidArgument, unknownName } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { newHead } from '../history/changes.ts'
+import type { Draft } from '../history/draft.ts'
+import { isCounted } from '../history/history.ts'
+import { callKey, type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
+import type { Commander } from './commander.ts'
+import { readRun } from './inspect.ts'
+
+export interface Fork {
+  readonly origin: string
+  readonly id: string
+  readonly from: string
+  readonly count: number
+}
+
+export async function fork(commander: Commander, wanted: Fork, options: CallOptions): Promise<void> {
+  const { store } = commander
+  const { id } = wanted
+  const { head: origin, records } = await readRun(store, wanted.origin, options)
+  const copied = copiedOf(records, wanted, store.nameOf(wanted.origin))
+  const taken = (): TroupeError =>
+    new TroupeError('CONFLICT', `${store.nameOf(id)} exists: choose another id for the fork`)
+  if ((await store.readHead(id, options)).head !== undefined) throw taken()
+  const fresh = newHead(Math.floor(store.parts.clock.wallTime()), store.parts.random)
+  const pages = await store.writePages(fresh.nonce, copied, options)
+  const { version, seed, inputHash, keep } = origin
+  const plan = (draft: Draft): void => {
+    if (draft.head?.nonce === fresh.nonce) return
+    if (draft.head !== undefined) throw taken()
+    draft.begin({ ...fresh, version, seed, inputHash, keep, pages, steps: copied.filter(isCounted).length })
+    draft.post(id, { type: 'wake', alarm: 0 })
+  }
+  await commander.change(id, { plan }, options)
+}
+
+/** The fork gets the results and signals before the step. It makes the unfinished calls again, from their first attempt. */
+function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name: string): readonly HistoryRecord[] {
+  const key = callKey('step', count, from)
+  const end = records.findIndex((record) => isOutcome(record) && record.subject === key)
+  if (end < 0) {
+    const calls = records.filter(isOutcome).map(({ subject }) => parseCall(subject))
+    const steps = new Set(calls.filter(({ kind }) => kind === 'step').map((call) => call.name))
+    if (!steps.has(from)) throw invalidArgument(unknownName(`${name} has no finished attempt of step`, from, steps))
+    throw invalidArgument(`${name} has not used step '${from}' ${count} times: choose a lower \`count\``)
+  }
+  const before = records.slice(0, end)
+  if (before.some(({ type }) => type === 'cancel'))
+    throw invalidArgument(`${name} was cancelled before step '${from}': fork from an earlier step`)
+  return before.filter(({ type }) => type === 'start' || type === 'done' || type === 'failed' || type === 'signal')
+}

@@ -1,0 +1,173 @@
+/** Implements the handles of workflows and runs: checks arguments, and encodes and decodes values. */
+
+import { checkInteger } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { randomId } from '../../../base/random.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { checkBound } from '../../data/key.ts'
+import { isPromise } from '../../data/waiting.ts'
+import type {
+  ForkOptions,
+  RunEvent,
+  RunHandle,
+  RunSignalOptions,
+  RunStatus,
+  StartOptions,
+  TroupeWorkflow,
+} from '../definition/handle.ts'
+import { checkLabel, checkRunId, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
+import type { WorkflowDefinition } from '../definition/workflow.ts'
+import type { Order, SentSignal } from '../history/mail.ts'
+import { fingerprintOf } from '../history/values.ts'
+import { validInput, validSignal } from './checked.ts'
+import type { Commander } from './commander.ts'
+import { fork } from './fork.ts'
+import { eventsOf, readRun, statusOf } from './inspect.ts'
+
+const START_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'id'])
+const SIGNAL_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'deduplicate'])
+const FORK_OPTIONS: ReadonlySet<string> = new Set([...START_OPTIONS, 'from', 'count'])
+const UNCHECKED = { isUnchecked: true } as const
+
+export class WorkflowHandle implements TroupeWorkflow {
+  readonly commander: Commander
+  /** Undefined for a tool, which knows only the name. */
+  readonly definition: WorkflowDefinition | undefined
+
+  constructor(commander: Commander, definition: WorkflowDefinition | undefined) {
+    this.commander = commander
+    this.definition = definition
+  }
+
+  async start(input: unknown, options: StartOptions = NO_OPTIONS): Promise<RunHandle> {
+    checkCall('workflow.start', options, START_OPTIONS)
+    const { id = this.newId() } = options
+    return this.#start(id, input, undefined, options)
+  }
+
+  async startAndSignal(
+    id: string,
+    input: unknown,
+    name: string,
+    value?: unknown,
+    ...[options = NO_OPTIONS]: [RunSignalOptions?]
+  ): Promise<RunHandle> {
+    checkCall('workflow.startAndSignal', options, SIGNAL_OPTIONS)
+    return this.#start(id, input, await this.signalOf(name, value, options), options)
+  }
+
+  run(id: string): RunHandle {
+    checkRunId(id)
+    return new Run(this, id)
+  }
+
+  newId(): string {
+    const { random } = this.commander.store.parts
+    return randomId(random).toString(36) + randomId(random).toString(36)
+  }
+
+  /** Encodes the value at once unless its schema is asynchronous, so that later changes of it do not count. */
+  async signalOf(name: string, value: unknown, { deduplicate }: RunSignalOptions): Promise<SentSignal> {
+    const { values, parts } = this.commander.store
+    checkLabel('the name of a signal', name)
+    if (deduplicate !== undefined) checkBound('deduplicate', deduplicate)
+    const number =
+      deduplicate === undefined ? randomId(parts.random) : fingerprintOf(new TextEncoder().encode(deduplicate))
+    const valid = this.definition === undefined ? value : validSignal(this.definition, name, value)
+    return {
+      name,
+      number,
+      value: values.encode(valid !== value && isPromise(valid) ? await valid : valid, `signal '${name}'`),
+    }
+  }
+
+  async #start(id: string, given: unknown, signal: SentSignal | undefined, options: CallOptions): Promise<RunHandle> {
+    const { commander, definition } = this
+    checkRunId(id)
+    const valid = definition === undefined ? given : validInput(definition, given)
+    const input = commander.store.values.encode(
+      valid !== given && isPromise(valid) ? await valid : valid,
+      'the input of a run',
+    )
+    const bytes = input.length + (signal?.value.length ?? 0)
+    if (bytes > RUN_VALUE_LIMIT_BYTES)
+      throw new TroupeError(
+        'TOO_LARGE',
+        `an input and its signal must have at most ${RUN_VALUE_LIMIT_BYTES} bytes together, got ${bytes}: send them one by one`,
+      )
+    await commander.send(
+      id,
+      { type: 'start', input, signal, ...(definition === undefined && UNCHECKED) },
+      callOf(options),
+    )
+    return new Run(this, id)
+  }
+}
+
+class Run implements RunHandle {
+  readonly id: string
+  readonly #workflow: WorkflowHandle
+  readonly #commander: Commander
+
+  constructor(workflow: WorkflowHandle, id: string) {
+    this.#workflow = workflow
+    this.#commander = workflow.commander
+    this.id = id
+  }
+
+  async result(options: CallOptions = NO_OPTIONS): Promise<unknown> {
+    checkCall('run.result', options, CALL_OPTIONS)
+    const { values } = this.#commander.store
+    const { state, value } = await this.#commander.awaitEnd(this.id, options)
+    if (state === 'completed') return values.decode(value)
+    throw values.decodeError(value, this.#workflow.definition?.options.errors)
+  }
+
+  async signal(name: string, value?: unknown, options: RunSignalOptions = NO_OPTIONS): Promise<void> {
+    checkCall('run.signal', options, SIGNAL_OPTIONS)
+    const signal = await this.#workflow.signalOf(name, value, options)
+    const command = { type: 'signal', signal, ...(this.#workflow.definition === undefined && UNCHECKED) } as const
+    await this.#commander.send(this.id, command, callOf(options))
+  }
+
+  async status(options: CallOptions = NO_OPTIONS): Promise<RunStatus | undefined> {
+    checkCall('run.status', options, CALL_OPTIONS)
+    const { store } = this.#commander
+    const { head } = await store.readHead(this.id, options)
+    return head && statusOf(store, this.id, head)
+  }
+
+  async history(options: CallOptions = NO_OPTIONS): Promise<readonly RunEvent[]> {
+    checkCall('run.history', options, CALL_OPTIONS)
+    const { store } = this.#commander
+    return eventsOf((await readRun(store, this.id, options)).records, store.values)
+  }
+
+  cancel(options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return this.#order('cancel', options)
+  }
+
+  kill(options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return this.#order('kill', options)
+  }
+
+  resume(options: CallOptions = NO_OPTIONS): Promise<boolean> {
+    return this.#order('resume', options)
+  }
+
+  async fork(options: ForkOptions): Promise<RunHandle> {
+    checkCall('run.fork', options, FORK_OPTIONS)
+    const { from, count = 1, id = this.#workflow.newId() } = options
+    checkLabel('from', from)
+    checkInteger('count', count, 1)
+    checkRunId(id)
+    await fork(this.#commander, { origin: this.id, id, from, count }, callOf(options))
+    return new Run(this.#workflow, id)
+  }
+
+  async #order(type: Order['type'], options: CallOptions): Promise<boolean> {
+    checkCall(`run.${type}`, options, CALL_OPTIONS)
+    return this.#commander.send(this.id, { type, number: randomId(this.#commander.store.parts.random) }, options)
+  }
+}

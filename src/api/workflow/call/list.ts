@@ -1,0 +1,150 @@
+/** Lists, watches and counts runs by their index. */
+
+import {
+  badArgument,
+  checkChoice,
+  checkIntegerOrInfinity,
+  checkTime,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
+import { compareKeys } from '../../../base/key/key-order.ts'
+import type { CallOptions, KeyRange } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, callOf, checkCall, checkSignal } from '../../data/call.ts'
+import { endOfPrefix } from '../../data/key.ts'
+import { orderlyEnd } from '../../data/stream.ts'
+import { checkWorkflowName } from '../definition/define.ts'
+import type { RunFilter, RunListOptions, RunState, RunSummary, RunWatchOptions } from '../definition/handle.ts'
+import { checkRunId } from '../definition/limits.ts'
+import { RUN_STATES } from '../history/head.ts'
+import { INDEX, indexPrefix, summaryOf } from '../history/index-entry.ts'
+import type { WorkflowParts } from '../run/host.ts'
+
+const LIST_OPTIONS: ReadonlySet<string> = new Set([
+  ...CALL_OPTIONS,
+  'workflow',
+  'state',
+  'from',
+  'until',
+  'after',
+  'limit',
+])
+const WATCH_OPTIONS: ReadonlySet<string> = new Set(['workflow', 'state', 'signal', 'onStanding'])
+const MOST_COUNTED = 10_000
+
+type Parts = Pick<WorkflowParts, 'driver' | 'ending'>
+type Position = NonNullable<RunListOptions['after']>
+
+export async function* listRuns(parts: Parts, options: RunListOptions): AsyncGenerator<RunSummary> {
+  checkCall('workflows.list', options, LIST_OPTIONS)
+  const states = statesOf(options)
+  const { workflow, after, limit = Number.POSITIVE_INFINITY } = options
+  checkIntegerOrInfinity('limit', limit, 0)
+  for (const name of ['from', 'until'] as const) if (options[name] !== undefined) checkTime(name, options[name])
+  if (after !== undefined) checkPosition(after)
+  const call = callOf(options)
+  const names = workflow === undefined ? await workflowNames(parts, call) : [workflow]
+  const ranges = names.flatMap((name) => states.map((state) => rangeOf(name, state, options)))
+  const scans = ranges
+    .filter(({ from, until }) => compareKeys(from, until) < 0)
+    .map((range) => parts.driver.maps.scan(INDEX, range, { ...call, reverse: true, limit })[Symbol.asyncIterator]())
+  const next = async (scan: (typeof scans)[number]): Promise<{ scan: typeof scan; run: RunSummary }[]> => {
+    const { done, value } = await scan.next()
+    return done === true ? [] : [{ scan, run: summaryOf(value) }]
+  }
+  try {
+    const heads = (await Promise.all(scans.map(next))).flat()
+    for (let left = limit; left > 0; left--) {
+      const newest = heads.sort((one, other) => compareRuns(one.run, other.run)).pop()
+      if (newest === undefined) return
+      yield newest.run
+      heads.push(...(await next(newest.scan)))
+    }
+  } finally {
+    await Promise.allSettled(scans.map(async (scan) => scan.return?.()))
+  }
+}
+
+export function watchRuns(parts: Parts, options: RunWatchOptions): AsyncIterable<RunSummary> {
+  refuseUnknownOptions('workflows.watch', options, WATCH_OPTIONS)
+  const states = statesOf(options)
+  const { workflow, state: _state, ...watching } = options
+  checkSignal(watching.signal)
+  const range = workflow === undefined ? { from: '', until: '' } : { from: `${workflow} `, until: `${workflow}!` }
+  const changes = parts.driver.watches.watch(INDEX, range, watching)
+  return {
+    [Symbol.asyncIterator]: () => {
+      const source = changes[Symbol.asyncIterator]()
+      const next = async (): Promise<IteratorResult<RunSummary>> => {
+        for (let change = await source.next(); change.done !== true; change = await source.next()) {
+          const run = change.value.type === 'set' ? summaryOf(change.value) : undefined
+          if (run !== undefined && states.includes(run.state)) return { done: false, value: run }
+        }
+        return DONE
+      }
+      const quietly = (error: unknown): IteratorResult<RunSummary> => {
+        if (orderlyEnd(parts.ending)(error)) return DONE
+        throw error
+      }
+      const end = async (): Promise<IteratorResult<RunSummary>> => {
+        await source.return?.()
+        return DONE
+      }
+      return { next: () => next().catch(quietly), return: end }
+    },
+  }
+}
+
+const DONE: IteratorResult<RunSummary> = Object.freeze({ done: true, value: undefined })
+
+export async function countRuns(
+  parts: Parts,
+  workflow: string,
+  options: CallOptions,
+): Promise<Record<RunState, number>> {
+  const count = async (state: RunState): Promise<[RunState, number]> => {
+    let found = 0
+    const scan = { ...options, reverse: false, limit: MOST_COUNTED }
+    for await (const _ of parts.driver.maps.scan(INDEX, rangeOf(workflow, state, {}), scan)) found++
+    return [state, found]
+  }
+  return Object.fromEntries(await Promise.all(RUN_STATES.map(count))) as Record<RunState, number>
+}
+
+/** Reads the first key of each workflow, and skips its others. */
+export async function workflowNames({ driver }: Parts, options: CallOptions): Promise<string[]> {
+  const names: string[] = []
+  for (let known = -1; known < names.length; ) {
+    known = names.length
+    const from = known === 0 ? '' : `${names.at(-1)}!`
+    for await (const entry of driver.maps.scan(INDEX, { from, until: '' }, { ...options, reverse: false, limit: 1 }))
+      names.push(summaryOf(entry).workflow)
+  }
+  return names
+}
+
+function statesOf({ workflow, state = RUN_STATES }: RunFilter): readonly RunState[] {
+  if (workflow !== undefined) checkWorkflowName(workflow)
+  const states = [state].flat()
+  for (const each of states) checkChoice('state', each, RUN_STATES)
+  return [...new Set(states)]
+}
+
+function checkPosition(after: Position): void {
+  if (typeof after !== 'object' || after === null) throw badArgument('after', 'a run of an earlier list', after)
+  checkWorkflowName(after.workflow)
+  checkRunId(after.id)
+  checkTime('after.startedAt', after.startedAt)
+}
+
+function rangeOf(workflow: string, state: RunState, { from, until, after }: RunListOptions): KeyRange {
+  const ends = [until === undefined ? endOfPrefix(indexPrefix(workflow, state)) : indexPrefix(workflow, state, until)]
+  if (after !== undefined) {
+    const isSameIdLater = compareKeys(workflow, after.workflow) < 0
+    ends.push(`${indexPrefix(workflow, state, after.startedAt)} ${after.id}${isSameIdLater ? '\x01' : ''}`)
+  }
+  return { from: indexPrefix(workflow, state, from), until: ends.sort(compareKeys)[0] ?? '' }
+}
+
+function compareRuns(one: Position, other: Position): number {
+  return one.startedAt - other.startedAt || compareKeys(one.id, other.id) || compareKeys(one.workflow, other.workflow)
+}

@@ -1,0 +1,101 @@
+/**
+ * The workflows that a program executes and calls. Their shards are owned and reached as those of entities are, so each
+ * workflow has the definition of an entity whose residents are its runs.
+ */
+
+import type { Millis } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { checkDefinition } from '../../data/name.ts'
+import { Entities } from '../../entity/call/entities.ts'
+import { defineEntity } from '../../entity/definition/define.ts'
+import type { EntityDefinition } from '../../entity/definition/entity.ts'
+import { checkWorkflowName } from '../definition/define.ts'
+import type { TroupeWorkflow, TroupeWorkflows, WorkflowSummary } from '../definition/handle.ts'
+import type { WorkflowDefinition } from '../definition/workflow.ts'
+import { RunStore } from '../history/store.ts'
+import { MailWorker } from '../owner/mail-worker.ts'
+import { Parking } from '../owner/parking.ts'
+import type { Resident } from '../owner/resident.ts'
+import { AWAIT_END, COMMAND, type ShardPorts, ShardRuns } from '../owner/shard-runs.ts'
+import type { WorkflowParts } from '../run/host.ts'
+import { Commander } from './commander.ts'
+import { WorkflowHandle } from './handle.ts'
+import { countRuns, listRuns, watchRuns, workflowNames } from './list.ts'
+
+/** The name under which the programs join each other. */
+const ROOM = 'workflows'
+/** Runs leave the memory by their number, and need no sweep. */
+const SWEEP_MS: Millis = 24 * 3_600_000
+
+export class Workflows {
+  readonly #parts: WorkflowParts
+  readonly #entities: Entities
+  readonly #commanders = new Map<string, Commander>()
+
+  /** @param definitions the workflows that this program executes */
+  constructor(parts: WorkflowParts, definitions: readonly WorkflowDefinition[]) {
+    this.#parts = parts
+    // Read this facet, because that throws if the driver lacks it.
+    void parts.driver.expiry
+    const executed = new Map<EntityDefinition, ShardPorts>()
+    for (const definition of definitions) {
+      const store = new RunStore(definition.name, parts)
+      const ports = { definition, store, parts, parking: new Parking<Resident>() }
+      executed.set(carrierOf(store, definition.options.version), ports)
+    }
+    const portsOf = (carrier: EntityDefinition): ShardPorts => executed.get(carrier) as ShardPorts
+    this.#entities = new Entities(parts, [...executed.keys()], {
+      room: ROOM,
+      residentsOf: (shard) => new ShardRuns(portsOf(shard.definition), shard),
+      begin: (router) => {
+        const { definition, store } = portsOf(router.definition)
+        const commander = new Commander(store, router, parts, true)
+        this.#commanders.set(definition.name, commander)
+        new MailWorker(definition, commander, parts).begin()
+      },
+    })
+  }
+
+  handle(workflow: WorkflowDefinition | string): TroupeWorkflow {
+    if (typeof workflow === 'string') return new WorkflowHandle(this.commanderOf(workflow), undefined)
+    checkDefinition('definition', workflow, 'workflow')
+    return new WorkflowHandle(this.commanderOf(workflow.name), workflow)
+  }
+
+  commanderOf(name: string): Commander {
+    const known = this.#commanders.get(name)
+    if (known !== undefined) return known
+    checkWorkflowName(name)
+    const store = new RunStore(name, this.#parts)
+    const commander = new Commander(store, this.#entities.routerOf(carrierOf(store)), this.#parts, false)
+    this.#commanders.set(name, commander)
+    return commander
+  }
+}
+
+/** @param workflows is called only when needed, because it joins the other programs */
+export function workflowCalls(parts: WorkflowParts, workflows: () => Workflows): TroupeWorkflows {
+  const summary = async (options: CallOptions = NO_OPTIONS): Promise<readonly WorkflowSummary[]> => {
+    checkCall('workflows.summary', options, CALL_OPTIONS)
+    const summaryOf = async (workflow: string): Promise<WorkflowSummary> => {
+      const commander = workflows().commanderOf(workflow)
+      const [runs] = await Promise.all([countRuns(parts, workflow, options), commander.met(options)])
+      return { workflow, programs: commander.programs, runs }
+    }
+    return Promise.all((await workflowNames(parts, options)).map(summaryOf))
+  }
+  return {
+    list: (options = NO_OPTIONS) => ({ [Symbol.asyncIterator]: () => listRuns(parts, options) }),
+    watch: (options = NO_OPTIONS) => watchRuns(parts, options),
+    summary,
+  }
+}
+
+/** Both calls are queries, because a router repeats those freely. */
+function carrierOf({ workflow, map }: RunStore, version = 1): EntityDefinition {
+  const nothing = (): void => {}
+  const queries = { [COMMAND]: nothing, [AWAIT_END]: nothing }
+  const carrier = defineEntity(workflow, { state: nothing, handlers: {}, queries, version, idle: SWEEP_MS })
+  return { ...carrier, name: `workflow ${workflow}`, map }
+}

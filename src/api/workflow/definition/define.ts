@@ -1,0 +1,143 @@
+/** Checks the definition of a workflow. */
+
+import {
+  badArgument,
+  checkDuration,
+  checkFunction,
+  checkInteger,
+  refuseUnknownOptions,
+} from '../../../base/argument.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import { TTL_LIMIT_MS } from '../../../base/limit.ts'
+import { checkName, checkSchema } from '../../data/name.ts'
+import { intervalOf } from '../../data/rate-limit.ts'
+import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
+import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
+import { CONCURRENCY_LIMIT, checkLabel, WORKFLOW_NAME_LIMIT } from './limits.ts'
+import type {
+  AnySignals,
+  Continuation,
+  ReceivedSignals,
+  SentSignals,
+  SignalSchemas,
+  WorkflowDefinition,
+  WorkflowLimit,
+  WorkflowLimits,
+  WorkflowOptions,
+  WorkflowRun,
+} from './workflow.ts'
+
+const OPTIONS: ReadonlySet<string> = new Set([
+  'input',
+  'signals',
+  'result',
+  'version',
+  'errors',
+  'timeout',
+  'keep',
+  'runs',
+  'steps',
+  'key',
+])
+const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate'])
+
+/**
+ * Defines a workflow: an async function whose progress survives crashes and deploys. This starts nothing.
+ *
+ * The option `input` is a schema for the input. The option `signals` names the signals with their schemas, and other
+ * signals are then refused. Without schemas, annotate the parameters: `(run: WorkflowRun<{ paid: number }>, id: string)`.
+ *
+ * @param name 1 to 96 characters of `A–Z a–z 0–9 . _ : / -`; the same name is the same workflow in the whole cluster
+ * @throws TroupeError `INVALID_ARGUMENT` for a malformed name or option
+ * @example
+ * const order = defineWorkflow('order', async (run, input: Order) => {
+ *   const held = await run.step('reserve', () => stock.reserve(input), { undo: (held) => stock.release(held) })
+ *   await run.signal('confirmed', { timeout: 86_400_000 })
+ *   return held.parcel
+ * })
+ */
+export function defineWorkflow<
+  Schema extends StandardSchema,
+  Result,
+  const Schemas extends SignalSchemas = SignalSchemas,
+>(
+  name: string,
+  code: (run: WorkflowRun<ReceivedSignals<Schemas>>, input: OutputOf<Schema>) => Promise<Result>,
+  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema; readonly signals?: Schemas },
+): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, SentSignals<Schemas>>
+export function defineWorkflow<const Schemas extends SignalSchemas, Result, Input = void>(
+  name: string,
+  code: (run: WorkflowRun<ReceivedSignals<Schemas>>, input: Input) => Promise<Result>,
+  options: WorkflowOptions<NoInfer<Input>> & { readonly signals: Schemas },
+): WorkflowDefinition<Input, Exclude<Result, Continuation>, SentSignals<Schemas>>
+export function defineWorkflow<Result, Input = void, Signals = AnySignals>(
+  name: string,
+  code: (run: WorkflowRun<Signals>, input: Input) => Promise<Result>,
+  options?: WorkflowOptions<NoInfer<Input>>,
+): WorkflowDefinition<Input, Exclude<Result, Continuation>, Signals>
+export function defineWorkflow(
+  name: string,
+  code: WorkflowDefinition['code'],
+  options: WorkflowDefinition['options'] = {},
+): WorkflowDefinition {
+  checkWorkflowName(name)
+  checkFunction('the code of a workflow', code)
+  refuseUnknownOptions('defineWorkflow', options, OPTIONS)
+  const { input, result, signals = {}, version = 1, errors = [], timeout, keep, key } = options
+  checkSchema(`the input of workflow '${name}'`, input)
+  checkSchema(`the result of workflow '${name}'`, result)
+  checkSignals(signals)
+  checkInteger('version', version, 1, 2 ** 32 - 1)
+  if (!Array.isArray(errors) || errors.some((each) => typeof each !== 'function'))
+    throw badArgument('errors', 'an array of classes', errors)
+  if (timeout !== undefined) checkDuration('timeout', timeout, 1)
+  if (keep !== undefined) checkInteger('keep', keep, 1, TTL_LIMIT_MS)
+  if (key !== undefined) checkFunction('key', key)
+  checkLimits('runs', options.runs, key !== undefined)
+  checkLimits('steps', options.steps, key !== undefined)
+  return { kind: 'workflow', name, queue: startsOf(name), code, options: { ...options } }
+}
+
+export function checkWorkflowName(name: string): void {
+  checkName('the name of a workflow', name)
+  if (name.length > WORKFLOW_NAME_LIMIT)
+    throw badArgument('the name of a workflow', `at most ${WORKFLOW_NAME_LIMIT} characters`, name)
+}
+
+/** A start that is refused becomes a dead letter. Any other failure passes. */
+function startsOf(name: string): QueueDefinition<unknown> {
+  return defineQueue(`troupe/workflow/start/${name}`, {
+    order: 'none',
+    maxAttempts: Number.POSITIVE_INFINITY,
+    retry: (error) => (isRefusal(error) ? 'reject' : 1000),
+  })
+}
+
+/** Whether a command has failed because of its own content, so that a repeat would fail too. */
+export function isRefusal(error: unknown): boolean {
+  return isTroupeError(error, 'CONFLICT', 'NOT_FOUND', 'VALIDATION', 'INVALID_ARGUMENT', 'TOO_LARGE', 'UNSERIALIZABLE')
+}
+
+function checkSignals(signals: SignalSchemas): void {
+  if (Object.prototype.toString.call(signals) !== '[object Object]')
+    throw badArgument('signals', 'a plain object with a schema or `true` for each name', signals)
+  for (const [name, schema] of Object.entries(signals)) {
+    checkLabel('the name of a signal', name)
+    if (schema !== true) checkSchema(`signal '${name}'`, schema ?? {})
+  }
+}
+
+function checkLimits(option: string, limits: WorkflowLimits = {}, hasKey: boolean): void {
+  refuseUnknownOptions(option, limits, new Set([...LIMIT_OPTIONS, 'perKey']))
+  checkLimit(option, limits)
+  const { perKey } = limits
+  if (perKey === undefined) return
+  if (!hasKey) throw badArgument('key', `a function, because \`${option}\` has \`perKey\``, undefined)
+  refuseUnknownOptions(`${option}.perKey`, perKey, LIMIT_OPTIONS)
+  checkLimit(`${option}.perKey`, perKey)
+}
+
+function checkLimit(option: string, { concurrency, rate }: WorkflowLimit): void {
+  if (concurrency !== undefined) checkInteger(`${option}.concurrency`, concurrency, 1, CONCURRENCY_LIMIT)
+  if (rate !== undefined) intervalOf(`${option}.rate`, rate)
+}

@@ -1,0 +1,203 @@
+/** Declares the calls with which programs start, follow and operate runs. */
+
+import type { WallMillis } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import type { FailureRecord } from '../../message/failure-record.ts'
+import type { AnySignals } from './workflow.ts'
+
+/**
+ * The state of a run.
+ * - `'queued'`: it has not begun, because it waits for a program or for a place within its limit.
+ * - `'running'`: it executes steps. `'waiting'`: it waits for a time, a signal, a child or a place for a step.
+ * - `'paused'`: the code does not fit its history. It goes on when a program with fitting code takes it over.
+ * - `'stuck'`: it needs a person, for example because an `undo` has failed for good.
+ * - `'completed'`, `'failed'`, `'cancelled'`, `'killed'`: it has ended.
+ */
+export type RunState =
+  | 'queued'
+  | 'running'
+  | 'waiting'
+  | 'paused'
+  | 'stuck'
+  | 'completed'
+  | 'failed'
+  | 'cancelled'
+  | 'killed'
+
+/** A run, as lists and watches show it. */
+export interface RunSummary {
+  /** The name of the run's workflow. */
+  readonly workflow: string
+  /** The id of the run. */
+  readonly id: string
+  /** The state of the run. */
+  readonly state: RunState
+  /** When the run was started. */
+  readonly startedAt: WallMillis
+  /** When the state or the error of the run last changed. */
+  readonly changedAt: WallMillis
+  /** The error that has ended or stopped the run, or that of a step that is tried again. */
+  readonly error: FailureRecord | undefined
+}
+
+/** The present state of a run. */
+export interface RunStatus extends RunSummary {
+  /** The version of the workflow with which the run began; undefined before that. */
+  readonly version: number | undefined
+  /** How many steps, sleeps, signals and children the history has. */
+  readonly steps: number
+  /** Up to ten things that a waiting run waits for, such as `signal 'confirmed'`. */
+  readonly waitsFor: readonly string[]
+  /** The latest value of `run.progress`. */
+  readonly progress: unknown
+  /** The run whose child this one is. */
+  readonly parent: { readonly workflow: string; readonly id: string } | undefined
+  /** The id of the run's trace, if it is traced. */
+  readonly traceId: string | undefined
+}
+
+/** An event in the history of a run. */
+export interface RunEvent {
+  /**
+   * The kind of the event. `'done'`, `'retry'` and `'failed'` end an attempt or a wait: `'retry'` is a failure that
+   * another attempt follows. `'spawn'` starts a child. `'recovered'`: another program has taken the run over.
+   */
+  readonly type: 'start' | 'done' | 'retry' | 'failed' | 'spawn' | 'signal' | 'cancel' | 'resume' | 'recovered' | 'end'
+  /** When the event happened. */
+  readonly at: WallMillis
+  /** The call of the code to which the event belongs. */
+  readonly kind?: 'step' | 'undo' | 'sleep' | 'signal' | 'child'
+  /** The name of the step, the signal or the child's workflow. */
+  readonly name?: string
+  /** Which use of this name it is, 1 for the first. */
+  readonly count?: number
+  /** The number of the attempt of a step or an `undo`. */
+  readonly attempt?: number
+  /** When the attempt or the wait began. */
+  readonly began?: WallMillis
+  /** The input of the run, a result, the value of a signal, or the workflow and id of a child. */
+  readonly value?: unknown
+  /** The error of a failure. */
+  readonly error?: FailureRecord
+}
+
+/** Options of a start. */
+export interface StartOptions extends CallOptions {
+  /** The id of the run, 1 to 1,024 bytes. A second start with the same id and input starts nothing. Default: a random id. */
+  readonly id?: string
+}
+
+/** Options of a signal. */
+export interface RunSignalOptions extends CallOptions {
+  /** The run takes only one of the signals that have this name and this deduplication id. */
+  readonly deduplicate?: string
+}
+
+/** Options of a fork. */
+export interface ForkOptions extends StartOptions {
+  /** The name of the first step that the new run executes again. */
+  readonly from: string
+  /** Which use of this name it is. Default 1. */
+  readonly count?: number
+}
+
+/** The value and the options of a signal. A signal that may be undefined needs neither. */
+export type SignalArguments<Value> = undefined extends Value
+  ? [value?: Value, options?: RunSignalOptions]
+  : [value: Value, options?: RunSignalOptions]
+
+/** A handle on one run. It keeps no state. Its calls reject with `NOT_FOUND` if the run does not exist, or has expired. */
+export interface RunHandle<Result = unknown, Signals = AnySignals> {
+  /** The id of the run. */
+  readonly id: string
+  /**
+   * Waits for the end of the run, by default without a `timeout`. Resolves with its result, or rejects with its error.
+   * A run that was cancelled or killed rejects with `CANCELLED`.
+   */
+  result(options?: CallOptions): Promise<Result>
+  /** Stores a signal, which the run keeps until it asks for it. Rejects with `CONFLICT` if the run has ended. */
+  signal<Name extends keyof Signals & string>(name: Name, ...rest: SignalArguments<Signals[Name]>): Promise<void>
+  /** Reads the state of the run. Resolves with undefined if the run does not exist. */
+  status(options?: CallOptions): Promise<RunStatus | undefined>
+  /** Reads the events of the run, the oldest first. */
+  history(options?: CallOptions): Promise<readonly RunEvent[]>
+  /** Tells the run to stop and to undo its steps, and does not wait for that. Resolves with false if that comes too late. */
+  cancel(options?: CallOptions): Promise<boolean>
+  /** Ends the run and its children at once, and undoes nothing. Resolves with false if it has ended otherwise. */
+  kill(options?: CallOptions): Promise<boolean>
+  /** Lets a paused or stuck run try again. Resolves with false if it is in another state. */
+  resume(options?: CallOptions): Promise<boolean>
+  /** Starts a new run with the history of this one up to a step. This run stays as it is. */
+  fork(options: ForkOptions): Promise<RunHandle<Result, Signals>>
+}
+
+/** A handle on a workflow. It keeps no state. */
+export interface TroupeWorkflow<Input = unknown, Result = unknown, Signals = AnySignals> {
+  /**
+   * Starts a run, and resolves when it is stored. A program that lists the workflow in the option `workflows` of `open`
+   * executes it, now or later. Rejects with `CONFLICT` if a run with this id has another input.
+   */
+  start(input: Input, options?: StartOptions): Promise<RunHandle<Result, Signals>>
+  /**
+   * Sends a signal to a run, and starts the run with `input` first if it does not exist. Both happen in one commit.
+   *
+   * @example
+   * await troupe.workflow(order).startAndSignal('order-7', input, 'confirmed')
+   */
+  startAndSignal<Name extends keyof Signals & string>(
+    id: string,
+    input: Input,
+    name: Name,
+    ...rest: SignalArguments<Signals[Name]>
+  ): Promise<RunHandle<Result, Signals>>
+  /** Returns a handle on the run with this id. */
+  run(id: string): RunHandle<Result, Signals>
+}
+
+/** Selects runs. */
+export interface RunFilter {
+  /** Only the runs of the workflow with this name. */
+  readonly workflow?: string
+  /** Only the runs in this state, or in one of these. */
+  readonly state?: RunState | readonly RunState[]
+}
+
+/** Options of `workflows.list`. */
+export interface RunListOptions extends RunFilter, CallOptions {
+  /** Only the runs that were started at this time or later. */
+  readonly from?: WallMillis
+  /** Only the runs that were started before this time. */
+  readonly until?: WallMillis
+  /** Only the runs that follow this one, which is the last of an earlier list. */
+  readonly after?: Pick<RunSummary, 'workflow' | 'id' | 'startedAt'>
+  /** The most runs. Default: no limit. */
+  readonly limit?: number
+}
+
+/** Options of `workflows.watch`. */
+export interface RunWatchOptions extends RunFilter {
+  /** Ends the watch when it aborts. */
+  readonly signal?: AbortSignal
+  /** Called when the watch has started: every later change will be delivered. */
+  readonly onStanding?: () => unknown
+}
+
+/** The runs of one workflow. */
+export interface WorkflowSummary {
+  /** The name of the workflow. */
+  readonly workflow: string
+  /** How many running programs execute the workflow, as far as this one knows. */
+  readonly programs: number
+  /** How many runs are in each state. Counting stops at 10,000. */
+  readonly runs: Readonly<Record<RunState, number>>
+}
+
+/** The runs of all workflows. */
+export interface TroupeWorkflows {
+  /** Yields runs, the newest first. The list is no snapshot: it may lack or repeat a run whose state changes meanwhile. */
+  list(options?: RunListOptions): AsyncIterable<RunSummary>
+  /** Yields a run whenever its state or its error changes. The changes of one run come in order. */
+  watch(options?: RunWatchOptions): AsyncIterable<RunSummary>
+  /** Counts the runs of each workflow that has any. */
+  summary(options?: CallOptions): Promise<readonly WorkflowSummary[]>
+}

@@ -1,0 +1,37 @@
+/** The limits of workflows. */
+
+import { badArgument } from '../../../base/argument.ts'
+import type { Millis } from '../../../base/time.ts'
+import { checkBound } from '../../data/key.ts'
+
+export const WORKFLOW_NAME_LIMIT = 96
+const ID_LIMIT_BYTES = 1024
+const LABEL_LIMIT_BYTES = 256
+/** The most bytes of an input, a result or a signal. It leaves room for the rest of its record within one value. */
+export const RUN_VALUE_LIMIT_BYTES = 1_000_000
+export const RUN_PROGRESS_LIMIT_BYTES = 16_384
+/** The most steps, sleeps, signals and children of a history, and its most bytes. */
+export const STEPS_LIMIT = 50_000
+export const HISTORY_LIMIT_BYTES: number = 64 * 1024 * 1024
+/** The share of these limits at which a run warns. */
+export const WARNING_SHARE = 0.25
+/** The most calls that a run waits for at once. */
+export const OPEN_CALLS_LIMIT = 10_000
+/** How often in a row a run may lose its program without any progress. Its step may be what ends these programs. */
+export const RECOVERIES_LIMIT = 20
+export const CONCURRENCY_LIMIT = 10_000
+export const DEFAULT_KEEP_MS: Millis = 7 * 24 * 3_600_000
+
+export function checkRunId(id: string): void {
+  checkText('the id of a run', id, ID_LIMIT_BYTES)
+}
+
+/** Checks the name of a step or a signal, or the key of a run. */
+export function checkLabel(what: string, label: string): void {
+  checkText(what, label, LABEL_LIMIT_BYTES)
+}
+
+function checkText(what: string, text: string, limit: number): void {
+  if (typeof text !== 'string' || text === '') throw badArgument(what, 'a string of at least 1 character', text)
+  checkBound(what, text, limit)
+}

@@ -1,0 +1,186 @@
+/** Declares workflows, and the access of their code to a run. */
+
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { RateLimitOptions } from '../../data/rate-limit.ts'
+import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
+import type { QueueDefinition } from '../../message/queue.ts'
+import type { RetryPolicy } from '../../message/retry.ts'
+import type { Transaction } from '../../message/transaction-run.ts'
+
+/** The signals of a workflow by name: a schema for the value, or `true` for any value. */
+export type SignalSchemas = Readonly<Record<string, StandardSchema | true>>
+
+/** The types of the values that senders pass, by the names of the signals. */
+export type SentSignals<Schemas> = {
+  readonly [Name in keyof Schemas]: Schemas[Name] extends StandardSchema ? InputOf<Schemas[Name]> : unknown
+}
+
+/** The types of the values that a run gets, by the names of the signals. */
+export type ReceivedSignals<Schemas> = {
+  readonly [Name in keyof Schemas]: Schemas[Name] extends StandardSchema ? OutputOf<Schemas[Name]> : unknown
+}
+
+/** The signals of a workflow that declares none: any name, with any value. */
+export type AnySignals = Readonly<Record<string, unknown>>
+
+/** A class of errors. */
+export type ErrorClass = abstract new (...input: never[]) => Error
+
+/** A limit that holds for all programs of a cluster together. */
+export interface WorkflowLimit {
+  /** How many may be under way at once, 1 to 10,000. */
+  readonly concurrency?: number
+  /** How many may begin in each period. */
+  readonly rate?: RateLimitOptions
+}
+
+/** The limits for all runs of a workflow together, and for the runs with the same `key`. */
+export interface WorkflowLimits extends WorkflowLimit {
+  /** The limit for each key. It needs the option `key`. */
+  readonly perKey?: WorkflowLimit
+}
+
+/** Options of a workflow. */
+export interface WorkflowOptions<Input = never, Result = unknown> {
+  /** Checks the result. A result that does not fit fails the run. The schema must not be asynchronous. */
+  readonly result?: StandardSchema<Result, unknown>
+  /**
+   * The version of the code. Default 1. A run keeps the version with which it began in `run.version`, and programs with
+   * a lower one do not execute it.
+   */
+  readonly version?: number
+  /** The classes of the errors that steps throw, and that the code recognises with `instanceof`. */
+  readonly errors?: readonly ErrorClass[]
+  /** How long a run may take, in milliseconds. Then it is undone, and fails with `TIMEOUT`. Default: no limit. */
+  readonly timeout?: Millis
+  /** How long a finished run is kept, in milliseconds. Its id stays taken for so long. Default 7 days. */
+  readonly keep?: Millis
+  /** Limits the runs that have begun. A run keeps its place while it waits. Further runs are `'queued'`. */
+  readonly runs?: WorkflowLimits
+  /** Limits the attempts of steps that execute. A run that waits needs no place. */
+  readonly steps?: WorkflowLimits
+  /** Returns the key of a run for the limits in `perKey`, such as its customer. */
+  readonly key?: (input: Input) => string
+}
+
+/** A workflow, which {@link defineWorkflow} makes. Share one definition among all modules that use it. */
+export interface WorkflowDefinition<Input = unknown, Result = unknown, Signals = unknown> {
+  /** Tells the definition of a workflow from that of a map, queue or topic. */
+  readonly kind: 'workflow'
+  /** The name of the workflow in the cluster. */
+  readonly name: string
+  /**
+   * Each message of this queue starts a run, whose id is the message's key or else its id. Give it to
+   * `troupe.schedule`, or emit to it from a handler or a transaction.
+   */
+  readonly queue: QueueDefinition<unknown, Input>
+  /** The function of the workflow. */
+  readonly code: (run: never, input: never) => Promise<Result>
+  /** The options of the workflow. */
+  readonly options: WorkflowOptions & { readonly input?: StandardSchema; readonly signals?: SignalSchemas }
+  /** Carries the types of the signals. It has no value. */
+  readonly signals?: Signals
+}
+
+/** The access of a step to its attempt. Its writes and messages commit together with the step's result, or not at all. */
+export interface StepContext extends Transaction {
+  /** A key for an effect outside Troupe, such as a payment. It is the same in all attempts of this step. */
+  readonly idempotencyKey: string
+  /** The number of the attempt, 1 for the first. An attempt whose program has ended is made again, and does not count. */
+  readonly attempt: number
+  /** Aborts when the attempt's `timeout` has passed, when the run is cancelled or has ended, and when it moves. */
+  readonly signal: AbortSignal
+}
+
+/** Options of a step. */
+export interface StepOptions<Result = unknown> {
+  /** How many attempts may fail before the step throws. Default 3. */
+  readonly maxAttempts?: number
+  /** The pause before the next attempt, or `'reject'` for none. Default: `exponentialDelay` from one second. */
+  readonly retry?: RetryPolicy
+  /** How long an attempt may take, in milliseconds. Then it has failed with `TIMEOUT`. Default: no limit. */
+  readonly timeout?: Millis
+  /**
+   * Reverses the step if the run fails or is cancelled later. It is a durable step too, with the same `retry` and
+   * `timeout`, and at least 3 attempts.
+   */
+  readonly undo?: (result: Result, context: StepContext) => unknown
+  /** Whether the step runs to its end although the run is cancelled. Use it in `catch` and `finally`. */
+  readonly uncancellable?: boolean
+}
+
+/** Options of a child. */
+export interface ChildRunOptions {
+  /** The id of the child. Default: one that begins with the id of its parent. */
+  readonly id?: string
+}
+
+/** Return this from a workflow to go on with a fresh history: see {@link WorkflowRun.continueAsNew}. */
+export interface Continuation {
+  /** Tells this object from a result. */
+  readonly isContinuation: true
+}
+
+/**
+ * The access of a workflow's code to its run. The code runs again from its start after a move, and then gets the stored
+ * results. So it must await nothing but these calls, and do everything else in steps.
+ */
+export interface WorkflowRun<Signals = AnySignals> {
+  /** The id of the run. */
+  readonly id: string
+  /** The `version` of the workflow with which this run began. Branch on it to change the steps for new runs only. */
+  readonly version: number
+  /**
+   * Runs a function until an attempt succeeds, and stores the result. Resolves with a copy of the result, or rejects
+   * with a copy of the last error. A step is found by its name and by how often the run has used that name.
+   *
+   * @param name 1 to 256 bytes
+   */
+  step<Result>(
+    this: void,
+    name: string,
+    work: (context: StepContext) => Result | Promise<Result>,
+    options?: StepOptions<NoInfer<Result>>,
+  ): Promise<Result>
+  /** Waits for this many milliseconds, or until a date. The wait survives restarts. */
+  sleep(this: void, time: Millis | Date): Promise<void>
+  /**
+   * Resolves with the value of the next signal with this name, which may have come before the call. Rejects with
+   * `TIMEOUT` if none comes within `timeout` milliseconds.
+   */
+  signal<Name extends keyof Signals & string>(
+    this: void,
+    name: Name,
+    options?: { readonly timeout?: Millis },
+  ): Promise<Signals[Name]>
+  /** Runs another workflow, and settles as it does. The child is cancelled if this run ends before it. */
+  child<Input, Result>(
+    this: void,
+    workflow: WorkflowDefinition<Input, Result>,
+    input: NoInfer<Input>,
+    options?: ChildRunOptions,
+  ): Promise<Result>
+  /** Starts another workflow, which goes on by itself. Resolves with its id. */
+  detach<Input>(
+    this: void,
+    workflow: WorkflowDefinition<Input>,
+    input: NoInfer<Input>,
+    options?: ChildRunOptions,
+  ): Promise<string>
+  /** Shows a value of at most 16 KiB in the status of the run. */
+  progress(this: void, value: unknown): void
+  /** The time of the run's latest event, in milliseconds since 1970. Use it instead of `Date.now()`. */
+  now(this: void): WallMillis
+  /** A random number from 0 to below 1. Use it instead of `Math.random()`. It is not fit for secrets. */
+  random(this: void): number
+  /** A random UUID. Use it instead of `crypto.randomUUID()`. It is not fit for secrets. */
+  uuid(this: void): string
+  /**
+   * Return the result of this call to begin the run again with a fresh history and the present version. It keeps its id
+   * and its unread signals. Earlier steps are not undone any more.
+   *
+   * @example
+   * if (round === 1000) return run.continueAsNew({ ...input, total })
+   */
+  continueAsNew(this: void, input: unknown): Continuation
+}

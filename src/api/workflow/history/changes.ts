@@ -1,0 +1,98 @@
+/** The changes that begin and end a run, and that take and release its places and children. None needs the run's code. */
+
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { type Random, randomId } from '../../../base/random.ts'
+import type { WallMillis } from '../../../base/time.ts'
+import type { RunState } from '../definition/handle.ts'
+import { DEFAULT_KEEP_MS } from '../definition/limits.ts'
+import type { Draft } from './draft.ts'
+import type { Head } from './head.ts'
+import { CANCELS, KILLS, RUN_TICKET } from './history.ts'
+import type { Ticket } from './mail.ts'
+import type { HistoryRecord } from './record.ts'
+import type { RunValues } from './values.ts'
+
+/** The value of a `spawn`. */
+export interface Child {
+  readonly workflow: string
+  readonly id: string
+}
+
+/** The end of a run. `value` is its encoded result or error. */
+export interface End {
+  readonly state: RunState
+  readonly value: Uint8Array
+}
+
+export function newHead(now: WallMillis, random: Random): Head {
+  return {
+    state: 'queued',
+    version: 0,
+    nonce: randomId(random),
+    seed: randomId(random),
+    inputHash: 0,
+    startedAt: now,
+    changedAt: now,
+    keep: 0,
+    alarm: 0,
+    salt: 0,
+    pages: 0,
+    steps: 0,
+    parent: undefined,
+    trace: '',
+    waitsFor: [],
+    error: NO_BYTES,
+    progress: NO_BYTES,
+    tail: NO_BYTES,
+  }
+}
+
+export function cancelledError(name: string, verb: 'cancelled' | 'killed'): TroupeError {
+  return new TroupeError('CANCELLED', `${name} was ${verb}`, { details: { state: verb } })
+}
+
+/** Asks the first of these gates for a place. */
+export function ask(draft: Draft, name: string, gates: readonly string[], values: RunValues): void {
+  const position = draft.history.records.length + draft.records.length
+  const ticket: Ticket = { run: draft.id, id: `${draft.head?.nonce.toString(36)} ${position}`, name, gates }
+  if (draft.add({ type: 'ask', subject: name, value: values.encode(ticket, 'a ticket') }))
+    draft.post(gates[0] ?? '', { type: 'enter', ticket })
+}
+
+/** Gives a place back. A permit that comes after this is refused, and its gates learn that from its message. */
+export function release(draft: Draft, name: string, values: RunValues): void {
+  const asked = draft.history.tickets.get(name)
+  if (asked === undefined || !draft.add({ type: 'release', subject: name })) return
+  const { id, gates } = values.decode(asked.value) as Ticket
+  for (const gate of gates) draft.post(gate, { type: 'leave', ticket: id })
+}
+
+export function stopChild(draft: Draft, spawn: HistoryRecord, isKill: boolean, values: RunValues): void {
+  if (!draft.add({ type: 'release', subject: spawn.subject, number: isKill ? KILLS : CANCELS })) return
+  const { workflow, id } = values.decode(spawn.value) as Child
+  const mail = { type: isKill ? 'kill' : 'cancel', number: 0, by: draft.head?.nonce ?? 0 } as const
+  draft.letters.push({ workflow, key: id, mail })
+}
+
+/** Stops the children, and releases the places of steps. Returns false if that needs a further commit. */
+export function tidy(draft: Draft, isKill: boolean, values: RunValues): boolean {
+  const { children, tickets } = draft.history
+  for (const spawn of children.values()) if (!draft.isFull) stopChild(draft, spawn, isKill, values)
+  for (const name of tickets.keys()) if (!draft.isFull && name !== RUN_TICKET) release(draft, name, values)
+  draft.isPartial = draft.isFull
+  return !draft.isPartial
+}
+
+/** Every run ends here, so that each way of ending tells the parent and frees the run's place. */
+export function finish(draft: Draft, { state, value }: End, values: RunValues): void {
+  if (!tidy(draft, state === 'killed', values)) return
+  const isDone = state === 'completed'
+  release(draft, RUN_TICKET, values)
+  draft.add({ type: 'end', subject: state, value })
+  draft.change({ state, waitsFor: [], alarm: 0, error: isDone ? NO_BYTES : values.summaryOf(value) })
+  if (draft.head?.version === 0) draft.change({ keep: DEFAULT_KEEP_MS })
+  const parent = draft.head?.parent
+  if (parent !== undefined)
+    draft.letters.push({ workflow: parent.workflow, key: parent.id, mail: { type: 'outcome', parent, isDone, value } })
+}

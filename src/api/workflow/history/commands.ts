@@ -1,0 +1,115 @@
+/** Carries out commands on the log of a run: in the program that executes it, or in any other while there is none. */
+
+import { TroupeError } from '../../../base/error.ts'
+import { STEPS_LIMIT } from '../definition/limits.ts'
+import { cancelledError, finish, newHead } from './changes.ts'
+import type { Draft } from './draft.ts'
+import { type Head, hasEnded } from './head.ts'
+import type { Command, Order, SentSignal, Ticket } from './mail.ts'
+import type { Change } from './run-log.ts'
+import type { RunStore } from './store.ts'
+import { fingerprintOf } from './values.ts'
+
+/**
+ * Returns the change for a command. Its result says whether the command has applied, now or before.
+ *
+ * @param wake lets the run go on after a change
+ */
+export function changeFor(command: Command, store: RunStore, wake: (draft: Draft) => void): Change<boolean> {
+  const plan = (draft: Draft): boolean => {
+    const [head, { length }] = [draft.head, draft.records]
+    const hasApplied = apply(command, draft, store)
+    const isWoken = hasApplied && command.type === 'wake'
+    if (isWoken || draft.head !== head || draft.records.length > length) wake(draft)
+    return hasApplied
+  }
+  const isForeign = command.type === 'wake' && command.alarm === 0
+  const reads = isForeign ? 'again' : command.type === 'start' ? undefined : 'once'
+  return { plan, reads, isAlone: command.type === 'kill' }
+}
+
+export function notFound(name: string): TroupeError {
+  return new TroupeError('NOT_FOUND', `${name} does not exist, or has expired: check the id, or start the run`)
+}
+
+function apply(command: Command, draft: Draft, store: RunStore): boolean {
+  if (command.type === 'start') return start(command, draft, store)
+  const { head } = draft
+  if (head === undefined) throw notFound(store.nameOf(draft.id))
+  switch (command.type) {
+    case 'signal':
+      return signal(command.signal, draft, store)
+    case 'outcome': {
+      const { parent, isDone, value } = command
+      if (hasEnded(head) || head.nonce !== parent.nonce) return false
+      return draft.add({ type: isDone ? 'done' : 'failed', subject: parent.call, value })
+    }
+    case 'permit':
+      return !hasEnded(head) && permit(command.ticket, draft, store)
+    case 'wake':
+      if (hasEnded(head) || (command.alarm !== 0 && command.alarm !== head.alarm)) return false
+      if (command.alarm !== 0) draft.change({ alarm: 0 })
+      return true
+    default:
+      return order(command, head, draft, store)
+  }
+}
+
+function start(command: Extract<Command, { type: 'start' }>, draft: Draft, store: RunStore): boolean {
+  const { input, parent, trace = '', keep = 0 } = command
+  const { head } = draft
+  const inputHash = fingerprintOf(input)
+  if (head === undefined) {
+    draft.begin({ ...newHead(draft.now, store.parts.random), inputHash, parent, trace, keep })
+    draft.add({ type: 'start', value: input })
+  } else if (command.signal === undefined) {
+    const isOfOtherParent =
+      parent !== undefined && (head.parent?.nonce !== parent.nonce || head.parent.call !== parent.call)
+    if (isOfOtherParent || head.inputHash !== inputHash)
+      throw new TroupeError(
+        'CONFLICT',
+        `${store.nameOf(draft.id)} exists with another ${isOfOtherParent ? 'parent' : 'input'}: choose another id`,
+        { details: { state: head.state } },
+      )
+  }
+  return command.signal === undefined || signal(command.signal, draft, store)
+}
+
+function signal({ name, value, number }: SentSignal, draft: Draft, store: RunStore): boolean {
+  const record = { type: 'signal', subject: name, number, value } as const
+  const { head, history, id } = draft
+  if (head === undefined || draft.has(record)) return true
+  if (hasEnded(head))
+    throw new TroupeError('CONFLICT', `${store.nameOf(id)} is ${head.state}, and takes no signal '${name}' any more`, {
+      details: { state: head.state },
+    })
+  if (history.fullness >= 1)
+    throw new TroupeError(
+      'TOO_LARGE',
+      `${store.nameOf(id)} takes no signal, because its history has reached ${STEPS_LIMIT} steps or 64 MiB: let it use \`run.continueAsNew\``,
+    )
+  return draft.add(record)
+}
+
+function permit({ id, name }: Ticket, draft: Draft, store: RunStore): boolean {
+  const asked = draft.history.tickets.get(name)
+  if (asked === undefined || (store.values.decode(asked.value) as Ticket).id !== id) return false
+  draft.add({ type: 'permit', subject: name })
+  return true
+}
+
+function order({ type, number, by }: Order, head: Head, draft: Draft, store: RunStore): boolean {
+  if (by !== undefined && by !== head.parent?.nonce) return false
+  if (type === 'cancel') {
+    if (!hasEnded(head)) draft.add({ type })
+    return draft.has({ type })
+  }
+  if (type === 'kill') {
+    const value = store.values.encodeError(cancelledError(store.nameOf(draft.id), 'killed'))
+    if (!hasEnded(head)) finish(draft, { state: 'killed', value }, store.values)
+    return head.state === 'killed' || !hasEnded(head)
+  }
+  if ((head.state === 'paused' || head.state === 'stuck') && draft.add({ type, number }))
+    draft.change({ state: 'waiting' })
+  return draft.has({ type, number })
+}

@@ -1,0 +1,123 @@
+/** The head of a run: the one key that each change of the run writes. It has the status and the latest records. */
+
+import { ByteReader, ByteWriter, malformed, viewOf } from '../../../base/binary/bytes.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { RunState } from '../definition/handle.ts'
+
+/** The position in this list is the stored number of a state. The states of ended runs come last. */
+export const RUN_STATES: readonly RunState[] = [
+  'queued',
+  'running',
+  'waiting',
+  'paused',
+  'stuck',
+  'completed',
+  'failed',
+  'cancelled',
+  'killed',
+]
+
+/** The first byte says that the value consists of plain bytes, so that tools can export it like any other. */
+const PLAIN_BYTES = 0
+const FORMAT = 1
+
+/** The call of another run that has started this one. */
+export interface Parent {
+  readonly workflow: string
+  readonly id: string
+  readonly nonce: number
+  readonly call: string
+}
+
+export interface Head {
+  readonly state: RunState
+  /** The version of the code with which the run began; 0 until a program has taken the run. */
+  readonly version: number
+  /** Tells this history from all others, also from those with the same id. */
+  readonly nonce: number
+  /** The seed of the run's random numbers. */
+  readonly seed: number
+  /** Recognises a repeated start. */
+  readonly inputHash: number
+  readonly startedAt: WallMillis
+  readonly changedAt: WallMillis
+  readonly keep: Millis
+  /** The time of the message that will wake the run; 0 for none. */
+  readonly alarm: WallMillis
+  /** The end of the run's key in the index. */
+  readonly salt: number
+  /** How many pages have the records before `tail`. */
+  readonly pages: number
+  readonly steps: number
+  readonly parent: Parent | undefined
+  /** The W3C `traceparent` of the run; `''` for none. */
+  readonly trace: string
+  readonly waitsFor: readonly string[]
+  /** An encoded `FailureRecord`; empty for none. */
+  readonly error: Uint8Array
+  /** The encoded progress; empty for none. */
+  readonly progress: Uint8Array
+  /** The latest records, encoded. */
+  readonly tail: Uint8Array
+}
+
+export function hasEnded({ state }: Pick<Head, 'state'>): boolean {
+  return RUN_STATES.indexOf(state) >= RUN_STATES.indexOf('completed')
+}
+
+/** The records come first, so that the value changes only near its end. Its last four bytes say where they end. */
+export function encodeHead(head: Head): Uint8Array {
+  const writer = new ByteWriter(160 + head.tail.length)
+  writer.u8(PLAIN_BYTES)
+  writer.u8(FORMAT)
+  writer.raw(head.tail)
+  const end = writer.length
+  writer.u8(RUN_STATES.indexOf(head.state))
+  for (const number of [head.version, head.salt, head.pages, head.steps]) writer.u32(number)
+  for (const number of [head.nonce, head.seed, head.inputHash, head.startedAt, head.changedAt, head.keep, head.alarm])
+    writer.f64(number)
+  writer.text(head.parent === undefined ? '' : JSON.stringify(head.parent))
+  writer.text(head.trace)
+  writer.u8(head.waitsFor.length)
+  for (const wait of head.waitsFor) writer.text(wait)
+  writer.blob(head.error)
+  writer.blob(head.progress)
+  writer.u32(end)
+  return writer.take(0)
+}
+
+export function decodeHead(bytes: Uint8Array): Head {
+  if (bytes.length < 6 || bytes[0] !== PLAIN_BYTES) throw malformed('a value is not the head of a run')
+  if (bytes[1] !== FORMAT)
+    throw new TroupeError('VERSION_SKEW', `a newer Troupe has stored a run in format ${bytes[1]}: upgrade this program`)
+  const end = viewOf(bytes).getUint32(bytes.length - 4, true)
+  const reader = new ByteReader(bytes, end)
+  const state = RUN_STATES[reader.u8()]
+  if (state === undefined) throw malformed('a run has an unknown state')
+  // Read the fields in this order, which is that of the format.
+  return {
+    state,
+    version: reader.u32(),
+    salt: reader.u32(),
+    pages: reader.u32(),
+    steps: reader.u32(),
+    nonce: reader.f64(),
+    seed: reader.f64(),
+    inputHash: reader.f64(),
+    startedAt: reader.f64(),
+    changedAt: reader.f64(),
+    keep: reader.f64(),
+    alarm: reader.f64(),
+    parent: parentOf(reader.text()),
+    trace: reader.text(),
+    waitsFor: Array.from({ length: reader.u8() }, () => reader.text()),
+    error: reader.blob(),
+    progress: reader.blob(),
+    tail: bytes.subarray(2, end),
+  }
+}
+
+function parentOf(text: string): Parent | undefined {
+  return text === '' ? undefined : (JSON.parse(text) as Parent)
+}

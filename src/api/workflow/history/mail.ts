@@ -1,0 +1,103 @@
+/** The commands for runs. Each takes effect once however often it arrives, by a call or as a message. */
+
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { ValueCodec } from '../../../base/value/codec.ts'
+import type { OutgoingMessage, TransactionEffect } from '../../../contract/contract.ts'
+import { outgoingMessage } from '../../message/outgoing.ts'
+import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
+import type { Parent } from './head.ts'
+
+/** All data of workflows has this placement, so that a run, its lock and its messages share a shard. */
+export const PLACEMENT = 'troupe/workflow'
+
+export interface SentSignal {
+  readonly name: string
+  readonly value: Uint8Array
+  /** A random number, or the hash of the sender's deduplication id. */
+  readonly number: number
+}
+
+/** The request of a run for a place within some limits. */
+export interface Ticket {
+  /** The id of the run. */
+  readonly run: string
+  /** Tells the ticket from all others. */
+  readonly id: string
+  /** The name of the ticket in the run's history. */
+  readonly name: string
+  /** The limits, in the order in which the ticket passes them. */
+  readonly gates: readonly string[]
+}
+
+export interface Order {
+  readonly type: 'cancel' | 'kill' | 'resume'
+  /** Recognises a repeat of this order. */
+  readonly number: number
+  /** The nonce of the parent that gives the order. */
+  readonly by?: number
+}
+
+/** `isUnchecked` says that the sender does not know the schemas. */
+export type Command =
+  | {
+      readonly type: 'start'
+      readonly input: Uint8Array
+      readonly signal?: SentSignal | undefined
+      readonly parent?: Parent | undefined
+      readonly trace?: string | undefined
+      /** The least time for which the finished run is kept. */
+      readonly keep?: Millis
+      readonly isUnchecked?: boolean
+    }
+  | { readonly type: 'signal'; readonly signal: SentSignal; readonly isUnchecked?: boolean }
+  | Order
+  | { readonly type: 'outcome'; readonly parent: Parent; readonly isDone: boolean; readonly value: Uint8Array }
+  | { readonly type: 'permit'; readonly ticket: Ticket }
+  /** With `alarm: 0`, another program has changed the run. */
+  | { readonly type: 'wake'; readonly alarm: WallMillis }
+
+export type GateMail =
+  | { readonly type: 'enter'; readonly ticket: Ticket }
+  | { readonly type: 'leave'; readonly ticket: string }
+  | { readonly type: 'tick' }
+
+/** The key of a message is the id of its run, or the name of its gate. */
+export type Mail =
+  | Command
+  | GateMail
+  | { readonly type: 'expire'; readonly nonce: number; readonly pages: number; readonly ttl: Millis }
+
+export interface Letter {
+  readonly workflow: string
+  readonly key: string
+  readonly mail: Mail
+  readonly delay?: Millis
+}
+
+/** The queue of a workflow's messages. It loses none, and keeps the order of each run's messages that are due. */
+export function mailOf(workflow: string): QueueDefinition<Mail> {
+  return defineQueue<Mail>(`troupe/workflow/mail/${workflow}`, {
+    placement: PLACEMENT,
+    maxAttempts: Number.POSITIVE_INFINITY,
+    limit: Number.POSITIVE_INFINITY,
+    retry: (_error, attempt) => Math.min(5000, 100 * attempt),
+  })
+}
+
+/** Turns letters into effects. */
+export class Post {
+  readonly #codec: ValueCodec
+  readonly #queues = new Map<string, QueueDefinition<Mail>>()
+
+  constructor(codec: ValueCodec) {
+    this.#codec = codec
+  }
+
+  effectOf({ workflow, key, mail, delay = 0 }: Letter): TransactionEffect {
+    const queue = this.#queues.get(workflow) ?? mailOf(workflow)
+    this.#queues.set(workflow, queue)
+    // The queue has no schema, so the message is no promise.
+    const message = outgoingMessage(queue, mail, { key, delay }, this.#codec) as OutgoingMessage
+    return { type: 'send', queue: { name: queue.name, rules: queue.rules }, message }
+  }
+}

@@ -1,0 +1,105 @@
+/** The records of a run's history, and their stored form. */
+
+import { ByteReader, type ByteWriter, malformed, NO_BYTES } from '../../../base/binary/bytes.ts'
+import type { WallMillis } from '../../../base/time.ts'
+import type { RunEvent } from '../definition/handle.ts'
+
+/**
+ * The position in this list is the stored number of a type. `ask`, `permit` and `release` concern places and children.
+ * `seen` stands for a signal of the history before this one.
+ */
+const TYPES = [
+  'start',
+  'done',
+  'retry',
+  'failed',
+  'spawn',
+  'signal',
+  'cancel',
+  'resume',
+  'recovered',
+  'end',
+  'ask',
+  'permit',
+  'release',
+  'seen',
+] as const
+
+export type CallKind = NonNullable<RunEvent['kind']>
+
+export interface HistoryRecord {
+  readonly type: (typeof TYPES)[number]
+  /** The key of a call (see {@link callKey}), the name of a signal, or the name of a ticket. */
+  readonly subject: string
+  /** The number of an attempt, or the random id of a command. */
+  readonly number: number
+  readonly at: WallMillis
+  /** When the attempt or the wait began. */
+  readonly began: WallMillis
+  /** When the next attempt follows a `retry`. */
+  readonly until: WallMillis
+  readonly value: Uint8Array
+}
+
+/** A record before it gets its time. */
+export type NewRecord = Pick<HistoryRecord, 'type'> & Partial<Omit<HistoryRecord, 'at'>>
+
+export function recordOf(record: NewRecord, at: WallMillis): HistoryRecord {
+  const { type, subject = '', number = 0, began = 0, until = 0, value = NO_BYTES } = record
+  return { type, subject, number, at, began, until, value }
+}
+
+export function isOutcome({ type }: NewRecord): boolean {
+  return type === 'done' || type === 'retry' || type === 'failed'
+}
+
+/** A history has each identity once, so a write that is repeated changes nothing. An attempt has only one outcome. */
+export function identityOf(record: NewRecord): string {
+  const type = record.type === 'seen' ? 'signal' : record.type
+  return `${isOutcome(record) ? 'outcome' : type} ${record.number ?? 0} ${record.subject ?? ''}`
+}
+
+/** Names a call of the code by its name, and by how often the code has used that name. */
+export function callKey(kind: CallKind, count: number, name: string): string {
+  return `${kind} ${count} ${name}`
+}
+
+export function parseCall(key: string): { readonly kind: CallKind; readonly count: number; readonly name: string } {
+  const [kind, count, ...name] = key.split(' ')
+  return { kind: kind as CallKind, count: Number(count), name: name.join(' ') }
+}
+
+/** Describes a call for people: `step 'charge'`, or `step 'charge' #2`. */
+export function callTitle(key: string): string {
+  const { kind, count, name } = parseCall(key)
+  return `${kind}${name === '' ? '' : ` '${name}'`}${count === 1 ? '' : ` #${count}`}`
+}
+
+/** `[type u8, subject text, number u53, at f64, began f64, until f64 (only a retry), value blob]` */
+export function writeRecord(writer: ByteWriter, record: HistoryRecord): void {
+  writer.u8(TYPES.indexOf(record.type))
+  writer.text(record.subject)
+  writer.u53(record.number)
+  writer.f64(record.at)
+  writer.f64(record.began)
+  if (record.type === 'retry') writer.f64(record.until)
+  writer.blob(record.value)
+}
+
+export function readRecords(bytes: Uint8Array): HistoryRecord[] {
+  const reader = new ByteReader(bytes)
+  const records: HistoryRecord[] = []
+  while (reader.remaining > 0) {
+    const type = TYPES[reader.u8()]
+    if (type === undefined) throw malformed('the history of a run has a record of an unknown type')
+    const [subject, number, at, began] = [reader.text(), reader.u53(), reader.f64(), reader.f64()]
+    const until = type === 'retry' ? reader.f64() : 0
+    records.push({ type, subject, number, at, began, until, value: reader.blob() })
+  }
+  return records
+}
+
+/** About the stored size of a record. */
+export function sizeOf({ subject, value }: HistoryRecord): number {
+  return 48 + subject.length + value.length
+}

@@ -1,0 +1,189 @@
+/**
+ * The log of one run. Any program may append to it: a commit succeeds only if the head is still the one that the program
+ * has read. Otherwise the log reads the run again, and plans its changes anew.
+ */
+
+import { isTroupeError } from '../../../base/error.ts'
+import { pause } from '../../../call/pause.ts'
+import type { CallOptions, Revision, TransactionEffect } from '../../../contract/contract.ts'
+import { AGAIN_MS, isTransient } from '../../data/waiting.ts'
+import { isKeyConflict } from '../../message/settlement.ts'
+import { Draft } from './draft.ts'
+import type { Head } from './head.ts'
+import { History } from './history.ts'
+import { NOT_STORED, type RunStore, type StoredHead } from './store.ts'
+
+/** The right of a log to write. */
+export interface Writer {
+  /** Whether the log goes on trying. */
+  readonly isHeld: boolean
+  readonly options: CallOptions
+  /** Resolves with the revision of the last effect. */
+  commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision>
+}
+
+export interface Change<Result> {
+  /** Adds the change to a draft, or throws before it has changed anything. It may be called several times. */
+  readonly plan: (draft: Draft) => Result
+  /** Whether the change needs a commit of its own: it has the effects of a step, or ends the history. */
+  readonly isAlone?: boolean
+  /** Whether the change must see the stored run. Without this, the first change guesses that the run does not exist. */
+  readonly reads?: 'once' | 'again' | undefined
+  /** The caller, who may have given up. */
+  readonly caller?: { readonly isOver: boolean }
+}
+
+interface Pending {
+  readonly change: Change<unknown>
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: unknown) => void
+  result: unknown
+  /** The error of a commit that may have made this change. The change is then repeated until that is known. */
+  doubt: unknown
+}
+
+export class RunLog {
+  readonly workflow: string
+  readonly id: string
+  /** The same object as long as the run has the same history. */
+  history: History = new History()
+  readonly #store: RunStore
+  readonly #writer: Writer
+  readonly #changed: () => void
+  #stored = NOT_STORED
+  #isKnown = false
+  #pending: Pending[] = []
+  #isWriting = false
+
+  /** @param changed called after each commit or attempt of one, before its callers learn of it */
+  constructor(store: RunStore, id: string, writer: Writer, changed: () => void = () => {}) {
+    this.workflow = store.workflow
+    this.id = id
+    this.#store = store
+    this.#writer = writer
+    this.#changed = changed
+  }
+
+  get head(): Head | undefined {
+    return this.#stored.head
+  }
+
+  get isIdle(): boolean {
+    return !this.#isWriting
+  }
+
+  /** Resolves with the result of the change's `plan` when the change is committed. */
+  write<Result>(change: Change<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.#pending.push({
+        change,
+        resolve: resolve as Pending['resolve'],
+        reject,
+        result: undefined,
+        doubt: undefined,
+      })
+      if (!this.#isWriting) void this.#writeAll()
+    })
+  }
+
+  async #writeAll(): Promise<void> {
+    this.#isWriting = true
+    // Let the other changes of this moment join the commit.
+    await Promise.resolve()
+    while (this.#pending.length > 0) {
+      const taken: Pending[] = []
+      try {
+        if (await this.#writeSome(taken)) for (const { resolve, result } of taken) resolve(result)
+        else this.#pending.unshift(...taken)
+      } catch (error) {
+        await this.#failed(error, taken)
+      }
+      this.#isWriting = this.#pending.length > 0
+      this.#changed()
+    }
+  }
+
+  /** Commits the first changes, which it moves to `taken`. Returns false if they must be planned again. */
+  async #writeSome(taken: Pending[]): Promise<boolean> {
+    const { clock } = this.#store.parts
+    const shards = this.#store.shards ?? (await this.#store.learnShards())
+    const reads = this.#pending[0]?.change.reads
+    if (reads === 'again' || (reads === 'once' && !this.#isKnown)) await this.#read()
+    const former = this.#stored
+    const draft = new Draft(this, Math.floor(clock.wallTime()))
+    this.#plan(draft, taken)
+    if (draft.head === undefined || (draft.head === former.head && draft.records.length === 0)) return true
+    const { effects, head, bytes } = this.#store.seal(former, draft, draft.head, shards)
+    try {
+      this.#stored = { head, bytes, revision: await this.#writer.commit(this.id, effects) }
+    } catch (error) {
+      if (isTroupeError(error) && error.outcome === 'unknown') for (const pending of taken) pending.doubt = error
+      await this.#afterRefusal(error, draft.effects.length > 0)
+      return false
+    }
+    this.#isKnown = true
+    this.history = draft.history
+    for (const record of draft.records) this.history.add(record)
+    return !draft.isPartial
+  }
+
+  #plan(draft: Draft, taken: Pending[]): void {
+    let count = 0
+    for (const pending of this.#pending) {
+      const { plan, isAlone = false, reads, caller } = pending.change
+      if (count > 0 && (isAlone || draft.isFull || reads === 'again' || (reads === 'once' && !this.#isKnown))) break
+      count++
+      try {
+        if (caller?.isOver === true && pending.doubt === undefined) throw new Error('the caller has given up')
+        pending.result = plan(draft)
+        taken.push(pending)
+      } catch (error) {
+        // A refusal may follow from a change in this draft that is not committed yet.
+        if (taken.length > 0) count--
+        else pending.reject(error)
+        break
+      }
+      if (isAlone) break
+    }
+    this.#pending.splice(0, count)
+  }
+
+  /** Reads the run again, because it may have changed. Throws if the same commit would fail again. */
+  async #afterRefusal(error: unknown, hasEffects: boolean): Promise<void> {
+    if (!isKeyConflict(error)) {
+      if (!isTransient(error) || !this.#writer.isHeld || (hasEffects && isTroupeError(error, 'FULL'))) throw error
+      await pause(this.#store.parts, AGAIN_MS)
+    }
+    const { revision } = this.#stored
+    await this.#read()
+    const isOfStep = hasEffects && isKeyConflict(error) && this.#stored.revision === revision
+    if (isOfStep || (!this.#writer.isHeld && this.#stored.revision === revision)) throw error
+  }
+
+  /** An outage delays all changes, until the writer gives up. */
+  async #failed(error: unknown, taken: readonly Pending[]): Promise<void> {
+    const isOutage = isTransient(error) && !isTroupeError(error, 'FULL')
+    if (isOutage && this.#writer.isHeld) {
+      this.#pending.unshift(...taken)
+      return pause(this.#store.parts, AGAIN_MS)
+    }
+    for (const { reject, doubt } of taken.length > 0 ? taken : this.#pending.splice(0))
+      reject(isOutage ? (doubt ?? error) : error)
+  }
+
+  async #read(): Promise<void> {
+    const { options } = this.#writer
+    const stored = await this.#store.readHead(this.id, options)
+    if (stored.revision !== this.#stored.revision) await this.#adopt(stored)
+    this.#isKnown = true
+  }
+
+  async #adopt(stored: StoredHead): Promise<void> {
+    const { head } = stored
+    const records = head === undefined ? [] : await this.#store.readRecords(this.id, head, this.#writer.options)
+    const isContinued = head?.nonce === this.head?.nonce && records.length >= this.history.records.length
+    if (!isContinued) this.history = new History()
+    for (const record of records.slice(this.history.records.length)) this.history.add(record)
+    this.#stored = stored
+  }
+}

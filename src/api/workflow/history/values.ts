@@ -1,0 +1,71 @@
+/** Stores the values and errors of a run. Its code gets only decoded copies, so the first run and a replay see the same. */
+
+import { hashBytes } from '../../../base/binary/hash.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ValueCodec } from '../../../base/value/codec.ts'
+import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
+import { RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
+import type { ErrorClass } from '../definition/workflow.ts'
+
+const ERROR_LIMIT_BYTES = 65_536
+
+export class RunValues {
+  readonly #values = new ValueCodec()
+  /** With functions for stand-ins, a codec keeps the fields that programs add to errors. */
+  readonly #errors = new ValueCodec({ standInFor: () => undefined, original: () => undefined })
+
+  /** @param what the subject of the error message, such as `the result of step 'charge'` */
+  encode(value: unknown, what: string, limit: number = RUN_VALUE_LIMIT_BYTES): Uint8Array {
+    try {
+      return this.#values.encode(value, limit)
+    } catch (cause) {
+      if (!isTroupeError(cause)) throw cause
+      throw new TroupeError(cause.code, `${what} cannot be stored: ${cause.message}`, { details: cause.details })
+    }
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    return this.#values.decode(bytes)
+  }
+
+  /** Encodes anything that was thrown. Of an error that cannot be stored as a whole, the fields that can be stay. */
+  encodeError(thrown: unknown): Uint8Array {
+    const { name, message, code, stack } = failureRecord(thrown)
+    const className = thrown instanceof Error ? thrown.constructor.name : ''
+    const encode = (error: unknown): Uint8Array => this.#errors.encode([error, className, stack], ERROR_LIMIT_BYTES)
+    try {
+      return encode(thrown)
+    } catch {
+      return encode(Object.assign(new Error(message), plainFields(thrown), { name }, code && { code }))
+    }
+  }
+
+  decodeError(bytes: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
+    const [error, className, stack] = this.#errors.decode(bytes) as [unknown, string, string | undefined]
+    if (!(error instanceof Error)) return error
+    if (stack !== undefined) error.stack = stack
+    const known = classes.find(({ name }) => name === className)
+    return known === undefined ? error : Object.setPrototypeOf(error, known.prototype as object)
+  }
+
+  /** Turns an encoded error into the short form that the status of a run has. */
+  summaryOf(bytes: Uint8Array): Uint8Array {
+    return encodeFailure(this.decodeError(bytes))
+  }
+}
+
+/** A hash with 52 bits. */
+export function fingerprintOf(bytes: Uint8Array): number {
+  return (hashBytes(bytes, 1) >>> 12) * 2 ** 32 + (hashBytes(bytes, 2) >>> 0)
+}
+
+/** Up to 32 own fields that are numbers, flags or short texts, such as `status`. */
+function plainFields(thrown: unknown): object {
+  if (typeof thrown !== 'object' || thrown === null) return {}
+  const isPlain = (value: unknown): boolean =>
+    typeof value === 'string' ? value.length <= 256 : typeof value === 'number' || typeof value === 'boolean'
+  const fields = Object.entries(Object.getOwnPropertyDescriptors(thrown))
+    .filter(([name, { value, enumerable }]) => enumerable === true && name.length <= 256 && isPlain(value))
+    .map(([name, { value }]): [string, unknown] => [name, value])
+  return Object.fromEntries(fields.slice(0, 32))
+}

@@ -1,0 +1,100 @@
+/**
+ * The limits of a workflow. A gate admits tickets in the order of their arrival. Its messages have its name as their key,
+ * so one worker of the cluster handles them at a time, and each change commits with its message.
+ */
+
+import { defineMap } from '../../data/map/map.ts'
+import { rateLimit } from '../../data/rate-limit.ts'
+import type { HandlerContext } from '../../message/worker/handler.ts'
+import type { WorkflowDefinition, WorkflowLimit } from '../definition/workflow.ts'
+import { type GateMail, mailOf, PLACEMENT, type Ticket } from '../history/mail.ts'
+import type { WorkflowParts } from '../run/host.ts'
+
+interface GateState {
+  /** The ids of the admitted tickets. */
+  holders: string[]
+  /** The number of the first ticket in line, and that of the next one to join it. */
+  first: number
+  next: number
+  /** Whether a message will let the gate go on, when its rate allows that. */
+  isTicking: boolean
+}
+
+const GATES = defineMap<GateState>('troupe/workflow/gate', { placement: PLACEMENT })
+const LINES = defineMap<Ticket>('troupe/workflow/line', { placement: PLACEMENT })
+const ADMITTED_AT_ONCE = 100
+
+export class Gate {
+  readonly #definition: WorkflowDefinition
+  readonly #parts: WorkflowParts
+  readonly #name: string
+  readonly #key: string
+  readonly #context: HandlerContext
+
+  /** @param name `runs` or `steps`, with a key after a space if the gate is for one key */
+  constructor(definition: WorkflowDefinition, parts: WorkflowParts, name: string, context: HandlerContext) {
+    this.#definition = definition
+    this.#parts = parts
+    this.#name = name
+    this.#key = `${definition.name} ${name}`
+    this.#context = context
+  }
+
+  async take(mail: GateMail): Promise<void> {
+    const stored = await this.#read<GateState>(GATES.name, this.#key)
+    const state = stored ?? { holders: [], first: 0, next: 0, isTicking: false }
+    if (mail.type === 'tick') state.isTicking = false
+    if (mail.type === 'leave') state.holders = state.holders.filter((id) => id !== mail.ticket)
+    await this.#admitLine(state)
+    if (mail.type === 'enter' && !(state.first === state.next && (await this.#admit(state, async () => mail.ticket))))
+      this.#context.set(LINES, `${state.next++} ${this.#key}`, mail.ticket)
+    const isEmpty = state.holders.length === 0 && state.first === state.next && !state.isTicking
+    if (isEmpty) this.#context.delete(GATES, this.#key)
+    else this.#context.set(GATES, this.#key, state)
+  }
+
+  async #admitLine(state: GateState): Promise<void> {
+    for (let left = ADMITTED_AT_ONCE; state.first < state.next; left--) {
+      const key = `${state.first} ${this.#key}`
+      if (left === 0) this.#tick(state, 0)
+      if (!(await this.#admit(state, () => this.#read<Ticket>(LINES.name, key)))) return
+      this.#context.delete(LINES, key)
+      state.first++
+    }
+  }
+
+  /** Passes a ticket on to its next gate or its run. Returns false if the limit allows no further one now. */
+  async #admit(state: GateState, ticketOf: () => Promise<Ticket | undefined>): Promise<boolean> {
+    const { concurrency = Number.POSITIVE_INFINITY, rate } = this.#limit
+    if (state.isTicking || state.holders.length >= concurrency) return false
+    const verdict = rate && (await rateLimit(this.#parts.driver, 'troupe/workflow', rate).take(this.#key))
+    if (verdict?.allowed === false) {
+      this.#tick(state, verdict.retryAfter)
+      return false
+    }
+    const ticket = await ticketOf()
+    if (ticket === undefined) return true
+    if (concurrency < Number.POSITIVE_INFINITY) state.holders.push(ticket.id)
+    const next = ticket.gates[ticket.gates.indexOf(this.#name) + 1]
+    const queue = mailOf(this.#definition.name)
+    this.#context.emit(queue, { type: next === undefined ? 'permit' : 'enter', ticket }, { key: next ?? ticket.run })
+    return true
+  }
+
+  #tick(state: GateState, delay: number): void {
+    if (!state.isTicking)
+      this.#context.emit(mailOf(this.#definition.name), { type: 'tick' }, { key: this.#name, delay })
+    state.isTicking = true
+  }
+
+  /** A gate whose limit a deploy has removed lets everybody pass. */
+  get #limit(): WorkflowLimit {
+    const limits = this.#definition.options[this.#name.startsWith('runs') ? 'runs' : 'steps']
+    return (this.#name.includes(' ') ? limits?.perKey : limits) ?? {}
+  }
+
+  async #read<Value>(map: string, key: string): Promise<Value | undefined> {
+    const { value } = await this.#parts.driver.maps.get(map, key, {})
+    return value && (this.#parts.codec.decode(value) as Value)
+  }
+}

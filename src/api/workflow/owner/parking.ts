@@ -1,0 +1,31 @@
+/** Keeps the latest waiting runs of a workflow in memory, so that they go on without a replay. */
+
+const MOST_RUNS = 2000
+const MOST_BYTES = 64 * 1024 * 1024
+
+export class Parking<Run> {
+  /** The size of each run's history and the function that evicts it, the longest waiting run first. */
+  readonly #runs = new Map<Run, { readonly bytes: number; readonly evict: () => void }>()
+  #bytes = 0
+
+  add(run: Run, bytes: number, evict: () => void): void {
+    this.delete(run)
+    this.#runs.set(run, { bytes, evict })
+    this.#bytes += bytes
+    if (!this.#isFull) return
+    for (const [oldest, parked] of this.#runs) {
+      if (!this.#isFull || oldest === run) return
+      this.delete(oldest)
+      parked.evict()
+    }
+  }
+
+  delete(run: Run): void {
+    this.#bytes -= this.#runs.get(run)?.bytes ?? 0
+    this.#runs.delete(run)
+  }
+
+  get #isFull(): boolean {
+    return this.#runs.size > MOST_RUNS || this.#bytes > MOST_BYTES
+  }
+}

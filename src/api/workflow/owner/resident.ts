@@ -1,0 +1,118 @@
+/** A run in the memory of the program that owns its shard: its log, and the execution of its code. */
+
+import { TroupeError } from '../../../base/error.ts'
+import { changeFor } from '../history/commands.ts'
+import type { Draft } from '../history/draft.ts'
+import { type Head, hasEnded } from '../history/head.ts'
+import type { Command } from '../history/mail.ts'
+import { RunLog, type Writer } from '../history/run-log.ts'
+import { activate } from '../run/activation.ts'
+import { Execution, halt } from '../run/execution.ts'
+import type { RunHost } from '../run/host.ts'
+
+export interface Home extends RunHost {
+  readonly writer: Writer
+  /** Whether a program with a newer version takes the shard over. */
+  yields(): boolean
+  /** Called when a run has changed, or has nothing to do for now. */
+  changed(resident: Resident): void
+}
+
+export class Resident {
+  readonly log: RunLog
+  readonly #home: Home
+  #execution: Execution | undefined
+  /** Whether the run was running when this program first saw it. Undefined before that. */
+  #wasRunning: boolean | undefined
+  /** Whether the code should get another try, although the run is paused or stuck. */
+  #isRetried = false
+  #isDropped = false
+
+  constructor(home: Home, id: string) {
+    this.#home = home
+    this.log = new RunLog(home.store, id, home.writer, () => this.#changed())
+  }
+
+  get isIdle(): boolean {
+    return this.log.isIdle && this.#execution?.isIdle !== false
+  }
+
+  /** Whether the run has code in memory that a record may continue. */
+  get isLive(): boolean {
+    return this.#execution?.isOver === false
+  }
+
+  /** Resolves when the command is committed, with whether it has applied. */
+  command(command: Command, caller: { readonly isOver: boolean }): Promise<boolean> {
+    const change = changeFor(command, this.#home.store, (draft) => {
+      this.#isRetried ||= command.type === 'cancel' || command.type === 'resume'
+      this.#activate(draft)
+    })
+    const plan = (draft: Draft): boolean => {
+      this.#see(draft)
+      if (command.type === 'wake' && command.alarm === 0) this.#isRetried = true
+      return change.plan(draft)
+    }
+    return this.log.write({ ...change, plan, caller })
+  }
+
+  /** Continues a run that was running or paused when this program took over its shard. */
+  recover(): Promise<void> {
+    const plan = (draft: Draft): void => {
+      this.#see(draft)
+      this.#isRetried = true
+      if (draft.head?.state === 'running' && !this.isLive)
+        draft.add({ type: 'recovered', number: draft.history.records.length })
+    }
+    return this.log.write({ plan, reads: 'again' })
+  }
+
+  drop(reason: unknown): void {
+    this.#isDropped = true
+    this.#execution?.stop(reason)
+  }
+
+  #see({ head }: Draft): void {
+    if (head !== undefined) this.#wasRunning ??= head.state === 'running' || head.state === 'paused'
+  }
+
+  #activate(draft: Draft): void {
+    this.#wasRunning ??= false
+    activate(draft, this.#home.definition, this.#home.store.values)
+  }
+
+  #changed(): void {
+    if (this.#isDropped) return
+    const { head, history } = this.log
+    const isActive = head !== undefined && !hasEnded(head)
+    if (this.isLive && (!isActive || this.#execution?.history !== history))
+      this.#execution?.stop(new TroupeError('CANCELLED', `${this.#home.store.nameOf(this.log.id)} has ended`))
+    if (this.isLive) this.#execution?.poke()
+    else if (isActive && this.log.isIdle && this.#needsCode(head)) this.#execute(head)
+    this.#home.changed(this)
+  }
+
+  #needsCode({ state, version }: Head): boolean {
+    // A run in line needs its code only to end when its time is over.
+    const isTimed = state === 'queued' && this.#home.definition.options.timeout !== undefined
+    return (
+      version > 0 && (state === 'running' || isTimed || (this.#isRetried && (state === 'paused' || state === 'stuck')))
+    )
+  }
+
+  #execute(head: Head): void {
+    const home = this.#home
+    const { version = 1 } = home.definition.options
+    const isRecovery =
+      this.#execution === undefined ? this.#wasRunning === true : this.#execution.history === this.log.history
+    this.#isRetried = false
+    if (head.version <= version) {
+      this.#execution = new Execution(home, this.log, head, { isRecovery, done: () => home.changed(this) })
+      this.#execution.poke()
+      return
+    }
+    home.yields()
+    const message = `the run has version ${head.version}, and this program has only version ${version}: deploy the newer code`
+    halt(home, this.log, { state: 'paused', cause: new TroupeError('VERSION_SKEW', message) })
+  }
+}

@@ -1,0 +1,165 @@
+/** One attempt of a step: runs its function as a transaction, whose commit is the step's record. */
+
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { atDeadline } from '../../../call/deadlines.ts'
+import type { TransactionEffect } from '../../../contract/contract.ts'
+import { decide } from '../../message/retry.ts'
+import { transactWith } from '../../message/transaction.ts'
+import type { Transaction, TransactionParts } from '../../message/transaction-run.ts'
+import type { StepContext } from '../definition/workflow.ts'
+import { callTitle, type NewRecord } from '../history/record.ts'
+import { fingerprintOf, type RunValues } from '../history/values.ts'
+import type { Call, Work } from './call.ts'
+
+export interface AttemptPorts {
+  readonly parts: TransactionParts
+  readonly values: RunValues
+  /** The name of the workflow with the nonce of the history. */
+  readonly source: string
+  /** Whether a failure may be the result of this program's end, and must not be recorded. */
+  isLeaving(): boolean
+  /** Calls the function of a step in an async context of its own. */
+  enter<Result>(work: () => Result): Result
+  record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void>
+}
+
+export class Attempt {
+  readonly #ports: AttemptPorts
+  readonly #call: Call
+  readonly #work: Work
+  #controller: AbortController | undefined
+  #abortion: { readonly reason: unknown } | undefined
+  #value = NO_BYTES
+  #isFinal = false
+
+  constructor(ports: AttemptPorts, call: Call, work: Work) {
+    this.#ports = ports
+    this.#call = call
+    this.#work = work
+  }
+
+  get number(): number {
+    return this.#call.attempts + 1
+  }
+
+  /** Made on demand, because a signal costs more than the rest of an attempt. */
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    if (this.#abortion !== undefined) this.#controller.abort(this.#abortion.reason)
+    return this.#controller.signal
+  }
+
+  get idempotencyKey(): string {
+    const effect = new TextEncoder().encode(this.#work.effect || this.#call.key)
+    return `${this.#ports.source}/${fingerprintOf(effect).toString(36)}`
+  }
+
+  abort(reason: unknown): void {
+    this.#abortion ??= { reason }
+    this.#controller?.abort(reason)
+  }
+
+  /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
+  async run(): Promise<boolean> {
+    const { parts } = this.#ports
+    const base = { subject: this.#call.key, number: this.number, began: Math.floor(parts.clock.wallTime()) }
+    let isCommitted = false
+    const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
+      await this.#ports.record({ ...base, type: 'done', value: this.#value }, effects)
+      isCommitted = true
+    }
+    try {
+      await transactWith(parts, (transaction) => this.#use(transaction), commit)
+    } catch (error) {
+      if (this.#ports.isLeaving() || isTroupeError(error, 'NO_QUORUM', 'OVERLOADED')) return false
+      await this.#ports.record({ ...base, ...(await this.#failureOf(error)) })
+      return true
+    }
+    if (!isCommitted) await this.#ports.record({ ...base, type: 'done', value: this.#value })
+    return true
+  }
+
+  async #use(transaction: Transaction): Promise<void> {
+    const { kind, key } = this.#call
+    const context = new Context(this, transaction)
+    const working = this.#ports.enter(() => this.#work.run(context))
+    const { timeout } = this.#work
+    const result = await (timeout === Number.POSITIVE_INFINITY ? working : this.#within(timeout, working))
+    if (kind === 'undo') return
+    try {
+      this.#value = this.#ports.values.encode(result, `the result of ${callTitle(key)}`)
+    } catch (error) {
+      // Another attempt would repeat work that is done, and return the same.
+      this.#isFinal = true
+      throw error
+    }
+  }
+
+  #within(timeout: Millis, working: unknown): Promise<unknown> {
+    const { parts } = this.#ports
+    return new Promise((resolve, reject) => {
+      const timer = atDeadline(parts, parts.clock.now() + timeout, () => {
+        const message = `${callTitle(this.#call.key)} did not finish within its \`timeout\` of ${timeout} ms`
+        const late = new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
+        reject(late)
+        this.abort(late)
+      })
+      void Promise.resolve(working)
+        .then(resolve, reject)
+        .then(() => timer.cancel())
+    })
+  }
+
+  async #failureOf(error: unknown): Promise<NewRecord> {
+    const { parts, values } = this.#ports
+    const value = values.encodeError(error)
+    const isLast = this.#isFinal || this.number >= this.#work.maxAttempts
+    const pause = isLast ? 'reject' : await decide(this.#work.retry, error, this.number, parts)
+    return pause === 'reject'
+      ? { type: 'failed', value }
+      : { type: 'retry', value, until: parts.clock.wallTime() + pause }
+  }
+}
+
+/** The methods are bound, because functions destructure their argument. */
+class Context implements StepContext {
+  readonly attempt: number
+  readonly #attempt: Attempt
+  readonly #transaction: Transaction
+
+  constructor(attempt: Attempt, transaction: Transaction) {
+    this.attempt = attempt.number
+    this.#attempt = attempt
+    this.#transaction = transaction
+  }
+
+  get idempotencyKey(): string {
+    return this.#attempt.idempotencyKey
+  }
+
+  get signal(): AbortSignal {
+    return this.#attempt.signal
+  }
+
+  get get(): Transaction['get'] {
+    return this.#transaction.get
+  }
+
+  get set(): Transaction['set'] {
+    return this.#transaction.set
+  }
+
+  get delete(): Transaction['delete'] {
+    return this.#transaction.delete
+  }
+
+  get emit(): Transaction['emit'] {
+    return this.#transaction.emit
+  }
+
+  get publish(): Transaction['publish'] {
+    return this.#transaction.publish
+  }
+}

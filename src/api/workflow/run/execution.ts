@@ -1,0 +1,435 @@
+/** Executes a run: lets its code catch up with the history, then does the work that its open calls ask for. */
+
+import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
+import type { TransactionEffect } from '../../../contract/contract.ts'
+import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
+import type { RunState } from '../definition/handle.ts'
+import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
+import { ask, type End, finish, release, stopChild } from '../history/changes.ts'
+import type { Draft } from '../history/draft.ts'
+import { type Head, hasEnded } from '../history/head.ts'
+import { CANCELS, type History } from '../history/history.ts'
+import { callTitle, type HistoryRecord, isOutcome, type NewRecord, sizeOf } from '../history/record.ts'
+import type { RunLog } from '../history/run-log.ts'
+import { NextInput } from './access.ts'
+import { activate, gatesOf, isInLine, renew } from './activation.ts'
+import { Attempt, type AttemptPorts } from './attempt.ts'
+import type { Call, ChildStart, Work } from './call.ts'
+import { enter, type RunHost, settled } from './host.ts'
+import { Replay } from './replay.ts'
+
+/** The pause before a step begins again that the runtime has kept from its work. */
+const AGAIN_MS: Millis = 200
+/** How many records a replay takes before it lets the program do other work. */
+const SLICE = 1000
+const SHOWN_WAITS = 10
+/** The most bytes of the unread signals that one commit carries into a fresh history. */
+const CARRIED_BYTES = 4 * 1024 * 1024
+/** How long a finished child is kept at least, so that a repeat of the message that has started it starts no second one. */
+export const STARTED_KEEP_MS: Millis = 600_000
+
+/** The findings of one look at the open calls. */
+interface Survey {
+  readonly now: WallMillis
+  /** Whether an attempt executes, or could. */
+  isActive: boolean
+  /** The earliest time at which a call needs attention. */
+  wakeAt: WallMillis
+}
+
+export class Execution {
+  /** Whether the code does not run any more, because the run has ended, moved or is paused. */
+  isOver = false
+  readonly history: History
+  readonly #host: RunHost
+  readonly #log: RunLog
+  readonly #head: Head
+  readonly #replay: Replay
+  readonly #ports: AttemptPorts
+  readonly #attempts = new Map<Call, Attempt>()
+  readonly #done: () => void
+  #isRecovery: boolean
+  #isPumping = false
+  /** Whether a change of the whole run is being committed. */
+  #isConcluding = false
+  #hasWarned = false
+  #timer: Timer | undefined
+
+  /**
+   * @param isRecovery whether another program may have begun steps
+   * @param done called when the execution has nothing to do for now
+   */
+  constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, done }: { isRecovery: boolean; done: () => void }) {
+    const { definition, store, parts } = host
+    const { values } = store
+    const { id, history } = log
+    this.history = history
+    this.#host = host
+    this.#log = log
+    this.#head = head
+    this.#isRecovery = isRecovery
+    this.#done = done
+    const guarded = <Result>(work: () => Result): Result => enter(host, id, work)
+    const strayed = (): void => this.poke()
+    this.#replay = new Replay({
+      definition,
+      values,
+      id,
+      head,
+      history,
+      settled: () => settled(parts),
+      enter: guarded,
+      strayed,
+    })
+    this.#ports = {
+      parts,
+      values,
+      source: `${definition.name}/${head.nonce.toString(36)}`,
+      isLeaving: () => this.isOver || parts.ending.aborted,
+      enter: guarded,
+      record: (record, effects) => this.#record(record, effects),
+    }
+  }
+
+  /** Whether no code of the run executes. */
+  get isIdle(): boolean {
+    return this.isOver || (this.#attempts.size === 0 && !this.#isPumping)
+  }
+
+  /** Lets the code take the new records, and does what follows from them. */
+  poke(): void {
+    if (!this.#isPumping && !this.isOver) this.#pump().catch((error: unknown) => this.#halt('stuck', error))
+  }
+
+  stop(reason: unknown): void {
+    this.isOver = true
+    this.#timer?.cancel()
+    for (const attempt of this.#attempts.values()) attempt.abort(reason)
+  }
+
+  async #pump(): Promise<void> {
+    const replay = this.#replay
+    const { scheduler } = this.#host.parts
+    this.#isPumping = true
+    while (replay.isBehind && !this.isOver) {
+      await replay.advance()
+      const isDue = replay.position % SLICE === 0 || replay.ending instanceof NextInput
+      if (isDue && scheduler.isFaked !== true) await new Promise<void>((resolve) => scheduler.defer(resolve))
+    }
+    this.#isPumping = false
+    if (this.isOver) return
+    if (this.#isRecovery) for (const call of replay.open.values()) call.mayHaveBegun = call.until <= this.#now()
+    this.#isRecovery = false
+    if (!this.#isConcluding) this.#act()
+    this.#done()
+  }
+
+  #act(): void {
+    const { divergence, ending } = this.#replay
+    const obstacle = this.#obstacle()
+    if (divergence !== undefined) this.#halt('paused', divergence)
+    else if (ending instanceof NextInput) this.#continue(ending)
+    else if (ending !== undefined) this.#end(ending)
+    else if (obstacle !== undefined) this.#halt('stuck', obstacle)
+    else {
+      const survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
+      if (!isInLine(this.history)) for (const call of this.#replay.open.values()) this.#serve(call, survey)
+      this.#watchTimeout(survey)
+      this.#arm(survey)
+      this.#report(survey)
+    }
+  }
+
+  /** Tells why a run must not go on by itself. */
+  #obstacle(): TroupeError | undefined {
+    const { fullness, recoveries, steps, bytes } = this.history
+    if (recoveries >= RECOVERIES_LIMIT)
+      return new TroupeError(
+        'ABORTED',
+        `the run has lost its program ${recoveries} times in a row, perhaps because of its step: correct that, and resume it`,
+      )
+    if (fullness < WARNING_SHARE || this.#isStopping) return undefined
+    const message = `the history has ${steps} steps and ${bytes} bytes, and its limits are ${STEPS_LIMIT} steps and 64 MiB: use \`run.continueAsNew\``
+    if (fullness >= 1) return new TroupeError('TOO_LARGE', message)
+    if (!this.#hasWarned) this.#host.warn(this.#log.id, 'RUN_LONG', message)
+    this.#hasWarned = true
+    return undefined
+  }
+
+  get #isStopping(): boolean {
+    return this.#replay.cancellation !== undefined || this.#replay.failure !== undefined
+  }
+
+  #serve(call: Call, survey: Survey): void {
+    const { work, child } = call
+    if (work !== undefined) this.#serveStep(call, work, survey)
+    else if (call.isBusy) survey.isActive = true
+    else if (child !== undefined) this.#serveChild(call, child, survey)
+    else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
+    else if (call.kind === 'sleep') this.#settle(call, { type: 'done' }, survey)
+    else {
+      const message = `${callTitle(call.key)} did not come within its \`timeout\` of ${call.until - call.began} ms`
+      this.#fail(call, new TroupeError('TIMEOUT', message, { details: { signal: call.name } }), survey)
+    }
+  }
+
+  #serveStep(call: Call, work: Work, survey: Survey): void {
+    const isStopped = this.#isStopping && !work.isUncancellable
+    if (call.isBusy) survey.isActive = true
+    else if (isStopped && !(call.mayHaveBegun && this.#hasPlace(call))) this.#fail(call, notBegun(call), survey)
+    else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
+    else if (!this.#hasPlace(call)) this.#askForPlace(call, survey)
+    else {
+      survey.isActive = true
+      if (!this.#host.mayBegin()) survey.wakeAt = Math.min(survey.wakeAt, survey.now + AGAIN_MS)
+      else if (this.#log.head?.state === 'running') this.#attempt(call, work).catch((error) => this.#broke(error))
+    }
+    const { cancellation, values } = this.#replay
+    if (isStopped && cancellation !== undefined) this.#attempts.get(call)?.abort(values.decodeError(cancellation))
+  }
+
+  #hasPlace(call: Call): boolean {
+    const subject = ticketOf(call.key, call.attempts + 1)
+    if (this.history.tickets.has(subject)) return this.history.has({ type: 'permit', subject })
+    return this.#host.definition.options.steps === undefined || this.#stepGates().length === 0
+  }
+
+  #stepGates(): readonly string[] {
+    return gatesOf(this.#host.definition, 'steps', () => this.#replay.input)
+  }
+
+  #askForPlace(call: Call, survey: Survey): void {
+    const name = ticketOf(call.key, call.attempts + 1)
+    if (this.history.tickets.has(name)) return
+    const gates = this.#stepGates()
+    this.#prepare(call, survey, (draft) => ask(draft, name, gates, this.#replay.values))
+  }
+
+  async #attempt(call: Call, work: Work): Promise<void> {
+    const attempt = new Attempt(this.#ports, call, work)
+    call.isBusy = true
+    call.mayHaveBegun = true
+    this.#attempts.set(call, attempt)
+    let isRecorded = false
+    try {
+      isRecorded = await this.#host.observe(this.#head, call, attempt)
+    } finally {
+      if (this.#attempts.get(call) === attempt) this.#attempts.delete(call)
+      this.#done()
+    }
+    if (isRecorded) return
+    await pause(this.#host.parts, AGAIN_MS)
+    call.isBusy = false
+    this.poke()
+  }
+
+  #serveChild(call: Call, child: ChildStart, survey: Survey): void {
+    const spawn = this.history.children.get(call.key)
+    const isStopped = this.history.has({ type: 'release', subject: call.key, number: CANCELS })
+    if (spawn === undefined && this.#isStopping) this.#fail(call, notBegun(call), survey)
+    else if (spawn === undefined) this.#prepare(call, survey, (draft) => this.#spawn(draft, call, child))
+    else if (this.#isStopping && !isStopped)
+      this.#prepare(call, survey, (draft) => stopChild(draft, spawn, false, this.#replay.values))
+  }
+
+  #spawn(draft: Draft, { key, name, count }: Call, child: ChildStart): void {
+    const { nonce, trace } = this.#head
+    const { workflow } = draft
+    const {
+      input,
+      isDetached,
+      id = `${draft.id.slice(0, 200).toWellFormed()}/${name}-${count}-${nonce.toString(36)}`,
+    } = child
+    const value = this.#replay.values.encode(isDetached ? id : { workflow: name, id }, 'a child')
+    if (!draft.add({ type: isDetached ? 'done' : 'spawn', subject: key, value })) return
+    const parent = isDetached ? undefined : { workflow, id: draft.id, nonce, call: key }
+    const mail = { type: 'start', input, parent, trace, keep: STARTED_KEEP_MS, isUnchecked: true } as const
+    draft.letters.push({ workflow: name, key: id, mail })
+  }
+
+  /** Commits a change for a call that stays open. */
+  #prepare(call: Call, survey: Survey, plan: (draft: Draft) => void): void {
+    call.isBusy = true
+    survey.isActive = true
+    const prepared = (): void => {
+      call.isBusy = false
+      this.poke()
+    }
+    this.#write(plan).then(prepared, (error: unknown) => this.#broke(error))
+  }
+
+  #fail(call: Call, error: TroupeError, survey: Survey): void {
+    this.#settle(call, { type: 'failed', value: this.#replay.values.encodeError(error) }, survey)
+  }
+
+  /** Commits the outcome of a call that has no attempt. */
+  #settle(call: Call, outcome: NewRecord, survey: Survey): void {
+    call.isBusy = true
+    survey.isActive = true
+    const number = call.work === undefined ? 0 : call.attempts + 1
+    this.#record({ ...outcome, subject: call.key, number, began: call.began }).catch((error) => this.#broke(error))
+  }
+
+  #record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void> {
+    const { definition } = this.#host
+    const { values } = this.#replay
+    const plan = (draft: Draft): void => {
+      if (!draft.add(record)) return
+      if (effects !== undefined) draft.effects = effects
+      if (isOutcome(record) && this.history.tickets.size > 0)
+        release(draft, ticketOf(record.subject ?? '', record.number ?? 0), values)
+      activate(draft, definition, values)
+    }
+    return this.#write(plan, effects !== undefined)
+  }
+
+  /** Drops a change that comes after the end of the run, or of this execution. */
+  #write(plan: (draft: Draft) => void, isAlone = false): Promise<void> {
+    const isCurrent = ({ head, history }: Draft): boolean =>
+      !this.isOver && history === this.history && head !== undefined && !hasEnded(head)
+    return this.#log.write({ plan: (draft) => void (isCurrent(draft) && plan(draft)), isAlone })
+  }
+
+  /** Commits a change of the whole run. The execution does nothing else meanwhile. */
+  #conclude(plan: (draft: Draft) => void, isAlone: boolean): void {
+    this.#isConcluding = true
+    const concluded = (): void => {
+      this.#isConcluding = false
+      this.poke()
+    }
+    this.#write(plan, isAlone).then(concluded, (error: unknown) => this.#broke(error))
+  }
+
+  /** Ends the history, unless a cancellation has come that the code has not seen. */
+  #endHistory(plan: (draft: Draft) => void): void {
+    const { cancellation, progress } = this.#replay
+    this.#conclude((draft) => {
+      if (cancellation === undefined && draft.has({ type: 'cancel' })) return
+      if (progress.length > 0) draft.change({ progress })
+      plan(draft)
+    }, true)
+  }
+
+  #end(end: End): void {
+    this.#endHistory((draft) => finish(draft, end, this.#replay.values))
+  }
+
+  #continue({ input }: NextInput): void {
+    const { inbox, position, values } = this.#replay
+    const { definition, parts } = this.#host
+    const unread = (): HistoryRecord[] =>
+      this.history.records.filter((each, at) => each.type === 'signal' && (at >= position || inbox.isUnread(each)))
+    if (unread().reduce((sum, signal) => sum + sizeOf(signal), 0) > CARRIED_BYTES) {
+      const message = '`run.continueAsNew` carries at most 4 MiB of unread signals: read them first'
+      this.#halt('stuck', new TroupeError('TOO_LARGE', message))
+      return
+    }
+    this.#endHistory((draft) => {
+      renew(draft, { input, signals: unread(), version: definition.options.version ?? 1 }, values, parts.random)
+    })
+  }
+
+  #watchTimeout(survey: Survey): void {
+    const { timeout } = this.#host.definition.options
+    if (timeout === undefined || this.#isStopping) return
+    const end = this.#head.startedAt + timeout
+    if (end > survey.now) survey.wakeAt = Math.min(survey.wakeAt, end)
+    else {
+      const late = new TroupeError('TIMEOUT', `the run did not end within its \`timeout\` of ${timeout} ms`)
+      const value = this.#replay.values.encodeError(late)
+      survey.isActive = true
+      this.#record({ type: 'cancel', value }).catch((error: unknown) => this.#broke(error))
+    }
+  }
+
+  /** A run in memory wakes by a timer of its own, which is more exact than its message. */
+  #arm({ now, wakeAt }: Survey): void {
+    const { clock, scheduler } = this.#host.parts
+    this.#timer?.cancel()
+    if (wakeAt < Number.POSITIVE_INFINITY)
+      this.#timer = scheduler.at(clock.now() + Math.max(1, wakeAt - now), () => this.poke())
+  }
+
+  /** Stores the status if it has changed. A run begins to wait only if no record has come meanwhile. */
+  #report({ now, isActive, wakeAt }: Survey): void {
+    const { head } = this.#log
+    const { progress, position, open } = this.#replay
+    if (head === undefined) return
+    const state = this.#stateOf(isActive)
+    const error = this.#error()
+    const waitsFor = state === 'waiting' ? firstOf(open.keys(), SHOWN_WAITS).map(callTitle) : []
+    const isAwoken = head.alarm > now && head.alarm <= wakeAt
+    const needsAlarm = state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && !isAwoken
+    const isSame = state === head.state && equalBytes(error, head.error) && equalBytes(progress, head.progress)
+    if (isSame && !needsAlarm) return
+    if (state === 'stuck' && head.state !== state)
+      this.#host.warn(this.#log.id, 'RUN_STUCK', 'an `undo` has failed for good: correct the cause, and resume the run')
+    this.#conclude((draft) => {
+      if (state !== 'running' && this.history.records.length + draft.records.length > position) return
+      draft.change({ state, error, progress, waitsFor, ...(needsAlarm && { alarm: wakeAt }) })
+      if (needsAlarm) draft.post(draft.id, { type: 'wake', alarm: wakeAt }, Math.ceil(wakeAt - now))
+    }, false)
+  }
+
+  #stateOf(isActive: boolean): RunState {
+    if (isActive) return 'running'
+    if (this.#replay.resume !== undefined) return 'stuck'
+    return isInLine(this.history) ? 'queued' : 'waiting'
+  }
+
+  #error(): Uint8Array {
+    const { trouble, failure, cancellation, values } = this.#replay
+    const error = trouble?.value ?? failure ?? cancellation
+    return error === undefined ? NO_BYTES : values.summaryOf(error)
+  }
+
+  /** Leaves the run in a state that people see. */
+  #halt(state: 'paused' | 'stuck', cause: unknown): void {
+    this.stop(cause)
+    halt(this.#host, this.#log, { state, cause })
+  }
+
+  #broke(error: unknown): void {
+    if (!this.isOver) this.#host.broke(this.#log, error)
+  }
+
+  #now(): WallMillis {
+    return this.#host.parts.clock.wallTime()
+  }
+}
+
+export function halt(
+  host: RunHost,
+  log: RunLog,
+  { state, cause }: { state: 'paused' | 'stuck'; cause: unknown },
+): void {
+  const { name, message, code } = failureRecord(cause)
+  const error = encodeFailure({ name, message, code })
+  const plan = (draft: Draft): boolean => {
+    const { head } = draft
+    if (head === undefined || hasEnded(head) || (head.state === state && equalBytes(head.error, error))) return false
+    draft.change({ state, error, waitsFor: [] })
+    return true
+  }
+  log.write({ plan }).then(
+    (isNew) => isNew && host.warn(log.id, state === 'paused' ? 'RUN_PAUSED' : 'RUN_STUCK', message),
+    (failure: unknown) => host.broke(log, failure),
+  )
+}
+
+function ticketOf(call: string, attempt: number): string {
+  return `${attempt} ${call}`
+}
+
+function notBegun({ key }: Call): TroupeError {
+  return new TroupeError('CANCELLED', `${callTitle(key)} was given up, because its run is being undone`)
+}
+
+function firstOf<Item>(items: Iterable<Item>, most: number): Item[] {
+  const first: Item[] = []
+  for (const item of items) if (first.push(item) === most) break
+  return first
+}
