@@ -47,8 +47,8 @@ export class MemoryGuard {
   #isCollected = false
   /** Whether the memory was still full after the last measurement. */
   #wasFull = false
-  /** `SpareSlabs.returnableBytes` at the last measurement, and at the last collection. */
-  readonly #returnable = { measured: 0, collected: 0 }
+  /** `SpareSlabs.returnableBytes` at the last measurement and the last collection, and how many collections are due. */
+  readonly #returnable = { measured: 0, collected: 0, due: 0 }
 
   /**
    * Watches the memory.
@@ -93,12 +93,17 @@ export class MemoryGuard {
     return far
   }
 
-  /** Collects garbage once many keys have expired. V8 does not count their memory, so an idle node would keep it. */
+  /**
+   * Collects garbage once many keys have expired. V8 does not count their memory, so an idle node would keep it. The second
+   * collection finds a calm heap, which V8 then shrinks.
+   */
   #returnMemory(resident: number): void {
     const { returnableBytes } = this.budget.spare
-    const { measured, collected } = this.#returnable
-    this.#returnable.measured = returnableBytes
-    if (returnableBytes === measured && returnableBytes - collected >= resident * WORTH_RETURNING) this.#collect()
+    const returnable = this.#returnable
+    const isCalm = returnableBytes === returnable.measured
+    returnable.measured = returnableBytes
+    if (returnableBytes - returnable.collected >= resident * WORTH_RETURNING) returnable.due = 2
+    if (isCalm && returnable.due > 0) this.#collect()
   }
 
   /**
@@ -133,6 +138,7 @@ export class MemoryGuard {
     this.#isCollected = true
     this.#garbage = 0
     this.#returnable.collected = this.budget.spare.returnableBytes
+    this.#returnable.due = Math.max(0, this.#returnable.due - 1)
     this.#collector()('everything')
   }
 }

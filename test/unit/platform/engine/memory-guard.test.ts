@@ -68,19 +68,21 @@ test('keys leave as soon as the memory is full, although the last search has fou
   expect(evict.mock.calls.map(([, urgentBytes]) => urgentBytes)).toEqual([0, MB])
 })
 
-test('a node collects garbage once, when many keys have expired and no more follow', async () => {
+test('a node collects garbage twice when many keys have expired and no more follow', async () => {
   const collect = vi.fn<() => void>()
   vi.spyOn(process.memoryUsage, 'rss').mockReturnValue(64 * MB)
   // The limit is near, so the guard measures often.
   const guard = new MemoryGuard(150 * MB, () => collect)
   const glance = vi.spyOn(guard.budget, 'glance')
-  const collections = []
-  for (const bytes of [1000, 1000, 16 * MB, 32 * MB, 32 * MB, 32 * MB]) {
+  const now = vi.spyOn(performance, 'now')
+  const collections: number[] = []
+  for (const bytes of [1000, 1000, 16 * MB, 32 * MB, 32 * MB, 32 * MB, 32 * MB]) {
+    now.mockReturnValue(5000 * collections.length)
     guard.budget.spare.returnableBytes = bytes
     await new Promise<void>((measured) => glance.mockImplementation(() => measured()))
     collections.push(collect.mock.calls.length)
   }
   guard.close()
-  expect(collections).toEqual([0, 0, 0, 0, 1, 1])
+  expect(collections).toEqual([0, 0, 0, 0, 1, 2, 2])
   expect(guard.budget.spare.isRoomy).toBe(true)
 })
