@@ -239,6 +239,7 @@ export type {
 } from './api/workflow/definition/handle.ts'
 export type {
   AnySignals,
+  ChildArguments,
   ChildRunOptions,
   Continuation,
   ErrorClass,

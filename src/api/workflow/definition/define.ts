@@ -56,23 +56,27 @@ const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate'])
  *   return held.parcel
  * })
  */
-export function defineWorkflow<
-  Schema extends StandardSchema,
-  Result,
-  const Schemas extends SignalSchemas = SignalSchemas,
->(
+export function defineWorkflow<Schema extends StandardSchema, Result, const Schemas extends SignalSchemas>(
   name: string,
-  code: (run: WorkflowRun<ReceivedSignals<Schemas>>, input: OutputOf<Schema>) => Promise<Result>,
-  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema; readonly signals?: Schemas },
+  code: (run: WorkflowRun<ReceivedSignals<Schemas>, OutputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
+  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema; readonly signals: Schemas },
 ): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, SentSignals<Schemas>>
+/** Defines a workflow with a schema for its input. */
+export function defineWorkflow<Schema extends StandardSchema, Result, Signals = AnySignals>(
+  name: string,
+  code: (run: WorkflowRun<Signals, OutputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
+  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema },
+): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, Signals>
+/** Defines a workflow with schemas for its signals. */
 export function defineWorkflow<const Schemas extends SignalSchemas, Result, Input = void>(
   name: string,
-  code: (run: WorkflowRun<ReceivedSignals<Schemas>>, input: Input) => Promise<Result>,
+  code: (run: WorkflowRun<ReceivedSignals<Schemas>, NoInfer<Input>>, input: Input) => Promise<Result>,
   options: WorkflowOptions<NoInfer<Input>> & { readonly signals: Schemas },
 ): WorkflowDefinition<Input, Exclude<Result, Continuation>, SentSignals<Schemas>>
-export function defineWorkflow<Result, Input = void, Signals = AnySignals>(
+/** Defines a workflow whose types come from the parameters of its function. */
+export function defineWorkflow<Input = void, Result = unknown, Signals = AnySignals>(
   name: string,
-  code: (run: WorkflowRun<Signals>, input: Input) => Promise<Result>,
+  code: (run: WorkflowRun<Signals, NoInfer<Input>>, input: Input) => Promise<Result>,
   options?: WorkflowOptions<NoInfer<Input>>,
 ): WorkflowDefinition<Input, Exclude<Result, Continuation>, Signals>
 export function defineWorkflow(

@@ -41,9 +41,9 @@ export interface WorkflowLimits extends WorkflowLimit {
 }
 
 /** Options of a workflow. */
-export interface WorkflowOptions<Input = never, Result = unknown> {
+export interface WorkflowOptions<Input = never> {
   /** Checks the result. A result that does not fit fails the run. The schema must not be asynchronous. */
-  readonly result?: StandardSchema<Result, unknown>
+  readonly result?: StandardSchema
   /**
    * The version of the code. Default 1. A run keeps the version with which it began in `run.version`, and programs with
    * a lower one do not execute it.
@@ -101,10 +101,10 @@ export interface StepOptions<Result = unknown> {
   /** How long an attempt may take, in milliseconds. Then it has failed with `TIMEOUT`. Default: no limit. */
   readonly timeout?: Millis
   /**
-   * Reverses the step if the run fails or is cancelled later. It is a durable step too, with the same `retry` and
-   * `timeout`, and at least 3 attempts.
+   * Reverses the finished step if the run fails or is cancelled later. It gets the step's result. It is a durable step
+   * too, with the same `retry` and `timeout`, and at least 3 attempts.
    */
-  readonly undo?: (result: Result, context: StepContext) => unknown
+  undo?(this: void, result: Result, context: StepContext): unknown
   /** Whether the step runs to its end although the run is cancelled. Use it in `catch` and `finally`. */
   readonly uncancellable?: boolean
 }
@@ -115,6 +115,11 @@ export interface ChildRunOptions {
   readonly id?: string
 }
 
+/** The input and the options of a child. An input that may be undefined can be left out. */
+export type ChildArguments<Input> = undefined extends Input
+  ? [input?: Input, options?: ChildRunOptions]
+  : [input: Input, options?: ChildRunOptions]
+
 /** Return this from a workflow to go on with a fresh history: see {@link WorkflowRun.continueAsNew}. */
 export interface Continuation {
   /** Tells this object from a result. */
@@ -124,8 +129,10 @@ export interface Continuation {
 /**
  * The access of a workflow's code to its run. The code runs again from its start after a move, and then gets the stored
  * results. So it must await nothing but these calls, and do everything else in steps.
+ *
+ * `Signals` has the values of the signals by their names, and `Input` is the input of `continueAsNew`.
  */
-export interface WorkflowRun<Signals = AnySignals> {
+export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
   /** The id of the run. */
   readonly id: string
   /** The `version` of the workflow with which this run began. Branch on it to change the steps for new runs only. */
@@ -139,7 +146,7 @@ export interface WorkflowRun<Signals = AnySignals> {
   step<Result>(
     this: void,
     name: string,
-    work: (context: StepContext) => Result | Promise<Result>,
+    work: (context: StepContext) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<Result>>,
   ): Promise<Result>
   /** Waits for this many milliseconds, or until a date. The wait survives restarts. */
@@ -154,18 +161,16 @@ export interface WorkflowRun<Signals = AnySignals> {
     options?: { readonly timeout?: Millis },
   ): Promise<Signals[Name]>
   /** Runs another workflow, and settles as it does. The child is cancelled if this run ends before it. */
-  child<Input, Result>(
+  child<Given, Result>(
     this: void,
-    workflow: WorkflowDefinition<Input, Result>,
-    input: NoInfer<Input>,
-    options?: ChildRunOptions,
+    workflow: WorkflowDefinition<Given, Result>,
+    ...rest: ChildArguments<NoInfer<Given>>
   ): Promise<Result>
   /** Starts another workflow, which goes on by itself. Resolves with its id. */
-  detach<Input>(
+  detach<Given>(
     this: void,
-    workflow: WorkflowDefinition<Input>,
-    input: NoInfer<Input>,
-    options?: ChildRunOptions,
+    workflow: WorkflowDefinition<Given>,
+    ...rest: ChildArguments<NoInfer<Given>>
   ): Promise<string>
   /** Shows a value of at most 16 KiB in the status of the run. */
   progress(this: void, value: unknown): void
@@ -182,5 +187,5 @@ export interface WorkflowRun<Signals = AnySignals> {
    * @example
    * if (round === 1000) return run.continueAsNew({ ...input, total })
    */
-  continueAsNew(this: void, input: unknown): Continuation
+  continueAsNew(this: void, input: Input): Continuation
 }

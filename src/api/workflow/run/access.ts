@@ -92,11 +92,11 @@ export class RunAccess implements WorkflowRun {
   }
 
   get child(): WorkflowRun['child'] {
-    return (workflow, input, options = NO_OPTIONS) => this.#start(workflow, input, options, false)
+    return (workflow, ...[input, options = NO_OPTIONS]) => this.#start(workflow, input, options, false)
   }
 
   get detach(): WorkflowRun['detach'] {
-    return (workflow, input, options = NO_OPTIONS) => this.#start(workflow, input, options, true)
+    return (workflow, ...[input, options = NO_OPTIONS]) => this.#start(workflow, input, options, true)
   }
 
   get progress(): WorkflowRun['progress'] {
