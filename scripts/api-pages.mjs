@@ -46,6 +46,7 @@ const SUBJECTS = [
     modules: /^api\/actor\/(supervisor|registry)/,
   },
   { name: 'entities', about: 'Objects with an id and a durable state.', modules: /^api\/entity/ },
+  { name: 'workflows', about: 'Functions whose progress survives crashes, and sagas.', modules: /^api\/workflow/ },
   {
     name: 'cluster',
     about: 'The calls of operators, under `troupe.cluster`.',

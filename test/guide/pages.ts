@@ -270,8 +270,8 @@ export const PAGES: Readonly<Record<string, Page>> = {
 export const API_READER = `
   import type { IncomingMessage, ServerResponse } from 'node:http'
   import * as z from 'zod'
-  import type { Driver, EntitySelf, EventualMap, PaxosMap, ProcessSelf, QueueDefinition, Troupe, TroupeMap, TroupeQueue, TroupeTopic } from 'troupe'
-  import { crdt, defineActor, defineAgent, defineDynamicSupervisor, defineEntity, defineMachine, defineMap, defineQueue, defineRegistry, defineSupervisor, defineTask, defineTopic, exponentialDelay, fixedDelay, handleSignals, isTroupeError, linearDelay, memoryDriver, open, readSequencer } from 'troupe'
+  import type { Driver, EntitySelf, EventualMap, PaxosMap, ProcessSelf, QueueDefinition, Troupe, TroupeMap, TroupeQueue, TroupeTopic, WorkflowRun } from 'troupe'
+  import { crdt, defineActor, defineAgent, defineDynamicSupervisor, defineEntity, defineMachine, defineMap, defineQueue, defineRegistry, defineSupervisor, defineTask, defineTopic, defineWorkflow, exponentialDelay, fixedDelay, handleSignals, isTroupeError, linearDelay, memoryDriver, open, readSequencer } from 'troupe'
   import { keyValueConformance } from 'troupe/driver'
   import { checkLinearizable, History, simulate, simulateApplication, simulateWorkload } from 'troupe/simulation'
   declare const troupe: Troupe, driver: Driver, signal: AbortSignal, error: unknown, request: IncomingMessage, response: ServerResponse

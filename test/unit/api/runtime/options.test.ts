@@ -192,6 +192,7 @@ describe('parseOptions', () => {
       logErrors: 'shown',
       logger: undefined,
       entities: [],
+      workflows: [],
       driver: undefined,
       drivers: undefined,
       hasEngine: true,
