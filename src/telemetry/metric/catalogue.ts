@@ -37,7 +37,7 @@ export const METRICS = {
   troupe_handler_duration_seconds: {
     type: 'histogram',
     unit: 'seconds',
-    help: 'Time that a handler took for a message, a batch of records or a call.',
+    help: 'Time that a handler took for a message, a batch of records, a call or a step.',
     labels: ['kind', 'name'],
   },
   troupe_handler_errors_total: {
@@ -49,6 +49,11 @@ export const METRICS = {
     type: 'counter',
     help: 'Records of a topic that subscriptions passed over: deleted by the retention before they were read, or invalid.',
     labels: ['reason', 'name'],
+  },
+  troupe_workflow_runs_total: {
+    type: 'counter',
+    help: 'Runs of a workflow that became completed, failed, cancelled, killed, paused or stuck in this program.',
+    labels: ['state', 'name'],
   },
   troupe_actors: {
     type: 'gauge',

@@ -3,7 +3,7 @@
 import type { Millis } from '../../base/time.ts'
 import type { Family, Meters } from './meters.ts'
 
-type Kind = 'queue' | 'entity'
+type Kind = 'queue' | 'entity' | 'workflow'
 type SkipReason = 'deleted' | 'invalid'
 
 export class HandlerMeters {
@@ -11,6 +11,7 @@ export class HandlerMeters {
   readonly #errors: Readonly<Record<Kind, Family>>
   readonly #actors: Family
   readonly #skipped: Readonly<Record<SkipReason, Family>>
+  readonly #runs = new Map<string, Family>()
   readonly #meters: Meters
 
   constructor(meters: Meters) {
@@ -20,6 +21,7 @@ export class HandlerMeters {
     ): Record<Kind, Family> => ({
       queue: meters.family(metric, { kind: 'queue' }),
       entity: meters.family(metric, { kind: 'entity' }),
+      workflow: meters.family(metric, { kind: 'workflow' }),
     })
     this.#durations = family('troupe_handler_duration_seconds')
     this.#errors = family('troupe_handler_errors_total')
@@ -33,6 +35,13 @@ export class HandlerMeters {
     this.#skipped[reason].of(topic).add(count)
   }
 
+  /** Counts a run of a workflow that has ended, or has stopped in a state that needs attention. */
+  reached(workflow: string, state: string): void {
+    const family = this.#runs.get(state) ?? this.#meters.family('troupe_workflow_runs_total', { state })
+    this.#runs.set(state, family)
+    family.of(workflow).add()
+  }
+
   /** Records the duration of one of the handlers of a type of actors. */
   sampled(type: string, duration: Millis): void {
     this.#actors.of(type).record(duration)
@@ -41,7 +50,7 @@ export class HandlerMeters {
   /**
    * Counts a handler that has ended, and its duration.
    *
-   * @param name of the queue or the type of entity
+   * @param name of the queue, the type of entity or the workflow
    */
   ended(kind: Kind, name: string, duration: Millis, hasFailed: boolean): void {
     const { sink } = this.#meters

@@ -29,6 +29,9 @@ export const SPAN_ATTRIBUTES = {
   'troupe.schedule.name': { type: 'string', meaning: 'the schedule that fired' },
   'troupe.message.attempt': { type: 'int', meaning: 'how often the message was delivered, from 1' },
   'troupe.message.wait_ms': { type: 'int', meaning: 'how long the message was due before its handler began' },
+  'troupe.run.id': { type: 'string', meaning: 'the id of the run of a workflow' },
+  'troupe.run.state': { type: 'string', meaning: 'the state in which the run has ended' },
+  'troupe.step.attempt': { type: 'int', meaning: 'the number of the attempt of a step, from 1' },
 } as const
 
 export type AttributeName = keyof typeof SPAN_ATTRIBUTES

@@ -5,6 +5,8 @@ import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { writeTraceparent } from '../../../telemetry/span.ts'
+import { traceWork } from '../../../telemetry/trace/traced-work.ts'
 import { AGAIN_MS, endOfCall, isTransient, within } from '../../data/waiting.ts'
 import type { EntityRouter } from '../../entity/call/router.ts'
 import type { End } from '../history/changes.ts'
@@ -53,6 +55,20 @@ export class Commander {
       endOfCall(this.#parts, options),
       this.#parts,
     )
+  }
+
+  /** Starts a run, whose spans belong to the present trace or to a new one. */
+  start(id: string, command: Extract<Command, { type: 'start' }>, options: CallOptions): Promise<boolean> {
+    const { tracer } = this.#parts
+    const start = (): Promise<boolean> => {
+      const scope = tracer?.mayTrace === true ? tracer.scope : undefined
+      return this.send(
+        id,
+        scope?.isSampled === true ? { ...command, trace: writeTraceparent(scope) } : command,
+        options,
+      )
+    }
+    return traceWork(tracer, `start ${this.store.workflow}`, start, undefined)
   }
 
   /** Resolves with whether the command has applied. Only an owner can check a command that is unchecked. */

@@ -96,7 +96,7 @@ export class WorkflowHandle implements TroupeWorkflow {
         'TOO_LARGE',
         `an input and its signal must have at most ${RUN_VALUE_LIMIT_BYTES} bytes together, got ${bytes}: send them one by one`,
       )
-    await commander.send(
+    await commander.start(
       id,
       { type: 'start', input, signal, ...(definition === undefined && UNCHECKED) },
       callOf(options),

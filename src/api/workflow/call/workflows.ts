@@ -19,6 +19,7 @@ import { Parking } from '../owner/parking.ts'
 import type { Resident } from '../owner/resident.ts'
 import { AWAIT_END, COMMAND, type ShardPorts, ShardRuns } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
+import { RunObserver } from '../run/observer.ts'
 import { Commander } from './commander.ts'
 import { WorkflowHandle } from './handle.ts'
 import { countRuns, listRuns, watchRuns, workflowNames } from './list.ts'
@@ -41,7 +42,13 @@ export class Workflows {
     const executed = new Map<EntityDefinition, ShardPorts>()
     for (const definition of definitions) {
       const store = new RunStore(definition.name, parts)
-      const ports = { definition, store, parts, parking: new Parking<Resident>() }
+      const ports = {
+        definition,
+        store,
+        parts,
+        observer: new RunObserver(store, parts),
+        parking: new Parking<Resident>(),
+      }
       executed.set(carrierOf(store, definition.options.version), ports)
     }
     const portsOf = (carrier: EntityDefinition): ShardPorts => executed.get(carrier) as ShardPorts

@@ -42,7 +42,7 @@ export class MailWorker {
     const run = key === '' || headers[FIRING_HEADER] !== undefined ? id : key
     checkRunId(run)
     const input = this.#commander.store.values.encode(value, 'the input of a run')
-    await this.#commander.send(run, { type: 'start', input, keep: STARTED_KEEP_MS, isUnchecked: true }, NO_OPTIONS)
+    await this.#commander.start(run, { type: 'start', input, keep: STARTED_KEEP_MS, isUnchecked: true }, NO_OPTIONS)
   }
 
   async #take(key: string, mail: Mail, context: HandlerContext): Promise<void> {

@@ -1,6 +1,7 @@
 /** A run in the memory of the program that owns its shard: its log, and the execution of its code. */
 
 import { TroupeError } from '../../../base/error.ts'
+import type { RunState } from '../definition/handle.ts'
 import { changeFor } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
@@ -27,6 +28,8 @@ export class Resident {
   /** Whether the code should get another try, although the run is paused or stuck. */
   #isRetried = false
   #isDropped = false
+  /** The state in which this program last saw the run. */
+  #state: RunState | undefined
 
   constructor(home: Home, id: string) {
     this.#home = home
@@ -73,17 +76,21 @@ export class Resident {
   }
 
   #see({ head }: Draft): void {
+    this.#state ??= head?.state
     if (head !== undefined) this.#wasRunning ??= head.state === 'running' || head.state === 'paused'
   }
 
   #activate(draft: Draft): void {
     this.#wasRunning ??= false
+    this.#state ??= 'queued'
     activate(draft, this.#home.definition, this.#home.store.values)
   }
 
   #changed(): void {
     if (this.#isDropped) return
     const { head, history } = this.log
+    if (head !== undefined && head.state !== (this.#state ?? head.state)) this.#home.observer.changed(this.log.id, head)
+    this.#state = head?.state
     const isActive = head !== undefined && !hasEnded(head)
     if (this.isLive && (!isActive || this.#execution?.history !== history))
       this.#execution?.stop(new TroupeError('CANCELLED', `${this.#home.store.nameOf(this.log.id)} has ended`))

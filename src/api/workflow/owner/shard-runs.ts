@@ -16,9 +16,8 @@ import { INDEX, indexPrefix, summaryOf } from '../history/index-entry.ts'
 import type { Command } from '../history/mail.ts'
 import type { RunLog, Writer } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
-import type { Attempt } from '../run/attempt.ts'
-import type { Call } from '../run/call.ts'
-import type { RunWarning, WorkflowParts } from '../run/host.ts'
+import type { WorkflowParts } from '../run/host.ts'
+import type { RunObserver } from '../run/observer.ts'
 import type { Parking } from './parking.ts'
 import { type Home, Resident } from './resident.ts'
 
@@ -33,6 +32,7 @@ export interface ShardPorts {
   readonly definition: WorkflowDefinition
   readonly store: RunStore
   readonly parts: WorkflowParts
+  readonly observer: RunObserver
   readonly parking: Parking<Resident>
 }
 
@@ -40,6 +40,7 @@ export class ShardRuns implements Residents, Home {
   readonly definition: WorkflowDefinition
   readonly store: RunStore
   readonly parts: WorkflowParts
+  readonly observer: RunObserver
   readonly writer: Writer
   readonly #shard: OwnedShard
   readonly #parking: Parking<Resident>
@@ -47,10 +48,11 @@ export class ShardRuns implements Residents, Home {
   /** The calls that wait for the end of a run. */
   readonly #waiting = new Map<string, Set<Request>>()
 
-  constructor({ definition, store, parts, parking }: ShardPorts, shard: OwnedShard) {
+  constructor({ definition, store, parts, observer, parking }: ShardPorts, shard: OwnedShard) {
     this.definition = definition
     this.store = store
     this.parts = parts
+    this.observer = observer
     this.#parking = parking
     this.#shard = shard
     this.writer = {
@@ -91,20 +93,11 @@ export class ShardRuns implements Residents, Home {
     return this.#shard.yields()
   }
 
-  observe(_head: Head, _call: Call, attempt: Attempt): Promise<boolean> {
-    return attempt.run()
-  }
-
-  warn(id: string, code: RunWarning, message: string): void {
-    const module = `workflow:${this.definition.name}`
-    this.parts.log?.add({ level: 'warn', module, code, message: `${this.store.nameOf(id)}: ${message}` })
-  }
-
   broke(log: RunLog, error: unknown): void {
     const { id } = log
     const resident = this.#residents.get(id)
     if (resident?.log !== log || !this.writer.isHeld) return
-    this.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${messageOf(error)}`)
+    this.observer.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${messageOf(error)}`)
     this.#drop(resident, error)
     // Wait for the commands that the log still commits.
     void Promise.allSettled([log.write({ plan: () => {} }), pause(this.parts, AGAIN_MS)]).then(() => this.#recover(id))
@@ -214,7 +207,7 @@ export class ShardRuns implements Residents, Home {
       await this.#residentOf(id).recover()
     } catch (error) {
       if (!this.writer.isHeld) return
-      this.warn(id, 'RUN_INTERRUPTED', `the run cannot be loaded: ${messageOf(error)}`)
+      this.observer.warn(id, 'RUN_INTERRUPTED', `the run cannot be loaded: ${messageOf(error)}`)
       void pause(this.parts, 60 * AGAIN_MS).then(() => this.#recover(id))
     }
   }

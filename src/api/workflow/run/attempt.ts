@@ -20,14 +20,14 @@ export interface AttemptPorts {
   readonly source: string
   /** Whether a failure may be the result of this program's end, and must not be recorded. */
   isLeaving(): boolean
-  /** Calls the function of a step in an async context of its own. */
-  enter<Result>(work: () => Result): Result
   record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void>
 }
 
 export class Attempt {
+  readonly call: Call
+  /** Wraps what the attempt has thrown. */
+  failure: { readonly error: unknown } | undefined
   readonly #ports: AttemptPorts
-  readonly #call: Call
   readonly #work: Work
   #controller: AbortController | undefined
   #abortion: { readonly reason: unknown } | undefined
@@ -36,12 +36,12 @@ export class Attempt {
 
   constructor(ports: AttemptPorts, call: Call, work: Work) {
     this.#ports = ports
-    this.#call = call
+    this.call = call
     this.#work = work
   }
 
   get number(): number {
-    return this.#call.attempts + 1
+    return this.call.attempts + 1
   }
 
   /** Made on demand, because a signal costs more than the rest of an attempt. */
@@ -52,7 +52,7 @@ export class Attempt {
   }
 
   get idempotencyKey(): string {
-    const effect = new TextEncoder().encode(this.#work.effect || this.#call.key)
+    const effect = new TextEncoder().encode(this.#work.effect || this.call.key)
     return `${this.#ports.source}/${fingerprintOf(effect).toString(36)}`
   }
 
@@ -64,7 +64,7 @@ export class Attempt {
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
     const { parts } = this.#ports
-    const base = { subject: this.#call.key, number: this.number, began: Math.floor(parts.clock.wallTime()) }
+    const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.clock.wallTime()) }
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
       await this.#ports.record({ ...base, type: 'done', value: this.#value }, effects)
@@ -73,6 +73,7 @@ export class Attempt {
     try {
       await transactWith(parts, (transaction) => this.#use(transaction), commit)
     } catch (error) {
+      this.failure = { error }
       if (this.#ports.isLeaving() || isTroupeError(error, 'NO_QUORUM', 'OVERLOADED')) return false
       await this.#ports.record({ ...base, ...(await this.#failureOf(error)) })
       return true
@@ -82,9 +83,9 @@ export class Attempt {
   }
 
   async #use(transaction: Transaction): Promise<void> {
-    const { kind, key } = this.#call
+    const { kind, key } = this.call
     const context = new Context(this, transaction)
-    const working = this.#ports.enter(() => this.#work.run(context))
+    const working = this.#work.run(context)
     const { timeout } = this.#work
     const result = await (timeout === Number.POSITIVE_INFINITY ? working : this.#within(timeout, working))
     if (kind === 'undo') return
@@ -101,7 +102,7 @@ export class Attempt {
     const { parts } = this.#ports
     return new Promise((resolve, reject) => {
       const timer = atDeadline(parts, parts.clock.now() + timeout, () => {
-        const message = `${callTitle(this.#call.key)} did not finish within its \`timeout\` of ${timeout} ms`
+        const message = `${callTitle(this.call.key)} did not finish within its \`timeout\` of ${timeout} ms`
         const late = new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
         reject(late)
         this.abort(late)

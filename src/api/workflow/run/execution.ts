@@ -89,7 +89,6 @@ export class Execution {
       values,
       source: `${definition.name}/${head.nonce.toString(36)}`,
       isLeaving: () => this.isOver || parts.ending.aborted,
-      enter: guarded,
       record: (record, effects) => this.#record(record, effects),
     }
   }
@@ -154,7 +153,7 @@ export class Execution {
     if (fullness < WARNING_SHARE || this.#isStopping) return undefined
     const message = `the history has ${steps} steps and ${bytes} bytes, and its limits are ${STEPS_LIMIT} steps and 64 MiB: use \`run.continueAsNew\``
     if (fullness >= 1) return new TroupeError('TOO_LARGE', message)
-    if (!this.#hasWarned) this.#host.warn(this.#log.id, 'RUN_LONG', message)
+    if (!this.#hasWarned) this.#host.observer.warn(this.#log.id, 'RUN_LONG', message)
     this.#hasWarned = true
     return undefined
   }
@@ -209,13 +208,14 @@ export class Execution {
   }
 
   async #attempt(call: Call, work: Work): Promise<void> {
+    const { id } = this.#log
     const attempt = new Attempt(this.#ports, call, work)
     call.isBusy = true
     call.mayHaveBegun = true
     this.#attempts.set(call, attempt)
     let isRecorded = false
     try {
-      isRecorded = await this.#host.observe(this.#head, call, attempt)
+      isRecorded = await enter(this.#host, id, () => this.#host.observer.attempt(id, this.#head, attempt))
     } finally {
       if (this.#attempts.get(call) === attempt) this.#attempts.delete(call)
       this.#done()
@@ -365,8 +365,6 @@ export class Execution {
     const needsAlarm = state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && !isAwoken
     const isSame = state === head.state && equalBytes(error, head.error) && equalBytes(progress, head.progress)
     if (isSame && !needsAlarm) return
-    if (state === 'stuck' && head.state !== state)
-      this.#host.warn(this.#log.id, 'RUN_STUCK', 'an `undo` has failed for good: correct the cause, and resume the run')
     this.#conclude((draft) => {
       if (state !== 'running' && this.history.records.length + draft.records.length > position) return
       draft.change({ state, error, progress, waitsFor, ...(needsAlarm && { alarm: wakeAt }) })
@@ -408,16 +406,12 @@ export function halt(
 ): void {
   const { name, message, code } = failureRecord(cause)
   const error = encodeFailure({ name, message, code })
-  const plan = (draft: Draft): boolean => {
+  const plan = (draft: Draft): void => {
     const { head } = draft
-    if (head === undefined || hasEnded(head) || (head.state === state && equalBytes(head.error, error))) return false
+    if (head === undefined || hasEnded(head) || (head.state === state && equalBytes(head.error, error))) return
     draft.change({ state, error, waitsFor: [] })
-    return true
   }
-  log.write({ plan }).then(
-    (isNew) => isNew && host.warn(log.id, state === 'paused' ? 'RUN_PAUSED' : 'RUN_STUCK', message),
-    (failure: unknown) => host.broke(log, failure),
-  )
+  log.write({ plan }).catch((failure: unknown) => host.broke(log, failure))
 }
 
 function ticketOf(call: string, attempt: number): string {

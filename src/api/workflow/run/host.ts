@@ -6,26 +6,20 @@ import type { EntityParts } from '../../entity/call/entities.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { TransactionParts } from '../../message/transaction-run.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
-import type { Head } from '../history/head.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
-import type { Attempt } from './attempt.ts'
-import type { Call } from './call.ts'
+import type { RunObserver } from './observer.ts'
 
 export type WorkflowParts = EntityParts & TransactionParts
-
-export type RunWarning = 'RUN_LONG' | 'RUN_PAUSED' | 'RUN_STUCK' | 'RUN_INTERRUPTED' | 'PROMISE_FORGOTTEN'
 
 /** The shard of a run, in the program that owns it. */
 export interface RunHost {
   readonly definition: WorkflowDefinition
   readonly store: RunStore
   readonly parts: WorkflowParts
+  readonly observer: RunObserver
   /** Whether steps may begin. They may not while the shard is handed over. */
   mayBegin(): boolean
-  /** Runs an attempt. */
-  observe(head: Head, call: Call, attempt: Attempt): Promise<boolean>
-  warn(id: string, code: RunWarning, message: string): void
   /** Called when a change of a run has failed. The run is loaded again a moment later. */
   broke(log: RunLog, error: unknown): void
 }
@@ -44,6 +38,6 @@ export function enter<Result>(host: RunHost, id: string, work: () => Result): Re
     // The losers of races reject when their time is over, or when the run is cancelled.
     if (isTroupeError(reason, 'CANCELLED', 'TIMEOUT')) return
     const error = host.parts.log?.describe(reason) ?? failureRecord(reason).message
-    host.warn(id, 'PROMISE_FORGOTTEN', `a promise that nobody awaits was rejected: ${error}`)
+    host.observer.warn(id, 'PROMISE_FORGOTTEN', `a promise that nobody awaits was rejected: ${error}`)
   })
 }
