@@ -41,6 +41,8 @@ export interface Machine {
   readonly isDiskSlow: boolean
   /** Grows when an entry makes the node wait too long for cold data: see `ColdStore.overdueMs`. */
   readonly overdueMs: number
+  /** How many expired keys this machine has removed. */
+  readonly expiredKeys: number
   /**
    * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
    * False in case of doubt.

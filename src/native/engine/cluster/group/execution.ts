@@ -60,6 +60,8 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
 const APPLY_BYTES = 256 * 1024
 /** The same limit in entries, because small entries take much longer than their size suggests. */
 const APPLY_ENTRIES = 512
+/** The same limit in expired keys, which even an entry without commands removes. */
+const APPLY_EXPIRED = 256
 /** A follower gathers at most about a quarter of such a portion, so that one portion normally makes it current for a local read. */
 const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
 /** How long after its proposal a leader may execute an entry before it counts as too slow. */
@@ -217,10 +219,11 @@ export class Execution {
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()
       const { overdueMs } = machine
+      const expired = this.#expiredKeys
       for (const entry of entries) {
         this.#apply(entry)
         if (containment.reason !== undefined) return
-        if (machine.overdueMs > overdueMs) break
+        if (machine.overdueMs > overdueMs || this.#expiredKeys - expired >= APPLY_EXPIRED) break
       }
       meters?.executed(clock.now() - this.#begunAt)
       this.#ports.executed()
@@ -232,6 +235,12 @@ export class Execution {
       this.execute()
       this.#ports.touch()
     })
+  }
+
+  get #expiredKeys(): number {
+    let keys = 0
+    for (const { machine } of this.#ports.shards) keys += machine.expiredKeys
+    return keys
   }
 
   #restored(position: LogPosition): void {

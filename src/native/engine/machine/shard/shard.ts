@@ -70,7 +70,7 @@ export interface ShardLimits extends MachineLimits {
 }
 
 /** How many expired keys an entry removes: a few, and for each of its commands two more, so that no writer outruns it. */
-const [EXPIRED_OF_ENTRY, EXPIRED_OF_COMMAND] = [256, 2]
+const [EXPIRED_OF_ENTRY, EXPIRED_OF_COMMAND] = [64, 2]
 /** The commands that end intents, which a range shard takes whichever keys it owns. */
 const ENDING_INTENTS: ReadonlySet<number> = new Set([COMMAND.carry, INTENT_COMMAND.abort, INTENT_COMMAND.drain])
 const ANONYMOUS_HEAD: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
@@ -91,6 +91,7 @@ export class Shard implements Machine {
   #loading: Tables | undefined
   /** The latest time of any batch: a leader whose clock is behind does not turn it back. */
   #time: LeaderMicros = 0
+  #expiredKeys = 0
   /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
   #level: Level = FIRST_LEVEL
   readonly #restore: ShardRestore
@@ -172,7 +173,7 @@ export class Shard implements Machine {
     this.#tables.outbox.time = this.#time
     if (this.#time >= this.dueAt) {
       this.#tables.advance(this.#time, level)
-      this.#keyValue.removeExpired(this.#time, EXPIRED_OF_ENTRY + EXPIRED_OF_COMMAND * batch.count)
+      this.#expiredKeys += this.#keyValue.removeExpired(this.#time, EXPIRED_OF_ENTRY + EXPIRED_OF_COMMAND * batch.count)
     }
     while (batch.next()) {
       this.#execute(batch)
@@ -214,6 +215,10 @@ export class Shard implements Machine {
 
   get isDiskSlow(): boolean {
     return this.#cold?.isSlow === true
+  }
+
+  get expiredKeys(): number {
+    return this.#expiredKeys
   }
 
   get overdueMs(): number {

@@ -61,3 +61,21 @@ test.for([
     expect(follower.applied.index).toBe(follower.core.last.index)
   },
 )
+
+test('a follower that has gathered many entries removes only some hundred expired keys at once', async () => {
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
+  const { maps } = cluster.application(true)
+  await cluster.run(3000)
+  for (let at = 0; at < 700; at++) void maps.set('map', `key ${at}`, new Uint8Array(1), { ttl: 1000 })
+  await cluster.run(500)
+  const follower = cluster.nodes
+    .map(({ groups }) => groups.get(1 as GroupId))
+    .find((group) => group?.isLeader === false)
+  const machine = follower?.machine.shards.get(0)
+  if (follower === undefined || machine === undefined) throw new Error('the group has a follower')
+  while (follower.core.commit < follower.applied.index + 6 && machine.expiredKeys === 0) await cluster.run(1)
+  follower.execute()
+  expect(machine.expiredKeys).toBe(256)
+  await cluster.run(1000)
+  expect(machine.expiredKeys).toBe(700)
+})
