@@ -77,3 +77,26 @@ test('a conversion that a backup has interrupted bars its source, and goes on', 
   await scene.settled(troupe.cluster.convert(ranged, plain))
   expect(await valuesOf(plain, 'a')).toEqual([1])
 })
+
+test('a cluster that has only a catalogue takes a backup', { tags: 'long' }, async () => {
+  await scene.settled(troupe.map(plain).set('a', 1))
+  const backup = await backUp(scene)
+  const placed = defineMap<number>('counts', { placement: 'shop' })
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  await scene.settled(troupe.map(placed).clear())
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([])
+  await scene.settled(operator(scene).driver.maps.set('shop~troupe/catalogue', 'a', Uint8Array.of(1), {}))
+  await restore(backup)
+  expect(await valuesOf(plain, 'a')).toEqual([1])
+})
+
+test('a cluster that bars a range map refuses a backup before it changes anything', { tags: 'long' }, async () => {
+  await scene.settled(troupe.map(ranged).set('a', 1))
+  const backup = await backUp(scene)
+  await scene.settled(troupe.cluster.convert(ranged, plain))
+  await scene.settled(troupe.map(plain).clear())
+  await expect(restore(backup)).rejects.toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringContaining('has converted a map'),
+  })
+})

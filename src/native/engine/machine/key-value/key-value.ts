@@ -133,8 +133,9 @@ export class KeyValue {
     return Math.ceil(this.#ending.lowest / EXPIRY_STEP) * EXPIRY_STEP
   }
 
-  get hasKeys(): boolean {
-    for (const { table } of this.#maps.values()) if (table !== undefined && table.size > 0) return true
+  /** Whether one of the maps that count has keys. */
+  hasKeys(counts: (map: string) => boolean): boolean {
+    for (const [name, { table }] of this.#maps) if (table !== undefined && table.size > 0 && counts(name)) return true
     return false
   }
 

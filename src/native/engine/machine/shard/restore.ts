@@ -2,11 +2,13 @@
 
 import { ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import { FrameReader } from '../../../../base/binary/frame.ts'
+import { isRanged } from '../../../../base/key/ranged-name.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { isCatalogue } from '../../../../contract/convention/catalogue.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
 import { NO_END } from '../../../format/command/key.ts'
-import type { Level } from '../../../format/command/level.ts'
+import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import type { RestoreStep } from '../../../format/command/restore.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { PieceStore } from '../table/pieces.ts'
@@ -30,7 +32,6 @@ export interface RestorePorts {
   state(): RestoredState
   /** Replaces the state by an empty one. */
   clear(): void
-  hasData(): boolean
   /** Called when watches must read their maps again. */
   changed(): void
   /** Makes sure that the shard's time is not before that of its data, even if the clock of this cluster is behind. */
@@ -63,20 +64,29 @@ export class ShardRestore {
     if (step.type === 'cancel') return this.#cancel(step.backup)
     if (step.backup === 0) throw malformed('the id of a backup must not be 0')
     const isDone = !this.isClosed && step.backup === done
-    if (step.type === 'check') return this.#check(step.backup, isDone)
+    if (step.type === 'check') return this.#check(step.backup, isDone, level)
     if (step.type === 'begin') {
-      const checked = this.#check(step.backup, isDone)
+      const checked = this.#check(step.backup, isDone, level)
       return checked.status === STATUS.ok ? this.#begin(step) : checked
     }
     return isDone ? answer(STATUS.duplicate, 0) : this.#goOn(step, { time, level })
   }
 
-  #check(backup: number, isDone: boolean): Outcome {
+  #check(backup: number, isDone: boolean, level: Level): Outcome {
     const { claimed } = this.state
     const closed = this.isClosed ? 1 : 0
     if (claimed !== 0 && claimed !== backup) return answer(STATUS.fenced, closed)
-    if (this.isClosed || !this.#ports.hasData()) return answer(STATUS.ok, closed)
+    if (this.isClosed || !this.#hasData(level)) return answer(STATUS.ok, closed)
     return answer(isDone ? STATUS.duplicate : STATUS.conflict, 0)
+  }
+
+  /**
+   * The catalogue is no data. The mark of a ranged map counts, because its range shards would bar the keys of the backup.
+   */
+  #hasData(level: Level): boolean {
+    const { keyValue, tables } = this.#ports.state()
+    if (tables.hasData || tables.marks.all.some(([map]) => isRanged(map))) return true
+    return keyValue.hasKeys((map) => level < LOSSLESS_LEVEL || !isCatalogue(map))
   }
 
   #goOn(step: Extract<RestoreStep, { readonly type: 'load' | 'claim' | 'open' }>, at: At): Outcome {

@@ -133,7 +133,6 @@ export class Shard implements Machine {
     this.#restore = new ShardRestore({
       state: () => ({ keyValue: this.#keyValue, tables: this.#tables, pieces: this.#pieces }),
       clear: () => this.#clear(),
-      hasData: () => this.#keyValue.hasKeys || this.#tables.hasData,
       changed: () => this.changes.reset(this.#keyValue.revision),
       reached: (time) => {
         this.#time = Math.max(this.#time, time)
