@@ -236,6 +236,7 @@ export type {
   TroupeWorkflow,
   TroupeWorkflows,
   WorkflowSummary,
+  WorkflowSummaryOptions,
 } from './api/workflow/definition/handle.ts'
 export type {
   AnySignals,

@@ -169,6 +169,6 @@ export class Commander {
       )
     if (this.programs > 0 || !isTroupeError(cause, 'TIMEOUT')) return cause
     const message = `no running program lists workflow '${this.store.workflow}' in the option \`workflows\` of open, so none can check the ${type}: start one`
-    return new TroupeError('UNREACHABLE', message, { cause })
+    return new TroupeError('UNREACHABLE', message, { cause, details: { workflow: this.store.workflow } })
   }
 }

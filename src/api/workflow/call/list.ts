@@ -29,7 +29,6 @@ const LIST_OPTIONS: ReadonlySet<string> = new Set([
   'limit',
 ])
 const WATCH_OPTIONS: ReadonlySet<string> = new Set(['workflow', 'state', 'signal', 'onStanding'])
-const MOST_COUNTED = 10_000
 
 type Parts = Pick<WorkflowParts, 'driver' | 'ending'>
 type Position = NonNullable<RunListOptions['after']>
@@ -99,11 +98,12 @@ const DONE: IteratorResult<RunSummary> = Object.freeze({ done: true, value: unde
 export async function countRuns(
   parts: Parts,
   workflow: string,
-  options: CallOptions,
+  options: CallOptions & { readonly limit: number },
 ): Promise<Record<RunState, number>> {
   const count = async (state: RunState): Promise<[RunState, number]> => {
+    if (options.limit === 0) return [state, 0]
     let found = 0
-    const scan = { ...options, reverse: false, limit: MOST_COUNTED }
+    const scan = { ...options, reverse: false }
     for await (const _ of parts.driver.maps.scan(INDEX, rangeOf(workflow, state, {}), scan)) found++
     return [state, found]
   }

@@ -3,15 +3,15 @@
  * workflow has the definition of an entity whose residents are its runs.
  */
 
+import { checkIntegerOrInfinity } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { Entities } from '../../entity/call/entities.ts'
 import { defineEntity } from '../../entity/definition/define.ts'
 import type { EntityDefinition } from '../../entity/definition/entity.ts'
 import { checkWorkflowName } from '../definition/define.ts'
-import type { TroupeWorkflow, TroupeWorkflows, WorkflowSummary } from '../definition/handle.ts'
+import type { TroupeWorkflow, TroupeWorkflows, WorkflowSummary, WorkflowSummaryOptions } from '../definition/handle.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { RunStore } from '../history/store.ts'
 import { MailWorker } from '../owner/mail-worker.ts'
@@ -28,6 +28,8 @@ import { countRuns, listRuns, watchRuns, workflowNames } from './list.ts'
 const ROOM = 'workflows'
 /** Runs leave the memory by their number, and need no sweep. */
 const SWEEP_MS: Millis = 24 * 3_600_000
+const SUMMARY_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'workflow', 'limit'])
+const MOST_COUNTED = 10_000
 
 export class Workflows {
   readonly #parts: WorkflowParts
@@ -83,14 +85,17 @@ export class Workflows {
 
 /** @param workflows is called only when needed, because it joins the other programs */
 export function workflowCalls(parts: WorkflowParts, workflows: () => Workflows): TroupeWorkflows {
-  const summary = async (options: CallOptions = NO_OPTIONS): Promise<readonly WorkflowSummary[]> => {
-    checkCall('workflows.summary', options, CALL_OPTIONS)
+  const summary = async (given: WorkflowSummaryOptions = NO_OPTIONS): Promise<readonly WorkflowSummary[]> => {
+    checkCall('workflows.summary', given, SUMMARY_OPTIONS)
+    const { workflow: only, limit = MOST_COUNTED } = given
+    checkIntegerOrInfinity('limit', limit, 0)
+    const options = callOf(given)
     const summaryOf = async (workflow: string): Promise<WorkflowSummary> => {
       const commander = workflows().commanderOf(workflow)
-      const [runs] = await Promise.all([countRuns(parts, workflow, options), commander.met(options)])
+      const [runs] = await Promise.all([countRuns(parts, workflow, { ...options, limit }), commander.met(options)])
       return { workflow, programs: commander.programs, runs }
     }
-    return Promise.all((await workflowNames(parts, options)).map(summaryOf))
+    return Promise.all((only === undefined ? await workflowNames(parts, options) : [only]).map(summaryOf))
   }
   return {
     list: (options = NO_OPTIONS) => ({ [Symbol.asyncIterator]: () => listRuns(parts, options) }),

@@ -182,13 +182,19 @@ export interface RunWatchOptions extends RunFilter {
   readonly onStanding?: () => unknown
 }
 
+/** Options of `workflows.summary`. */
+export interface WorkflowSummaryOptions extends Pick<RunFilter, 'workflow'>, CallOptions {
+  /** The number at which the count of a state stops. Counting reads each run. Default 10,000. */
+  readonly limit?: number
+}
+
 /** The runs of one workflow. */
 export interface WorkflowSummary {
   /** The name of the workflow. */
   readonly workflow: string
   /** How many running programs execute the workflow, as far as this one knows. */
   readonly programs: number
-  /** How many runs are in each state. Counting stops at 10,000. */
+  /** How many runs are in each state. Counting stops at `limit`. */
   readonly runs: Readonly<Record<RunState, number>>
 }
 
@@ -198,6 +204,6 @@ export interface TroupeWorkflows {
   list(options?: RunListOptions): AsyncIterable<RunSummary>
   /** Yields a run whenever its state or its error changes. The changes of one run come in order. */
   watch(options?: RunWatchOptions): AsyncIterable<RunSummary>
-  /** Counts the runs of each workflow that has any. */
-  summary(options?: CallOptions): Promise<readonly WorkflowSummary[]>
+  /** Counts the runs of each workflow that has any, or those of one `workflow`. */
+  summary(options?: WorkflowSummaryOptions): Promise<readonly WorkflowSummary[]>
 }
