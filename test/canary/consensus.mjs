@@ -127,7 +127,7 @@ export const CONSENSUS = [
   {
     name: 'let a transaction write a key whatever its revision is',
     file: 'api/message/transaction-run.js',
-    find: '{ ...effect, ifRevision: revisionOf(read) }',
+    find: '{ ifRevision: revisionOf(read), ...effect }',
     replace: 'effect',
     seeds: 20,
     options: ['--workload', 'transfer'],

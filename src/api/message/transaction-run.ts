@@ -224,8 +224,9 @@ export class TransactionRun implements Transaction {
       if ('map' in effect && !parts.writes.isFree(effect.map, effect.key)) await this.#afterEarlierWrites(effect)
     }
     try {
+      const options = fence === undefined ? this.#left() : { ...this.#left(), ...plainFence(fence) }
       if (commit !== undefined && effects.length > 0) await commit(all)
-      else await parts.driver.transactions.commit(this.#placeOf(all), all, { ...this.#left(), ...plainFence(fence) })
+      else await parts.driver.transactions.commit(this.#placeOf(all), all, options)
     } catch (error) {
       this.hasConflict = isKeyConflict(error)
       throw error
@@ -264,7 +265,7 @@ export class TransactionRun implements Transaction {
     let read = this.#reads.get(name) ?? this.#snapshot?.get(name)
     if (read === undefined) {
       if (!writes.isFree(map, key)) await this.#afterEarlierWrites({ map, key })
-      const found = await driver.maps.get(map, key, { ...this.#left(), read: 'linearizable' })
+      const found = await driver.maps.get(map, key, { read: 'linearizable', ...this.#left() })
       read = this.#reads.get(name) ?? { map, key, found }
     }
     if (!this.#isOver) this.#reads.set(name, read)
@@ -281,7 +282,7 @@ export class TransactionRun implements Transaction {
   #conditional(effect: TransactionEffect): TransactionEffect {
     if (effect.type !== 'set' && effect.type !== 'delete') return effect
     const read = this.#reads.get(entryName(effect.map, effect.key))
-    return read === undefined ? effect : { ...effect, ifRevision: revisionOf(read) }
+    return read === undefined ? effect : { ifRevision: revisionOf(read), ...effect }
   }
 
   #conflict(): TroupeError {

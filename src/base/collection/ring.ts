@@ -60,5 +60,5 @@ export class Ring<Item> {
 }
 
 function emptySlots<Item>(length: number): (Item | undefined)[] {
-  return Array.from({ length }, () => undefined)
+  return new Array<Item | undefined>(length).fill(undefined)
 }

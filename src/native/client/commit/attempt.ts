@@ -129,10 +129,11 @@ export class Deadline {
  */
 export async function inAttempts<Result>(
   router: Router,
-  { deadline, waits, ...plan }: Plan & { readonly deadline: Deadline; readonly waits: boolean },
+  plan: Plan & { readonly deadline: Deadline; readonly waits: boolean },
   run: (attempt: Attempt) => Promise<Result>,
 ): Promise<Result> {
   if (router.sessions.level < LOSSLESS_LEVEL) throw skew()
+  const { deadline, waits } = plan
   let backoff: Backoff | undefined
   for (let isFirst = true; ; isFirst = false) {
     const attempt = new Attempt(router, plan, deadline, waits || !isFirst)

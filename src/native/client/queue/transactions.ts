@@ -121,7 +121,7 @@ export class NativeTransactions implements Transactions {
     const submit = (all: readonly Part[], call: CallOptions): Promise<Written> =>
       router.submit(new Operation(WRITE, { shard, value: router.bodies.transaction(all) }), call)
     if (across === undefined) return submit(parts, options)
-    return this.#effects.commits.commit({ ...across, fence }, options, (decision, call) =>
+    return this.#effects.commits.commit({ fence, ...across }, options, (decision, call) =>
       submit([decision, ...parts], call),
     )
   }

@@ -31,6 +31,8 @@ const BATCH = 64
 const PAUSES: Pauses = { firstMs: 100, longestMs: 1600 }
 /** How long to wait for the answers to a batch. Then it is sent again. */
 const PATIENCE_MS: Millis = 5000
+/** Up to this size a command is copied from a common writer, which costs less than a new one. */
+const SHORT_BYTES = 128
 
 interface Batch {
   readonly lane: Lane
@@ -45,6 +47,7 @@ export class OutboxRelay {
   readonly #timers = new Map<Lane, Timer>()
   /** Lanes whose last batch has failed, with their number of failures in a row. */
   readonly #stuck = new Map<Lane, number>()
+  readonly #scratch = new ByteWriter()
   #version = -1
 
   constructor(ports: OutboxRelayPorts) {
@@ -83,9 +86,9 @@ export class OutboxRelay {
     const answer: ReplyTarget = { reply: (at, status, bytes) => this.#answered(batch, at, status, bytes) }
     const settled = this.#ports.outbox().settled(lane.shard)
     for (const [at, { body }] of pending.entries()) {
-      const command = new ByteWriter(body.length + 64)
+      const command = body.length < SHORT_BYTES ? this.#scratch : new ByteWriter(body.length + 64)
       encodeRelay(command, shards.shard, body, settled)
-      shards.send(lane.shard, command.take(), answer, at)
+      shards.send(lane.shard, command === this.#scratch ? command.copy() : command.take(0), answer, at)
     }
   }
 
@@ -109,12 +112,11 @@ export class OutboxRelay {
   }
 
   #report(lane: Lane, through: number): void {
-    const command = new ByteWriter(64)
-    encodeRelayed(command, lane, through)
+    encodeRelayed(this.#scratch, lane, through)
     const reply = (_id: number, status: number): void => {
       if (this.#timers.has(lane)) this.#again(lane, status === REPLY.answered ? 0 : PAUSES.firstMs)
     }
-    this.#ports.propose({ reply }, 0, command.take())
+    this.#ports.propose({ reply }, 0, this.#scratch.copy())
   }
 
   #again(lane: Lane, pause: Millis): void {
