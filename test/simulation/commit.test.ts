@@ -248,7 +248,9 @@ test('a handler changes keys of other shards together with its acknowledgement',
   for (const map of maps) expect(await scene.count(map)).toBe(6)
 })
 
-test('messages and records with one key keep the order of their transactions, also beside plain calls', async () => {
+test('messages and records with one key keep the order of their transactions, also beside plain calls', {
+  tags: 'long',
+}, async () => {
   const scene = await begin({ delayMs: 20 })
   const { troupe } = scene.application()
   const [map, jobs, news] = [defineMap<number>('m'), defineQueue<number>('jobs'), defineTopic<number>('news')]
@@ -276,7 +278,9 @@ test('messages and records with one key keep the order of their transactions, al
   expect({ messages, records }).toEqual({ messages: numbers, records: numbers })
 })
 
-test('a full disk refuses a transaction that adds data, frees its keys at once, and allows deletions', async () => {
+test('a full disk refuses a transaction that adds data, frees its keys at once, and allows deletions', {
+  tags: 'long',
+}, async () => {
   const scene = await begin({ diskBytes: 1024 * 1024 })
   const [{ driver, computer }, other] = [operator(scene), operator(scene).driver]
   const commit = (...effects: TransactionEffect[]): Promise<unknown> => driver.transactions.commit(A, effects, {})
@@ -298,7 +302,9 @@ test('a full disk refuses a transaction that adds data, frees its keys at once, 
   expect(await scene.settled(Promise.all([get(other, A), get(other, B)]))).toEqual([undefined, undefined])
 })
 
-test('after a recovery that loses the last entries of a home, no key stays held and no new message is lost', async () => {
+test('after a recovery that loses the last entries of a home, no key stays held and no new message is lost', {
+  tags: 'long',
+}, async () => {
   const scene = await begin()
   const { cluster } = scene
   const leaderOf = (shard: number): NodeId =>

@@ -60,5 +60,8 @@ export class Ring<Item> {
 }
 
 function emptySlots<Item>(length: number): (Item | undefined)[] {
-  return new Array<Item | undefined>(length).fill(undefined)
+  // `Array.from` takes several times as long, and an outbox makes a ring for most transactions.
+  const slots: (Item | undefined)[] = []
+  for (let at = 0; at < length; at++) slots.push(undefined)
+  return slots
 }
