@@ -152,7 +152,11 @@ export class Commander {
       if (!isTroupeError(error) || error === options.signal?.reason) throw error
       const { code, message, cause, outcome } = error
       const { entity, id: _id, ...details } = error.details
-      throw new TroupeError(code, message.replace(`${String(entity)} '${id}': `, ''), { cause, outcome, details })
+      const own =
+        code === 'TIMEOUT'
+          ? `no program has answered for ${this.store.nameOf(id)} in time: try again, or allow more time`
+          : message.replace(`${String(entity)} '${id}': `, '')
+      throw new TroupeError(code, own, { cause, outcome, details })
     })
   }
 

@@ -1,11 +1,11 @@
 /** Starts a run with the beginning of another run's history. */
 
 import { invalidArgument, unknownName } from '../../../base/argument.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { newHead } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
-import { isCounted } from '../history/history.ts'
+import { isCounted, RUN_TICKET } from '../history/history.ts'
 import { callKey, type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
 import type { Commander } from './commander.ts'
 import { readRun } from './inspect.ts'
@@ -34,7 +34,10 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
     draft.begin({ ...fresh, version, seed, inputHash, keep, pages, steps: copied.filter(isCounted).length })
     draft.post(id, { type: 'wake', alarm: 0 })
   }
-  await commander.change(id, { plan }, options)
+  await commander.change(id, { plan }, options).catch(async (error: unknown) => {
+    if (isTroupeError(error, 'CONFLICT')) await store.expirePages({ nonce: fresh.nonce, pages }, 1)
+    throw error
+  })
 }
 
 /** The fork gets the results and signals before the step. It makes the unfinished calls again, from their first attempt. */
@@ -50,5 +53,9 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
   const before = records.slice(0, end)
   if (before.some(({ type }) => type === 'cancel'))
     throw invalidArgument(`${name} was cancelled before step '${from}': fork from an earlier step`)
-  return before.filter(({ type }) => type === 'start' || type === 'done' || type === 'failed' || type === 'signal')
+  // The code has begun with the permit of its run. The number tells that permit from the one which the fork needs.
+  return before.flatMap((record) => {
+    if (record.type === 'permit' && record.subject === RUN_TICKET) return { ...record, number: 1 }
+    return record.type === 'start' || isCounted(record) ? record : []
+  })
 }

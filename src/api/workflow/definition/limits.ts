@@ -17,6 +17,8 @@ export const HISTORY_LIMIT_BYTES: number = 64 * 1024 * 1024
 export const WARNING_SHARE = 0.25
 /** The most calls that a run waits for at once. */
 export const OPEN_CALLS_LIMIT = 10_000
+/** The most keys, messages and records of a step. The run needs the rest of a transaction for itself. */
+export const STEP_EFFECTS_LIMIT = 1000
 /** How often in a row a run may lose its program without any progress. Its step may be what ends these programs. */
 export const RECOVERIES_LIMIT = 20
 export const CONCURRENCY_LIMIT = 10_000

@@ -1,13 +1,14 @@
 /** The changes that begin and end a run, and that take and release its places and children. None needs the run's code. */
 
-import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { WallMillis } from '../../../base/time.ts'
+import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState } from '../definition/handle.ts'
 import { DEFAULT_KEEP_MS } from '../definition/limits.ts'
 import type { Draft } from './draft.ts'
-import type { Head } from './head.ts'
+import { type Head, hasEnded } from './head.ts'
 import { CANCELS, KILLS, RUN_TICKET } from './history.ts'
 import type { Ticket } from './mail.ts'
 import type { HistoryRecord } from './record.ts'
@@ -52,18 +53,20 @@ export function cancelledError(name: string, verb: 'cancelled' | 'killed'): Trou
   return new TroupeError('CANCELLED', `${name} was ${verb}`, { details: { state: verb } })
 }
 
-/** Asks the first of these gates for a place. */
+/** Asks the first of these gates for a place. A step may ask several times, so its tickets have numbers. */
 export function ask(draft: Draft, name: string, gates: readonly string[], values: RunValues): void {
   const position = draft.history.records.length + draft.records.length
   const ticket: Ticket = { run: draft.id, id: `${draft.head?.nonce.toString(36)} ${position}`, name, gates }
-  if (draft.add({ type: 'ask', subject: name, value: values.encode(ticket, 'a ticket') }))
-    draft.post(gates[0] ?? '', { type: 'enter', ticket })
+  if (draft.history.tickets.has(name)) return
+  const number = name === RUN_TICKET ? 0 : position
+  draft.add({ type: 'ask', subject: name, number, value: values.encode(ticket, 'a ticket') })
+  draft.post(gates[0] ?? '', { type: 'enter', ticket })
 }
 
 /** Gives a place back. A permit that comes after this is refused, and its gates learn that from its message. */
 export function release(draft: Draft, name: string, values: RunValues): void {
   const asked = draft.history.tickets.get(name)
-  if (asked === undefined || !draft.add({ type: 'release', subject: name })) return
+  if (asked === undefined || !draft.add({ type: 'release', subject: name, number: asked.number })) return
   const { id, gates } = values.decode(asked.value) as Ticket
   for (const gate of gates) draft.post(gate, { type: 'leave', ticket: id })
 }
@@ -77,9 +80,22 @@ export function stopChild(draft: Draft, spawn: HistoryRecord, isKill: boolean, v
 
 /** Stops the children, and releases the places of steps. Returns false if that needs a further commit. */
 export function tidy(draft: Draft, isKill: boolean, values: RunValues): boolean {
-  const { children, tickets } = draft.history
-  for (const spawn of children.values()) if (!draft.isFull) stopChild(draft, spawn, isKill, values)
-  for (const name of tickets.keys()) if (!draft.isFull && name !== RUN_TICKET) release(draft, name, values)
+  for (const spawn of draft.history.children.values()) if (!draft.isFull) stopChild(draft, spawn, isKill, values)
+  return releaseSteps(draft, values)
+}
+
+/** Leaves a run in a state that people see. Its steps do not execute any more, so they hold no places. */
+export function halt(draft: Draft, state: 'paused' | 'stuck', cause: unknown, values: RunValues): void {
+  const { head } = draft
+  const { name, message, code } = failureRecord(cause)
+  const error = encodeFailure({ name, message, code })
+  if (head === undefined || hasEnded(head) || !releaseSteps(draft, values)) return
+  if (head.state !== state || !equalBytes(head.error, error)) draft.change({ state, error, waitsFor: [] })
+}
+
+function releaseSteps(draft: Draft, values: RunValues): boolean {
+  for (const name of draft.history.tickets.keys())
+    if (!draft.isFull && name !== RUN_TICKET) release(draft, name, values)
   draft.isPartial = draft.isFull
   return !draft.isPartial
 }

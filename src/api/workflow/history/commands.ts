@@ -94,7 +94,7 @@ function signal({ name, value, number }: SentSignal, draft: Draft, store: RunSto
 function permit({ id, name }: Ticket, draft: Draft, store: RunStore): boolean {
   const asked = draft.history.tickets.get(name)
   if (asked === undefined || (store.values.decode(asked.value) as Ticket).id !== id) return false
-  draft.add({ type: 'permit', subject: name })
+  draft.add({ type: 'permit', subject: name, number: asked.number })
   return true
 }
 

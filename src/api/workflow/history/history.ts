@@ -3,7 +3,7 @@
 import { HISTORY_LIMIT_BYTES, STEPS_LIMIT } from '../definition/limits.ts'
 import { type HistoryRecord, identityOf, isOutcome, type NewRecord, sizeOf } from './record.ts'
 
-/** The name of the ticket with which a run begins. Those of steps are named after their attempts. */
+/** The name of the ticket with which a run begins. That of a step has the key of its call. */
 export const RUN_TICKET = 'run'
 /** The number of the `release` that cancels a child, and of the one that kills it. */
 export const CANCELS = 0
@@ -38,7 +38,7 @@ export class History {
     this.bytes += sizeOf(record)
     if (isCounted(record)) this.steps++
     if (type === 'recovered') this.recoveries++
-    else if (type === 'resume' || isOutcome(record)) this.recoveries = 0
+    else if (type === 'resume' || type === 'cancel' || isOutcome(record)) this.recoveries = 0
     if (type === 'ask') this.tickets.set(subject, record)
     else if (type === 'release') this.tickets.delete(subject)
     else if (type === 'spawn') this.children.set(subject, record)

@@ -5,10 +5,12 @@ import type { ValueCodec } from '../../../base/value/codec.ts'
 import type { OutgoingMessage, TransactionEffect } from '../../../contract/contract.ts'
 import { outgoingMessage } from '../../message/outgoing.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
-import type { Parent } from './head.ts'
+import type { Head, Parent } from './head.ts'
 
 /** All data of workflows has this placement, so that a run, its lock and its messages share a shard. */
 export const PLACEMENT = 'troupe/workflow'
+
+const DAY_MS: Millis = 86_400_000
 
 export interface SentSignal {
   readonly name: string
@@ -82,6 +84,14 @@ export function mailOf(workflow: string): QueueDefinition<Mail> {
     limit: Number.POSITIVE_INFINITY,
     retry: (_error, attempt) => Math.min(5000, 100 * attempt),
   })
+}
+
+/**
+ * The delay of the message that wakes a run. A message for a distant time comes earlier and is sent again, so that it
+ * does not outlast a run that ends meanwhile.
+ */
+export function alarmDelay({ alarm, keep }: Pick<Head, 'alarm' | 'keep'>, now: WallMillis): Millis {
+  return Math.min(Math.ceil(alarm - now), Math.max(keep, DAY_MS))
 }
 
 /** Turns letters into effects. */

@@ -31,8 +31,8 @@ export class RunValues {
   /** Encodes anything that was thrown. Of an error that cannot be stored as a whole, the fields that can be stay. */
   encodeError(thrown: unknown): Uint8Array {
     const { name, message, code, stack } = failureRecord(thrown)
-    const className = thrown instanceof Error ? thrown.constructor.name : ''
-    const encode = (error: unknown): Uint8Array => this.#errors.encode([error, className, stack], ERROR_LIMIT_BYTES)
+    const encode = (error: unknown): Uint8Array =>
+      this.#errors.encode([error, classNamesOf(thrown), stack], ERROR_LIMIT_BYTES)
     try {
       return encode(thrown)
     } catch {
@@ -41,10 +41,10 @@ export class RunValues {
   }
 
   decodeError(bytes: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
-    const [error, className, stack] = this.#errors.decode(bytes) as [unknown, string, string | undefined]
+    const [error, names, stack] = this.#errors.decode(bytes) as [unknown, string[], string | undefined]
     if (!(error instanceof Error)) return error
     if (stack !== undefined) error.stack = stack
-    const known = classes.find(({ name }) => name === className)
+    const [known] = names.flatMap((name) => classes.filter((each) => each.name === name))
     return known === undefined ? error : Object.setPrototypeOf(error, known.prototype as object)
   }
 
@@ -57,6 +57,12 @@ export class RunValues {
 /** A hash with 52 bits. */
 export function fingerprintOf(bytes: Uint8Array): number {
   return (hashBytes(bytes, 1) >>> 12) * 2 ** 32 + (hashBytes(bytes, 2) >>> 0)
+}
+
+/** The names of an error's class and of the classes that it extends. */
+function classNamesOf(thrown: unknown): string[] {
+  const parent: unknown = thrown instanceof Error ? Object.getPrototypeOf(thrown) : undefined
+  return parent instanceof Error ? [parent.constructor.name, ...classNamesOf(parent)] : []
 }
 
 /** Up to 32 own fields that are numbers, flags or short texts, such as `status`. */

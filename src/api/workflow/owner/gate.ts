@@ -3,6 +3,7 @@
  * so one worker of the cluster handles them at a time, and each change commits with its message.
  */
 
+import { endOfPrefix } from '../../data/key.ts'
 import { defineMap } from '../../data/map/map.ts'
 import { rateLimit } from '../../data/rate-limit.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
@@ -23,6 +24,24 @@ interface GateState {
 const GATES = defineMap<GateState>('troupe/workflow/gate', { placement: PLACEMENT })
 const LINES = defineMap<Ticket>('troupe/workflow/line', { placement: PLACEMENT })
 const ADMITTED_AT_ONCE = 100
+
+/** Yields the gates that have a line although they have room, because a deploy has raised or removed their limit. */
+export async function* stalledGates(definition: WorkflowDefinition, parts: WorkflowParts): AsyncGenerator<string> {
+  const from = `${definition.name} `
+  const options = { reverse: false, limit: Number.POSITIVE_INFINITY }
+  for await (const { key, value } of parts.driver.maps.scan(GATES.name, { from, until: endOfPrefix(from) }, options)) {
+    const name = key.slice(from.length)
+    const { holders, first, next, isTicking } = parts.codec.decode(value) as GateState
+    const { concurrency = Number.POSITIVE_INFINITY, rate } = limitOf(definition, name)
+    if (first < next && holders.length < concurrency && !(isTicking && rate !== undefined)) yield name
+  }
+}
+
+/** A gate whose limit a deploy has removed lets everybody pass. */
+function limitOf({ options }: WorkflowDefinition, gate: string): WorkflowLimit {
+  const limits = options[gate.startsWith('runs') ? 'runs' : 'steps']
+  return (gate.includes(' ') ? limits?.perKey : limits) ?? {}
+}
 
 export class Gate {
   readonly #definition: WorkflowDefinition
@@ -65,7 +84,7 @@ export class Gate {
 
   /** Passes a ticket on to its next gate or its run. Returns false if the limit allows no further one now. */
   async #admit(state: GateState, ticketOf: () => Promise<Ticket | undefined>): Promise<boolean> {
-    const { concurrency = Number.POSITIVE_INFINITY, rate } = this.#limit
+    const { concurrency = Number.POSITIVE_INFINITY, rate } = limitOf(this.#definition, this.#name)
     if (state.isTicking || state.holders.length >= concurrency) return false
     const verdict = rate && (await rateLimit(this.#parts.driver, 'troupe/workflow', rate).take(this.#key))
     if (verdict?.allowed === false) {
@@ -85,12 +104,6 @@ export class Gate {
     if (!state.isTicking)
       this.#context.emit(mailOf(this.#definition.name), { type: 'tick' }, { key: this.#name, delay })
     state.isTicking = true
-  }
-
-  /** A gate whose limit a deploy has removed lets everybody pass. */
-  get #limit(): WorkflowLimit {
-    const limits = this.#definition.options[this.#name.startsWith('runs') ? 'runs' : 'steps']
-    return (this.#name.includes(' ') ? limits?.perKey : limits) ?? {}
   }
 
   async #read<Value>(map: string, key: string): Promise<Value | undefined> {

@@ -1,6 +1,8 @@
 /** Takes the messages of a workflow: starts runs, brings commands to their owners, and serves the gates. */
 
 import { isTroupeError } from '../../../base/error.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { FIRING_HEADER } from '../../../contract/model/rules.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { QueueHandle } from '../../message/queue/queue-handle.ts'
@@ -10,12 +12,15 @@ import type { Commander } from '../call/commander.ts'
 import { isRefusal } from '../definition/define.ts'
 import { checkRunId } from '../definition/limits.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
-import { type Command, type Mail, mailOf } from '../history/mail.ts'
+import { alarmDelay, type Command, type Mail, mailOf } from '../history/mail.ts'
 import { STARTED_KEEP_MS } from '../run/execution.ts'
 import type { WorkflowParts } from '../run/host.ts'
-import { Gate } from './gate.ts'
+import { Gate, stalledGates } from './gate.ts'
 
 const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
+const AGAIN_MS: Millis = 5000
+/** An alarm that comes less than this too early wakes its run, because clocks differ. */
+const EARLY_MS: Millis = 1000
 
 export class MailWorker {
   readonly #definition: WorkflowDefinition
@@ -35,6 +40,23 @@ export class MailWorker {
       OPTIONS,
     )
     new QueueHandle(queue, this.#parts).work((message) => this.#start(message), OPTIONS)
+    void this.#applyLimits()
+  }
+
+  /** Lets the lines move up to the limits of this program. It repeats that, because a former one may take the message. */
+  async #applyLimits(): Promise<void> {
+    const parts = this.#parts
+    const mail = new QueueHandle(mailOf(this.#definition.name), parts)
+    const tickAll = async (): Promise<boolean> => {
+      let isDone = true
+      for await (const key of stalledGates(this.#definition, parts)) {
+        await mail.send({ type: 'tick' }, { key })
+        isDone = false
+      }
+      return isDone
+    }
+    while (!parts.ending.aborted && !(await tickAll().catch(() => false)))
+      await pauseUnlessAborted(parts, AGAIN_MS, parts.ending)
   }
 
   /** All messages of a schedule have the same key, so each gets an id of its own. */
@@ -49,6 +71,8 @@ export class MailWorker {
     if (mail.type === 'expire') return this.#commander.store.expirePages(mail, mail.ttl)
     if (mail.type === 'enter' || mail.type === 'leave' || mail.type === 'tick')
       return new Gate(this.#definition, this.#parts, key, context).take(mail)
+    if (mail.type === 'wake' && mail.alarm > this.#parts.clock.wallTime() + EARLY_MS)
+      return this.#postpone(key, mail.alarm, context)
     const hasApplied = await this.#commander.tellOwner(key, mail, NO_OPTIONS).catch((error: unknown) => {
       if (!isRefusal(error)) throw error
       this.#refused(key, mail, error, context)
@@ -57,6 +81,14 @@ export class MailWorker {
     if (hasApplied === true || mail.type !== 'permit') return
     const { id, gates } = mail.ticket
     for (const gate of gates) context.emit(mailOf(this.#definition.name), { type: 'leave', ticket: id }, { key: gate })
+  }
+
+  /** Sends an early alarm again if its run still needs it. The run stays asleep. */
+  async #postpone(id: string, alarm: WallMillis, context: HandlerContext): Promise<void> {
+    const { head } = await this.#commander.store.readHead(id, NO_OPTIONS)
+    if (head?.alarm !== alarm) return
+    const delay = alarmDelay(head, this.#parts.clock.wallTime())
+    context.emit(mailOf(this.#definition.name), { type: 'wake', alarm }, { key: id, delay })
   }
 
   /** Tells a parent that its child could not start. The parent of a detached child does not listen. */

@@ -2,19 +2,20 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { RunState } from '../definition/handle.ts'
+import { halt } from '../history/changes.ts'
 import { changeFor } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { Command } from '../history/mail.ts'
 import { RunLog, type Writer } from '../history/run-log.ts'
 import { activate } from '../run/activation.ts'
-import { Execution, halt } from '../run/execution.ts'
+import { Execution } from '../run/execution.ts'
 import type { RunHost } from '../run/host.ts'
 
 export interface Home extends RunHost {
   readonly writer: Writer
-  /** Whether a program with a newer version takes the shard over. */
-  yields(): boolean
+  /** Offers the shard to the programs with a newer version, from now on. */
+  yieldToNewer(): void
   /** Called when a run has changed, or has nothing to do for now. */
   changed(resident: Resident): void
 }
@@ -23,8 +24,9 @@ export class Resident {
   readonly log: RunLog
   readonly #home: Home
   #execution: Execution | undefined
-  /** Whether the run was running when this program first saw it. Undefined before that. */
-  #wasRunning: boolean | undefined
+  /** The nonce of the run if this program has started or woken it, so that no other one has begun its next steps. */
+  #woken: number | undefined
+  #isHalting = false
   /** Whether the code should get another try, although the run is paused or stuck. */
   #isRetried = false
   #isDropped = false
@@ -37,7 +39,7 @@ export class Resident {
   }
 
   get isIdle(): boolean {
-    return this.log.isIdle && this.#execution?.isIdle !== false
+    return this.log.isIdle && !this.#isHalting && this.#execution?.isIdle !== false
   }
 
   /** Whether the run has code in memory that a record may continue. */
@@ -77,11 +79,10 @@ export class Resident {
 
   #see({ head }: Draft): void {
     this.#state ??= head?.state
-    if (head !== undefined) this.#wasRunning ??= head.state === 'running' || head.state === 'paused'
   }
 
   #activate(draft: Draft): void {
-    this.#wasRunning ??= false
+    if (draft.head?.state === 'queued' || draft.head?.state === 'waiting') this.#woken = draft.head.nonce
     this.#state ??= 'queued'
     activate(draft, this.#home.definition, this.#home.store.values)
   }
@@ -95,7 +96,7 @@ export class Resident {
     if (this.isLive && (!isActive || this.#execution?.history !== history))
       this.#execution?.stop(new TroupeError('CANCELLED', `${this.#home.store.nameOf(this.log.id)} has ended`))
     if (this.isLive) this.#execution?.poke()
-    else if (isActive && this.log.isIdle && this.#needsCode(head)) this.#execute(head)
+    else if (isActive && !this.#isHalting && this.#needsCode(head)) this.#execute(head)
     this.#home.changed(this)
   }
 
@@ -111,15 +112,32 @@ export class Resident {
     const home = this.#home
     const { version = 1 } = home.definition.options
     const isRecovery =
-      this.#execution === undefined ? this.#wasRunning === true : this.#execution.history === this.log.history
+      head.state !== 'queued' &&
+      (this.#execution === undefined ? this.#woken !== head.nonce : this.#execution.history === this.log.history)
     this.#isRetried = false
     if (head.version <= version) {
-      this.#execution = new Execution(home, this.log, head, { isRecovery, done: () => home.changed(this) })
+      this.#execution = new Execution(home, this.log, head, {
+        isRecovery,
+        done: () => home.changed(this),
+        halted: (state, cause) => this.#halt(state, cause),
+      })
       this.#execution.poke()
       return
     }
-    home.yields()
+    home.yieldToNewer()
     const message = `the run has version ${head.version}, and this program has only version ${version}: deploy the newer code`
-    halt(home, this.log, { state: 'paused', cause: new TroupeError('VERSION_SKEW', message) })
+    this.#halt('paused', new TroupeError('VERSION_SKEW', message))
+  }
+
+  #halt(state: 'paused' | 'stuck', cause: unknown): void {
+    const home = this.#home
+    const halted = (): void => {
+      this.#isHalting = false
+      this.#changed()
+    }
+    this.#isHalting = true
+    this.log
+      .write({ plan: (draft) => halt(draft, state, cause, home.store.values), isAlone: true })
+      .then(halted, (error: unknown) => home.broke(this.log, error))
   }
 }

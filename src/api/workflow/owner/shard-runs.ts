@@ -47,6 +47,7 @@ export class ShardRuns implements Residents, Home {
   readonly #residents = new Map<string, Resident>()
   /** The calls that wait for the end of a run. */
   readonly #waiting = new Map<string, Set<Request>>()
+  #offering: Promise<void> | undefined
 
   constructor({ definition, store, parts, observer, parking }: ShardPorts, shard: OwnedShard) {
     this.definition = definition
@@ -79,8 +80,8 @@ export class ShardRuns implements Residents, Home {
     })
   }
 
-  close(reason: unknown): void {
-    for (const resident of this.#residents.values()) this.#drop(resident, reason)
+  close(): void {
+    for (const resident of this.#residents.values()) this.#drop(resident, this.#moved(resident.log.id))
     for (const waiting of this.#waiting.values()) for (const request of waiting) request.moved()
     this.#waiting.clear()
   }
@@ -89,8 +90,12 @@ export class ShardRuns implements Residents, Home {
     return this.#shard.isOpen && !this.parts.ending.aborted
   }
 
-  yields(): boolean {
-    return this.#shard.yields()
+  /** The newer program may start later, or fail to get the shard at first. */
+  yieldToNewer(): void {
+    const offer = async (): Promise<void> => {
+      for (; this.writer.isHeld; await pause(this.parts, AGAIN_MS)) this.#shard.yields()
+    }
+    this.#offering ??= offer()
   }
 
   broke(log: RunLog, error: unknown): void {
@@ -124,8 +129,12 @@ export class ShardRuns implements Residents, Home {
     this.#residents.delete(resident.log.id)
   }
 
+  #moved(id: string): TroupeError {
+    return new TroupeError('LEASE_LOST', `${this.store.nameOf(id)} has left this program, and goes on in another one`)
+  }
+
   #residentOf(id: string): Resident {
-    if (!this.writer.isHeld) throw new TroupeError('LEASE_LOST', 'another program has taken over this run')
+    if (!this.writer.isHeld) throw this.#moved(id)
     const resident = this.#residents.get(id) ?? new Resident(this, id)
     this.#residents.set(id, resident)
     return resident

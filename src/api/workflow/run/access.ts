@@ -42,7 +42,9 @@ export interface Calls {
   readonly definition: WorkflowDefinition
   readonly values: RunValues
   readonly now: WallMillis
-  progress: Uint8Array
+  show(progress: Uint8Array): void
+  /** Returns whether the code may use its run now. Code that uses it at a wrong time is paused. */
+  isInTurn(method: string): boolean
   call(kind: CallKind, name: string, details: Partial<Pick<Call, 'work' | 'child' | 'until'>>): Promise<unknown>
 }
 
@@ -100,9 +102,7 @@ export class RunAccess implements WorkflowRun {
   }
 
   get progress(): WorkflowRun['progress'] {
-    return (value) => {
-      this.#calls.progress = this.#calls.values.encode(value, 'the progress', RUN_PROGRESS_LIMIT_BYTES)
-    }
+    return (value) => this.#calls.show(this.#calls.values.encode(value, 'the progress', RUN_PROGRESS_LIMIT_BYTES))
   }
 
   get now(): WorkflowRun['now'] {
@@ -110,15 +110,12 @@ export class RunAccess implements WorkflowRun {
   }
 
   get random(): WorkflowRun['random'] {
-    return () => {
-      this.#random ??= new SeededRandom(this.#seed)
-      return this.#random.next()
-    }
+    return () => this.#draw('random')
   }
 
   get uuid(): WorkflowRun['uuid'] {
     const digit = (place: string): string => {
-      const bits = Math.floor(this.random() * 16)
+      const bits = Math.floor(this.#draw('uuid') * 16)
       return (place === 'x' ? bits : 8 + (bits % 4)).toString(16)
     }
     return () => 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replace(/[xy]/g, digit)
@@ -126,6 +123,13 @@ export class RunAccess implements WorkflowRun {
 
   get continueAsNew(): WorkflowRun['continueAsNew'] {
     return (input) => new NextInput(this.#calls.values.encode(input, 'the next input'))
+  }
+
+  /** A replay skips the steps, so a number that a step draws would be drawn twice. */
+  #draw(method: string): number {
+    this.#calls.isInTurn(method)
+    this.#random ??= new SeededRandom(this.#seed)
+    return this.#random.next()
   }
 
   #endOf(time: Millis | Date): WallMillis {
@@ -142,7 +146,8 @@ export class RunAccess implements WorkflowRun {
     refuseUnknownOptions(isDetached ? 'run.detach' : 'run.child', options, CHILD_OPTIONS)
     const { id } = options
     if (id !== undefined) checkRunId(id)
-    const child = { id, isDetached, input: this.#calls.values.encode(input, `the input of child '${workflow.name}'`) }
+    const encoded = this.#calls.values.encode(input, `the input of child '${workflow.name}'`)
+    const child = { id, isDetached, input: encoded, errors: workflow.options.errors ?? [] }
     return this.#calls.call('child', workflow.name, { child }) as Promise<never>
   }
 }

@@ -4,14 +4,18 @@ import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
+import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { decide } from '../../message/retry.ts'
 import { transactWith } from '../../message/transaction.ts'
 import type { Transaction, TransactionParts } from '../../message/transaction-run.ts'
+import { STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
 import type { StepContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
 import { fingerprintOf, type RunValues } from '../history/values.ts'
 import type { Call, Work } from './call.ts'
+
+const FULL_PAUSE_MS: Millis = 500
 
 export interface AttemptPorts {
   readonly parts: TransactionParts
@@ -21,6 +25,7 @@ export interface AttemptPorts {
   /** Whether a failure may be the result of this program's end, and must not be recorded. */
   isLeaving(): boolean
   record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void>
+  warn(message: string): void
 }
 
 export class Attempt {
@@ -67,7 +72,7 @@ export class Attempt {
     const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.clock.wallTime()) }
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
-      await this.#ports.record({ ...base, type: 'done', value: this.#value }, effects)
+      await this.#commit({ ...base, type: 'done', value: this.#value }, effects)
       isCommitted = true
     }
     try {
@@ -80,6 +85,25 @@ export class Attempt {
     }
     if (!isCommitted) await this.#ports.record({ ...base, type: 'done', value: this.#value })
     return true
+  }
+
+  /** A full queue is no failure of the step, so its commit waits for room. */
+  async #commit(record: NewRecord, effects: readonly TransactionEffect[]): Promise<void> {
+    const title = callTitle(this.call.key)
+    if (effects.length > STEP_EFFECTS_LIMIT) {
+      this.#isFinal = true
+      const message = `${title} may have at most ${STEP_EFFECTS_LIMIT} keys, messages and records together, got ${effects.length}: divide it`
+      throw new TroupeError('TOO_LARGE', message)
+    }
+    for (;;) {
+      try {
+        return await this.#ports.record(record, effects)
+      } catch (error) {
+        if (!isTroupeError(error, 'FULL') || this.#abortion !== undefined || this.#ports.isLeaving()) throw error
+        this.#ports.warn(`${title} waits with its commit: ${error.message}`)
+      }
+      await pause(this.#ports.parts, FULL_PAUSE_MS)
+    }
   }
 
   async #use(transaction: Transaction): Promise<void> {

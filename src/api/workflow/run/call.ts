@@ -2,8 +2,9 @@
 
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
-import type { StepContext } from '../definition/workflow.ts'
+import type { ErrorClass, StepContext } from '../definition/workflow.ts'
 import { type CallKind, callKey } from '../history/record.ts'
+import { Awaitable, type Races } from './awaitable.ts'
 
 /** The function of a step or an `undo`, with its rules. */
 export interface Work {
@@ -21,6 +22,13 @@ export interface ChildStart {
   readonly id: string | undefined
   readonly input: Uint8Array
   readonly isDetached: boolean
+  readonly errors: readonly ErrorClass[]
+}
+
+interface Caller {
+  readonly races: Races
+  /** Called when the code stops awaiting a call, and when it awaits the call again. */
+  awaits(call: Call, isAwaited: boolean): void
 }
 
 export class Call {
@@ -30,12 +38,11 @@ export class Call {
   readonly count: number
   readonly promise: Promise<unknown>
   resolve: (value: unknown) => void = ignore
-  reject: (error: unknown) => void = ignore
   work: Work | undefined
   child: ChildStart | undefined
   /** The time of the run when the code made the call. */
   began: WallMillis = 0
-  /** How many records the code had got by then. */
+  /** How often the code had been continued by then. */
   turn = 0
   /** When the sleep or the wait for the signal ends, or when the next attempt may begin. */
   until: WallMillis = 0
@@ -45,17 +52,27 @@ export class Call {
   isBusy = false
   /** Whether a program that has ended may have begun the next attempt. */
   mayHaveBegun = false
+  #reject: (error: unknown) => void = ignore
 
-  constructor(kind: CallKind, count: number, name: string) {
+  constructor(kind: CallKind, count: number, name: string, caller: Caller) {
     this.key = callKey(kind, count, name)
     this.kind = kind
     this.name = name
     this.count = count
-    this.promise = new Promise((resolve, reject) => {
+    const keep = (resolve: Call['resolve'], reject: Call['reject']): void => {
       this.resolve = resolve
-      this.reject = reject
-    })
-    // The loser of a race may reject while nobody awaits it.
+      this.#reject = reject
+    }
+    this.promise = new Awaitable(keep, caller.races, (isAwaited) => caller.awaits(this, isAwaited))
+  }
+
+  get isWait(): boolean {
+    return this.kind === 'sleep' || this.kind === 'signal'
+  }
+
+  reject(error: unknown): void {
+    this.#reject(error)
+    // The code may await the call later, or never.
     this.promise.catch(ignore)
   }
 }

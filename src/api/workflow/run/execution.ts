@@ -5,14 +5,14 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer, WallMillis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
-import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState } from '../definition/handle.ts'
 import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
 import { ask, type End, finish, release, stopChild } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import { CANCELS, type History } from '../history/history.ts'
-import { callTitle, type HistoryRecord, isOutcome, type NewRecord, sizeOf } from '../history/record.ts'
+import { alarmDelay } from '../history/mail.ts'
+import { callTitle, type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { NextInput } from './access.ts'
 import { activate, gatesOf, isInLine, renew } from './activation.ts'
@@ -28,6 +28,8 @@ const SLICE = 1000
 const SHOWN_WAITS = 10
 /** The most bytes of the unread signals that one commit carries into a fresh history. */
 const CARRIED_BYTES = 4 * 1024 * 1024
+/** How much longer than its limits a history may become while the run is undone. */
+const STOPPING_FULLNESS = 3
 /** How long a finished child is kept at least, so that a repeat of the message that has started it starts no second one. */
 export const STARTED_KEEP_MS: Millis = 600_000
 
@@ -38,6 +40,15 @@ interface Survey {
   isActive: boolean
   /** The earliest time at which a call needs attention. */
   wakeAt: WallMillis
+}
+
+interface ExecutionPorts {
+  /** Whether another program may have begun steps. */
+  readonly isRecovery: boolean
+  /** Called when the execution has nothing to do for now. */
+  readonly done: () => void
+  /** Called when the execution has stopped, because the run must not go on by itself. */
+  readonly halted: (state: 'paused' | 'stuck', cause: unknown) => void
 }
 
 export class Execution {
@@ -51,6 +62,7 @@ export class Execution {
   readonly #ports: AttemptPorts
   readonly #attempts = new Map<Call, Attempt>()
   readonly #done: () => void
+  readonly #halted: ExecutionPorts['halted']
   #isRecovery: boolean
   #isPumping = false
   /** Whether a change of the whole run is being committed. */
@@ -58,11 +70,7 @@ export class Execution {
   #hasWarned = false
   #timer: Timer | undefined
 
-  /**
-   * @param isRecovery whether another program may have begun steps
-   * @param done called when the execution has nothing to do for now
-   */
-  constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, done }: { isRecovery: boolean; done: () => void }) {
+  constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, done, halted }: ExecutionPorts) {
     const { definition, store, parts } = host
     const { values } = store
     const { id, history } = log
@@ -72,8 +80,10 @@ export class Execution {
     this.#head = head
     this.#isRecovery = isRecovery
     this.#done = done
+    this.#halted = halted
     const guarded = <Result>(work: () => Result): Result => enter(host, id, work)
-    const strayed = (): void => this.poke()
+    // A step may cause this while the execution looks at the open calls.
+    const strayed = (): void => void Promise.resolve().then(() => this.poke())
     this.#replay = new Replay({
       definition,
       values,
@@ -90,6 +100,7 @@ export class Execution {
       source: `${definition.name}/${head.nonce.toString(36)}`,
       isLeaving: () => this.isOver || parts.ending.aborted,
       record: (record, effects) => this.#record(record, effects),
+      warn: (message) => host.observer.warn(id, 'RUN_INTERRUPTED', message),
     }
   }
 
@@ -130,13 +141,12 @@ export class Execution {
     const { divergence, ending } = this.#replay
     const obstacle = this.#obstacle()
     if (divergence !== undefined) this.#halt('paused', divergence)
-    else if (ending instanceof NextInput) this.#continue(ending)
     else if (ending !== undefined) this.#end(ending)
     else if (obstacle !== undefined) this.#halt('stuck', obstacle)
     else {
       const survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
+      if (this.#isLate(survey)) return
       if (!isInLine(this.history)) for (const call of this.#replay.open.values()) this.#serve(call, survey)
-      this.#watchTimeout(survey)
       this.#arm(survey)
       this.#report(survey)
     }
@@ -150,7 +160,7 @@ export class Execution {
         'ABORTED',
         `the run has lost its program ${recoveries} times in a row, perhaps because of its step: correct that, and resume it`,
       )
-    if (fullness < WARNING_SHARE || this.#isStopping) return undefined
+    if (fullness < (this.#isStopping ? STOPPING_FULLNESS : WARNING_SHARE)) return undefined
     const message = `the history has ${steps} steps and ${bytes} bytes, and its limits are ${STEPS_LIMIT} steps and 64 MiB: use \`run.continueAsNew\``
     if (fullness >= 1) return new TroupeError('TOO_LARGE', message)
     if (!this.#hasWarned) this.#host.observer.warn(this.#log.id, 'RUN_LONG', message)
@@ -165,22 +175,27 @@ export class Execution {
   #serve(call: Call, survey: Survey): void {
     const { work, child } = call
     if (work !== undefined) this.#serveStep(call, work, survey)
-    else if (call.isBusy) survey.isActive = true
-    else if (child !== undefined) this.#serveChild(call, child, survey)
-    else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
-    else if (call.kind === 'sleep') this.#settle(call, { type: 'done' }, survey)
+    else if (child !== undefined) this.#serveChild(call, child)
+    else this.#serveWait(call, survey)
+    survey.isActive ||= call.isBusy
+  }
+
+  #serveWait(call: Call, survey: Survey): void {
+    if (call.isBusy) return
+    if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
+    else if (call.kind === 'sleep') this.#settle(call, { type: 'done' })
     else {
       const message = `${callTitle(call.key)} did not come within its \`timeout\` of ${call.until - call.began} ms`
-      this.#fail(call, new TroupeError('TIMEOUT', message, { details: { signal: call.name } }), survey)
+      this.#fail(call, new TroupeError('TIMEOUT', message, { details: { signal: call.name } }))
     }
   }
 
   #serveStep(call: Call, work: Work, survey: Survey): void {
     const isStopped = this.#isStopping && !work.isUncancellable
     if (call.isBusy) survey.isActive = true
-    else if (isStopped && !(call.mayHaveBegun && this.#hasPlace(call))) this.#fail(call, notBegun(call), survey)
+    else if (isStopped && !(call.mayHaveBegun && this.#hasPlace(call))) this.#fail(call, notBegun(call))
     else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
-    else if (!this.#hasPlace(call)) this.#askForPlace(call, survey)
+    else if (!this.#hasPlace(call)) this.#askForPlace(call)
     else {
       survey.isActive = true
       if (!this.#host.mayBegin()) survey.wakeAt = Math.min(survey.wakeAt, survey.now + AGAIN_MS)
@@ -191,8 +206,8 @@ export class Execution {
   }
 
   #hasPlace(call: Call): boolean {
-    const subject = ticketOf(call.key, call.attempts + 1)
-    if (this.history.tickets.has(subject)) return this.history.has({ type: 'permit', subject })
+    const asked = this.history.tickets.get(call.key)
+    if (asked !== undefined) return this.history.has({ ...asked, type: 'permit' })
     return this.#host.definition.options.steps === undefined || this.#stepGates().length === 0
   }
 
@@ -200,11 +215,10 @@ export class Execution {
     return gatesOf(this.#host.definition, 'steps', () => this.#replay.input)
   }
 
-  #askForPlace(call: Call, survey: Survey): void {
-    const name = ticketOf(call.key, call.attempts + 1)
-    if (this.history.tickets.has(name)) return
+  #askForPlace(call: Call): void {
+    if (this.history.tickets.has(call.key)) return
     const gates = this.#stepGates()
-    this.#prepare(call, survey, (draft) => ask(draft, name, gates, this.#replay.values))
+    this.#prepare(call, (draft) => ask(draft, call.key, gates, this.#replay.values))
   }
 
   async #attempt(call: Call, work: Work): Promise<void> {
@@ -226,13 +240,14 @@ export class Execution {
     this.poke()
   }
 
-  #serveChild(call: Call, child: ChildStart, survey: Survey): void {
+  #serveChild(call: Call, child: ChildStart): void {
+    if (call.isBusy) return
     const spawn = this.history.children.get(call.key)
     const isStopped = this.history.has({ type: 'release', subject: call.key, number: CANCELS })
-    if (spawn === undefined && this.#isStopping) this.#fail(call, notBegun(call), survey)
-    else if (spawn === undefined) this.#prepare(call, survey, (draft) => this.#spawn(draft, call, child))
+    if (spawn === undefined && this.#isStopping) this.#fail(call, notBegun(call))
+    else if (spawn === undefined) this.#prepare(call, (draft) => this.#spawn(draft, call, child))
     else if (this.#isStopping && !isStopped)
-      this.#prepare(call, survey, (draft) => stopChild(draft, spawn, false, this.#replay.values))
+      this.#prepare(call, (draft) => stopChild(draft, spawn, false, this.#replay.values))
   }
 
   #spawn(draft: Draft, { key, name, count }: Call, child: ChildStart): void {
@@ -251,9 +266,8 @@ export class Execution {
   }
 
   /** Commits a change for a call that stays open. */
-  #prepare(call: Call, survey: Survey, plan: (draft: Draft) => void): void {
+  #prepare(call: Call, plan: (draft: Draft) => void): void {
     call.isBusy = true
-    survey.isActive = true
     const prepared = (): void => {
       call.isBusy = false
       this.poke()
@@ -261,14 +275,13 @@ export class Execution {
     this.#write(plan).then(prepared, (error: unknown) => this.#broke(error))
   }
 
-  #fail(call: Call, error: TroupeError, survey: Survey): void {
-    this.#settle(call, { type: 'failed', value: this.#replay.values.encodeError(error) }, survey)
+  #fail(call: Call, error: TroupeError): void {
+    this.#settle(call, { type: 'failed', value: this.#replay.values.encodeError(error) })
   }
 
   /** Commits the outcome of a call that has no attempt. */
-  #settle(call: Call, outcome: NewRecord, survey: Survey): void {
+  #settle(call: Call, outcome: NewRecord): void {
     call.isBusy = true
-    survey.isActive = true
     const number = call.work === undefined ? 0 : call.attempts + 1
     this.#record({ ...outcome, subject: call.key, number, began: call.began }).catch((error) => this.#broke(error))
   }
@@ -279,8 +292,7 @@ export class Execution {
     const plan = (draft: Draft): void => {
       if (!draft.add(record)) return
       if (effects !== undefined) draft.effects = effects
-      if (isOutcome(record) && this.history.tickets.size > 0)
-        release(draft, ticketOf(record.subject ?? '', record.number ?? 0), values)
+      release(draft, record.subject ?? '', values)
       activate(draft, definition, values)
     }
     return this.#write(plan, effects !== undefined)
@@ -313,15 +325,23 @@ export class Execution {
     }, true)
   }
 
-  #end(end: End): void {
-    this.#endHistory((draft) => finish(draft, end, this.#replay.values))
+  /** Detached children start first, because the code need not await that. */
+  #end(ending: End | NextInput): void {
+    const { open, values } = this.#replay
+    const detached = open.size === 0 ? [] : [...open.values()].filter(({ child }) => child?.isDetached === true)
+    for (const call of detached) this.#serveChild(call, call.child as ChildStart)
+    if (detached.length > 0) return
+    if (ending instanceof NextInput) this.#continue(ending)
+    else this.#endHistory((draft) => finish(draft, ending, values))
   }
 
   #continue({ input }: NextInput): void {
-    const { inbox, position, values } = this.#replay
+    const { inbox, values } = this.#replay
     const { definition, parts } = this.#host
-    const unread = (): HistoryRecord[] =>
-      this.history.records.filter((each, at) => each.type === 'signal' && (at >= position || inbox.isUnread(each)))
+    const unread = (): HistoryRecord[] => [
+      ...inbox.unread,
+      ...this.history.records.slice(this.#replay.position).filter(({ type }) => type === 'signal'),
+    ]
     if (unread().reduce((sum, signal) => sum + sizeOf(signal), 0) > CARRIED_BYTES) {
       const message = '`run.continueAsNew` carries at most 4 MiB of unread signals: read them first'
       this.#halt('stuck', new TroupeError('TOO_LARGE', message))
@@ -332,17 +352,19 @@ export class Execution {
     })
   }
 
-  #watchTimeout(survey: Survey): void {
+  /** Cancels a run whose `timeout` has passed. Returns whether it has. */
+  #isLate(survey: Survey): boolean {
     const { timeout } = this.#host.definition.options
-    if (timeout === undefined || this.#isStopping) return
+    if (timeout === undefined || this.#isStopping) return false
     const end = this.#head.startedAt + timeout
-    if (end > survey.now) survey.wakeAt = Math.min(survey.wakeAt, end)
+    if (end > survey.now) survey.wakeAt = end
     else {
-      const late = new TroupeError('TIMEOUT', `the run did not end within its \`timeout\` of ${timeout} ms`)
+      const message = `${this.#host.store.nameOf(this.#log.id)} did not end within its \`timeout\` of ${timeout} ms`
+      const late = new TroupeError('TIMEOUT', message)
       const value = this.#replay.values.encodeError(late)
-      survey.isActive = true
       this.#record({ type: 'cancel', value }).catch((error: unknown) => this.#broke(error))
     }
+    return end <= survey.now
   }
 
   /** A run in memory wakes by a timer of its own, which is more exact than its message. */
@@ -356,19 +378,23 @@ export class Execution {
   /** Stores the status if it has changed. A run begins to wait only if no record has come meanwhile. */
   #report({ now, isActive, wakeAt }: Survey): void {
     const { head } = this.#log
-    const { progress, position, open } = this.#replay
+    const { position, open } = this.#replay
     if (head === undefined) return
+    const progress = this.#replay.progress.length > 0 ? this.#replay.progress : head.progress
     const state = this.#stateOf(isActive)
     const error = this.#error()
     const waitsFor = state === 'waiting' ? firstOf(open.keys(), SHOWN_WAITS).map(callTitle) : []
-    const isAwoken = head.alarm > now && head.alarm <= wakeAt
-    const needsAlarm = state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && !isAwoken
+    const needsAlarm = ({ alarm }: Head): boolean =>
+      state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && (alarm <= now || alarm > wakeAt)
     const isSame = state === head.state && equalBytes(error, head.error) && equalBytes(progress, head.progress)
-    if (isSame && !needsAlarm) return
+    if (isSame && !needsAlarm(head)) return
     this.#conclude((draft) => {
       if (state !== 'running' && this.history.records.length + draft.records.length > position) return
-      draft.change({ state, error, progress, waitsFor, ...(needsAlarm && { alarm: wakeAt }) })
-      if (needsAlarm) draft.post(draft.id, { type: 'wake', alarm: wakeAt }, Math.ceil(wakeAt - now))
+      draft.change({ state, error, progress, waitsFor })
+      // The former alarm may have rung since the look at the calls.
+      if (!needsAlarm(draft.head ?? head)) return
+      draft.change({ alarm: wakeAt })
+      draft.post(draft.id, { type: 'wake', alarm: wakeAt }, alarmDelay({ alarm: wakeAt, keep: head.keep }, draft.now))
     }, false)
   }
 
@@ -384,10 +410,9 @@ export class Execution {
     return error === undefined ? NO_BYTES : values.summaryOf(error)
   }
 
-  /** Leaves the run in a state that people see. */
   #halt(state: 'paused' | 'stuck', cause: unknown): void {
     this.stop(cause)
-    halt(this.#host, this.#log, { state, cause })
+    this.#halted(state, cause)
   }
 
   #broke(error: unknown): void {
@@ -397,25 +422,6 @@ export class Execution {
   #now(): WallMillis {
     return this.#host.parts.clock.wallTime()
   }
-}
-
-export function halt(
-  host: RunHost,
-  log: RunLog,
-  { state, cause }: { state: 'paused' | 'stuck'; cause: unknown },
-): void {
-  const { name, message, code } = failureRecord(cause)
-  const error = encodeFailure({ name, message, code })
-  const plan = (draft: Draft): void => {
-    const { head } = draft
-    if (head === undefined || hasEnded(head) || (head.state === state && equalBytes(head.error, error))) return
-    draft.change({ state, error, waitsFor: [] })
-  }
-  log.write({ plan }).catch((failure: unknown) => host.broke(log, failure))
-}
-
-function ticketOf(call: string, attempt: number): string {
-  return `${attempt} ${call}`
 }
 
 function notBegun({ key }: Call): TroupeError {

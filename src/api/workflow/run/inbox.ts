@@ -3,41 +3,65 @@
 import type { HistoryRecord } from '../history/record.ts'
 import type { Call } from './call.ts'
 
+interface Unread {
+  readonly signal: HistoryRecord
+  readonly position: number
+}
+
+/** The unread signals and the waiting calls with one name, each the oldest first. */
+interface Box {
+  readonly unread: Unread[]
+  readonly waiting: Call[]
+}
+
 export class Inbox {
-  /** The signals that no call has taken, by name. Each set has the oldest first. */
-  readonly #unread = new Map<string, Set<HistoryRecord>>()
-  readonly #waiting = new Map<string, Call[]>()
+  readonly #boxes = new Map<string, Box>()
+  /** The boxes that have both a signal and a call. */
+  readonly #matches = new Set<Box>()
 
-  isUnread(signal: HistoryRecord): boolean {
-    return this.#unread.get(signal.subject)?.has(signal) === true
+  get hasMatch(): boolean {
+    return this.#matches.size > 0
   }
 
-  /** Returns the oldest unread signal for a call. If there is none, the call waits. */
-  take(call: Call): HistoryRecord | undefined {
-    const unread = this.#unread.get(call.name)
-    const [signal] = unread ?? []
-    if (signal !== undefined) unread?.delete(signal)
-    else if (this.#waiting.get(call.name)?.push(call) === undefined) this.#waiting.set(call.name, [call])
-    return signal
+  /** The signals that no call has taken, the oldest first. */
+  get unread(): HistoryRecord[] {
+    const all = [...this.#boxes.values()].flatMap(({ unread }) => unread)
+    return all.sort((one, other) => one.position - other.position).map(({ signal }) => signal)
   }
 
-  /**
-   * Returns the call that gets a signal, or keeps the signal. The latest turn of the code comes first, because calls of
-   * earlier turns are often the losers of races, which nobody awaits.
-   */
-  put(signal: HistoryRecord): Call | undefined {
-    const waiting = this.#waiting.get(signal.subject) ?? []
-    const latest = waiting.at(-1)?.turn
-    const [call] = waiting.splice(waiting.findLastIndex(({ turn }) => turn !== latest) + 1, 1)
-    if (call === undefined)
-      this.#unread.set(signal.subject, (this.#unread.get(signal.subject) ?? new Set()).add(signal))
-    return call
+  put(signal: HistoryRecord, position: number): void {
+    this.#change(signal.subject, ({ unread }) => unread.push({ signal, position }))
+  }
+
+  wait(call: Call): void {
+    this.#change(call.name, ({ waiting }) => waiting.push(call))
   }
 
   /** Forgets a call that does not wait any more. */
   remove(call: Call): void {
-    const waiting = this.#waiting.get(call.name) ?? []
-    const at = waiting.lastIndexOf(call)
-    if (at >= 0) waiting.splice(at, 1)
+    this.#change(call.name, ({ waiting }) => waiting.includes(call) && waiting.splice(waiting.indexOf(call), 1))
+  }
+
+  /**
+   * Takes the oldest signal for which a call waits. The latest turn of the code comes first, because a call of an earlier
+   * one may belong to an async function that has lost a race.
+   */
+  take(): { readonly call: Call; readonly signal: HistoryRecord } | undefined {
+    const ageOf = ({ unread }: Box): number => unread[0]?.position ?? 0
+    const [box] = [...this.#matches].sort((one, other) => ageOf(one) - ageOf(other))
+    const latest = box?.waiting.at(-1)?.turn
+    const call = box?.waiting.find(({ turn }) => turn === latest)
+    const signal = box?.unread.shift()?.signal
+    if (call === undefined || signal === undefined) return undefined
+    this.remove(call)
+    return { call, signal }
+  }
+
+  #change(name: string, change: (box: Box) => unknown): void {
+    const box = this.#boxes.get(name) ?? { unread: [], waiting: [] }
+    this.#boxes.set(name, box)
+    change(box)
+    if (box.unread.length > 0 && box.waiting.length > 0) this.#matches.add(box)
+    else this.#matches.delete(box)
   }
 }

@@ -9,18 +9,19 @@ import { messageOf, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { validate } from '../../data/schema.ts'
 import { OPEN_CALLS_LIMIT } from '../definition/limits.ts'
-import type { WorkflowDefinition } from '../definition/workflow.ts'
+import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
 import { cancelledError, type End } from '../history/changes.ts'
 import type { Head } from '../history/head.ts'
 import { type History, RUN_TICKET } from '../history/history.ts'
 import { type CallKind, callTitle, type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 import { type Calls, DEFAULT_ATTEMPTS, NextInput, RunAccess } from './access.ts'
+import type { Races } from './awaitable.ts'
 import { Call, type Work } from './call.ts'
 import { Inbox } from './inbox.ts'
 
 /** Code that catches so many refusals after a cancellation would loop for ever. It is abandoned. */
-const MOST_REFUSALS = 1000
+const MOST_REFUSALS = OPEN_CALLS_LIMIT
 
 export interface ReplayPorts {
   readonly definition: WorkflowDefinition
@@ -49,6 +50,7 @@ export class Replay implements Calls {
   /** The calls without an outcome, by their keys. */
   readonly open: Map<string, Call> = new Map()
   readonly inbox: Inbox = new Inbox()
+  readonly races: Races = new WeakMap()
   /** How many records the code has got. */
   position = 0
   now: WallMillis = 0
@@ -68,8 +70,11 @@ export class Replay implements Calls {
   /** Why the code does not fit the history. */
   divergence: TroupeError | undefined
   readonly #ports: ReplayPorts
+  /** The waits that have lost a race. They are open again if the code awaits them again. */
+  readonly #losers = new Map<string, Call>()
   readonly #counts = new Map<string, number>()
   readonly #undoable: Undoable[] = []
+  #turn = 0
   #isTurn = false
   #hasCodeEnded = false
   #isUnwinding = false
@@ -94,15 +99,19 @@ export class Replay implements Calls {
     this.now = Math.max(this.now, record.at)
     this.#isTurn = true
     this.#take(record)
-    await this.#ports.settled()
+    // One signal at a time, so that it can decide a race before the next one finds its call.
+    do {
+      this.#turn++
+      const match = this.inbox.hasMatch ? this.inbox.take() : undefined
+      if (match !== undefined) this.#answer(match.call, match.signal)
+      await this.#ports.settled()
+    } while (this.inbox.hasMatch)
     this.#isTurn = false
     if (this.hasBegun && !this.#hasCodeEnded && this.open.size === 0) this.#stray('awaits something other than the run')
   }
 
   call(kind: CallKind, name: string, details: Partial<Pick<Call, 'work' | 'child' | 'until'>>): Promise<unknown> {
-    if (!this.#isTurn && !this.#hasCodeEnded)
-      this.#stray(`has made a ${kind} inside a step, or after it awaited something other than the run`)
-    if (!this.#isTurn || this.#hasCodeEnded) return new Promise(() => {})
+    if (!this.isInTurn(kind)) return new Promise(() => {})
     if (this.cancellation !== undefined && details.work?.isUncancellable !== true)
       return this.#refuse(this.cancellation)
     if (this.open.size >= OPEN_CALLS_LIMIT)
@@ -110,20 +119,42 @@ export class Replay implements Calls {
         'TOO_LARGE',
         `a run may wait for at most ${OPEN_CALLS_LIMIT} calls at once: make them in batches`,
       )
-    const call = Object.assign(this.#begin(kind, name), details)
-    const signal = kind === 'signal' ? this.inbox.take(call) : undefined
-    if (signal !== undefined) this.#answer(call, signal)
-    return call.promise
+    return Object.assign(this.#begin(kind, name), details).promise
+  }
+
+  isInTurn(method: string): boolean {
+    if (!this.#isTurn && !this.#hasCodeEnded)
+      this.#stray(`has called \`run.${method}\` inside a step, or after it awaited something other than the run`)
+    return this.#isTurn && !this.#hasCodeEnded
+  }
+
+  show(progress: Uint8Array): void {
+    this.progress = progress
+    if (!this.#isTurn) this.#ports.strayed()
+  }
+
+  awaits(call: Call, isAwaited: boolean): void {
+    if (!call.isWait) return
+    if (isAwaited && this.#losers.delete(call.key)) this.#open(call)
+    else if (!isAwaited && this.open.has(call.key)) {
+      this.#close(call)
+      this.#losers.set(call.key, call)
+    }
   }
 
   #begin(kind: CallKind, name: string): Call {
     const count = (this.#counts.get(kind + name) ?? 0) + 1
     this.#counts.set(kind + name, count)
-    const call = new Call(kind, count, name)
+    const call = new Call(kind, count, name, this)
     call.began = this.now
-    call.turn = this.position
-    this.open.set(call.key, call)
+    this.#open(call)
     return call
+  }
+
+  #open(call: Call): void {
+    call.turn = this.#turn
+    this.open.set(call.key, call)
+    if (call.kind === 'signal') this.inbox.wait(call)
   }
 
   #refuse(cancellation: Uint8Array): Promise<never> {
@@ -143,17 +174,14 @@ export class Replay implements Calls {
     else if (type === 'permit' && subject === RUN_TICKET) this.#beginCode()
     else if (type === 'cancel') this.#cancel(record)
     else if (type === 'resume') this.resume?.()
-    else if (type === 'signal') {
-      const call = this.inbox.put(record)
-      if (call !== undefined) this.#answer(call, record)
-    }
+    else if (type === 'signal') this.inbox.put(record, this.position)
   }
 
   #start({ value }: HistoryRecord): void {
     this.input = this.values.decode(value)
     // A run with a limit begins with its permit. A fork has results before it asks for one.
     const first = this.#ports.history.records.find(
-      (each) => each.type === 'ask' || each.type === 'spawn' || isOutcome(each),
+      (each) => each.type === 'ask' || each.type === 'permit' || each.type === 'spawn' || isOutcome(each),
     )
     if (first?.subject !== RUN_TICKET) this.#beginCode()
   }
@@ -201,7 +229,8 @@ export class Replay implements Calls {
   }
 
   #dropWaits(): void {
-    for (const call of this.open.values()) if (call.kind === 'sleep' || call.kind === 'signal') this.#close(call)
+    for (const call of this.open.values()) if (call.isWait) this.#close(call)
+    this.#losers.clear()
   }
 
   /** A cancellation with a value is a failure, such as the end of the run's `timeout`. */
@@ -210,7 +239,7 @@ export class Replay implements Calls {
     const cancellation = value.length > 0 ? value : this.values.encodeError(cancelledError(name, 'cancelled'))
     this.cancellation = cancellation
     this.#isCancelled = value.length === 0
-    for (const call of this.open.values())
+    for (const call of [...this.open.values(), ...this.#losers.values()])
       if (call.work?.isUncancellable !== true) call.reject(this.#errorOf(cancellation))
     this.#dropWaits()
     if (!this.hasBegun) this.#codeEnded(undefined)
@@ -250,7 +279,7 @@ export class Replay implements Calls {
 
   #outcome(record: HistoryRecord): void {
     const { type, subject, number, until, value } = record
-    const call = this.open.get(subject)
+    const call = this.open.get(subject) ?? this.#losers.get(subject)
     if (call === undefined) {
       const { kind, count, name } = parseCall(subject)
       // A wait may have ended in another way before its time was over.
@@ -264,7 +293,7 @@ export class Replay implements Calls {
     if (type === 'retry') Object.assign(call, { attempts: number, until, isBusy: false })
     else if (type === 'failed') {
       this.#close(call)
-      call.reject(this.#errorOf(value))
+      call.reject(this.#errorOf(value, call.child?.errors))
     } else {
       if (call.work?.undo !== undefined) this.#undoable.push({ call, work: call.work, value })
       this.#answer(call, record)
@@ -278,12 +307,13 @@ export class Replay implements Calls {
 
   #close(call: Call): void {
     this.open.delete(call.key)
+    this.#losers.delete(call.key)
     if (call.kind === 'signal') this.inbox.remove(call)
     if (this.open.size === 0) this.#whenQuiet?.()
   }
 
-  #errorOf(value: Uint8Array): unknown {
-    return this.values.decodeError(value, this.definition.options.errors)
+  #errorOf(value: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
+    return this.values.decodeError(value, [...classes, ...(this.definition.options.errors ?? [])])
   }
 
   #diverge({ subject }: HistoryRecord): void {

@@ -2,6 +2,7 @@
 
 import type { EntityDefinition } from '../../../../src/api/entity/definition/entity.ts'
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
+import type { TroupeParts } from '../../../../src/api/runtime/parts.ts'
 import type { Troupe } from '../../../../src/api/runtime/troupe.ts'
 import type { WorkflowDefinition } from '../../../../src/api/workflow/definition/workflow.ts'
 import { planCron } from '../../../../src/base/calendar/cron.ts'
@@ -18,6 +19,8 @@ export interface EntityWorld {
   readonly time: EventQueue
   /** Opens one more program that runs these entities and workflows. */
   readonly open: (...definitions: readonly Definition[]) => Troupe
+  /** Opens a program with further parts, such as a log or a namespace. */
+  readonly openWith: (parts: Partial<TroupeParts>, ...definitions: readonly Definition[]) => Troupe
   /** Opens a program that adds its spans to the list. */
   readonly openTraced: (spans: SpanRecord[], ...definitions: readonly Definition[]) => Troupe
   /** Lets this many milliseconds pass. */
@@ -49,6 +52,7 @@ export function openWorld(replace: (driver: MemoryDriver) => Partial<MemoryDrive
     driver,
     time,
     open: (...entities) => createTroupe({ driver: connectionTo(driver), ...partsOf(entities) }),
+    openWith: (parts, ...entities) => createTroupe({ driver: connectionTo(driver), ...partsOf(entities), ...parts }),
     openTraced: (spans, ...entities) => {
       const report = (ended: readonly SpanRecord[]): number => spans.push(...ended)
       const exchange = { isWanted: true, report, collect: () => () => {} }

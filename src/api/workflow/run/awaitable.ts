@@ -1,0 +1,91 @@
+/**
+ * The promise of a call, which knows whether the code still waits for it. Without that, the loser of a `Promise.race`
+ * would take the next signal, and nobody would get it.
+ *
+ * It relies on two rules of ECMAScript. `await` and the combinators read the `constructor` of a promise. A combinator
+ * then passes the same resolving function to the `then` of all members that can settle it.
+ */
+
+type Handler<Value> = ((value: never) => Value | PromiseLike<Value>) | null | undefined
+
+/** For each resolving function, the functions that release the promises which can call it. */
+export type Races = WeakMap<object, (() => void)[]>
+
+export class Awaitable<Value = unknown> extends Promise<Value> {
+  readonly #races: Races
+  readonly #changed: (isAwaited: boolean) => void
+  /** How many `await`s, undecided combinators and derived promises depend on this one. */
+  #takers = 0
+  /** A new promise counts as awaited, because the code may await it later. */
+  #isAwaited = true
+  /** Whether the latest taker has only read `constructor`, and may call `then` next. */
+  #isAnnounced = false
+
+  constructor(
+    executor: (resolve: (value: Value | PromiseLike<Value>) => void, reject: (error: unknown) => void) => void,
+    races: Races,
+    changed: (isAwaited: boolean) => void,
+  ) {
+    super(executor)
+    this.#races = races
+    this.#changed = changed
+  }
+
+  static {
+    Object.defineProperty(Awaitable.prototype, 'constructor', {
+      get(this: object) {
+        if (#takers in this) {
+          this.#count(1)
+          this.#isAnnounced = true
+        }
+        return Promise
+      },
+    })
+  }
+
+  /** `super.then` reads `constructor`, which counts the taker. */
+  override then<Next = Value, Caught = never>(
+    onValue?: ((value: Value) => Next | PromiseLike<Next>) | null,
+    onError?: ((error: unknown) => Caught | PromiseLike<Caught>) | null,
+  ): Promise<Next | Caught> {
+    const isMember = isResolving(onValue) && isResolving(onError)
+    if (isMember && this.#isAnnounced) this.#takers--
+    let isReleased = false
+    const release = (): void => {
+      if (!isReleased) this.#count(-1)
+      isReleased = true
+    }
+    const next = isMember
+      ? super.then(this.#joined(onValue, release), this.#joined(onError, release))
+      : super.then(onValue, onError)
+    this.#isAnnounced = false
+    if (isMember) return next
+    return new Awaitable(
+      (resolve) => resolve(next),
+      this.#races,
+      (isAwaited) => this.#count(isAwaited ? 1 : -1),
+    )
+  }
+
+  /** The first call of a resolving function decides its race, and so releases all members. */
+  #joined<Input, Output>(resolve: (input: Input) => Output, release: () => void): (input: Input) => Output {
+    const members = this.#races.get(resolve) ?? []
+    if (members.push(release) === 1) this.#races.set(resolve, members)
+    return (input) => {
+      for (const member of members.splice(0)) member()
+      return resolve(input)
+    }
+  }
+
+  #count(change: number): void {
+    this.#takers += change
+    if (this.#isAwaited === this.#takers > 0) return
+    this.#isAwaited = !this.#isAwaited
+    this.#changed(this.#isAwaited)
+  }
+}
+
+/** The language makes resolving functions, which have neither a name nor a source. */
+function isResolving<Given extends Handler<unknown>>(handler: Given): handler is NonNullable<Given> {
+  return typeof handler === 'function' && handler.name === '' && String(handler).endsWith('{ [native code] }')
+}
