@@ -1,5 +1,6 @@
 /** Brings commands to the runs of a workflow: through the owner of their shard, or else straight to their logs. */
 
+import { LONGEST_MS } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
@@ -118,8 +119,10 @@ export class Commander {
     const { clock } = this.#parts
     const deadline = clock.now() + timeout
     const left = (most: Millis): Millis => Math.max(1, Math.min(most, deadline - clock.now()))
-    const callOf = (): CallOptions => ({ timeout: left(WAIT_MS), ...(signal && { signal }) })
-    for (let isAsked = this.programs > 0; ; isAsked = !isAsked && this.programs > 0) {
+    // Under fake timers, polling would slow a long wait down, and a pause might never end.
+    const isFaked = this.#parts.scheduler.isFaked === true
+    const callOf = (): CallOptions => ({ timeout: left(isFaked ? LONGEST_MS : WAIT_MS), ...(signal && { signal }) })
+    for (let round = 0, isAsked = this.programs > 0; ; round++, isAsked = !isAsked && (isFaked || this.programs > 0)) {
       try {
         const end = await (isAsked ? this.#call(id, AWAIT_END, [], callOf()) : this.#readEnd(id, callOf()))
         if (end === undefined) throw notFound(this.store.nameOf(id))
@@ -132,7 +135,8 @@ export class Commander {
           'TIMEOUT',
           `${this.store.nameOf(id)} did not end within ${timeout} ms, and goes on: wait again`,
         )
-      if (!isAsked) await pause(this.#parts, left(this.programs > 0 ? AGAIN_MS : POLL_MS), signal)
+      if (isAsked || (isFaked && round === 0)) continue
+      await pause(this.#parts, left(this.programs > 0 ? AGAIN_MS : POLL_MS), signal)
     }
   }
 

@@ -3,7 +3,7 @@
  * has read. Otherwise the log reads the run again, and plans its changes anew.
  */
 
-import { isTroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, Revision, TransactionEffect } from '../../../contract/contract.ts'
 import { AGAIN_MS, isTransient } from '../../data/waiting.ts'
@@ -134,7 +134,8 @@ export class RunLog {
       if (count > 0 && (isAlone || draft.isFull || reads === 'again' || (reads === 'once' && !this.#isKnown))) break
       count++
       try {
-        if (caller?.isOver === true && pending.doubt === undefined) throw new Error('the caller has given up')
+        if (caller?.isOver === true && pending.doubt === undefined)
+          throw new TroupeError('TIMEOUT', 'the command has waited longer than its `timeout`: try again')
         pending.result = plan(draft)
         taken.push(pending)
       } catch (error) {
