@@ -181,7 +181,7 @@ export function openApi(): Readonly<Record<string, unknown>> {
 }
 
 const DESCRIPTION =
-  'Maps, queues, topics and locks of a Troupe cluster as JSON. Any node answers for the whole cluster. Times are ' +
+  'Maps, queues, topics, locks and workflows of a Troupe cluster as JSON. Any node answers for the whole cluster. Times are ' +
   'milliseconds since 1970, durations are milliseconds.'
 
 function parameter(name: string, { help, schema, isRequired }: Field<unknown>): object {

@@ -1,6 +1,6 @@
 /** Answers HTTP requests: checks who asks, finds the route, and turns errors into answers. */
 
-import { invalidArgument } from '../../base/argument.ts'
+import { defined, invalidArgument } from '../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Clock, Millis, Timer } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
@@ -188,9 +188,9 @@ interface Action extends Found {
 async function audited(ports: ApiPorts, action: Action, act: () => Promise<unknown>): Promise<unknown> {
   const { route, place, identity } = action
   if (route.isAction !== true) return act()
-  const add = async (result: Pick<AuditItem, 'changed' | 'error'>): Promise<void> => {
+  const add = async (result: Pick<AuditItem, 'changed' | 'error'>, made?: string): Promise<void> => {
     const { audit, nodes, clock } = ports.services()
-    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place }
+    const entry = { time: clock.wallTime(), node: nodes.self, by: identity.name, action: place, ...runOf(action, made) }
     const addFor = (name: string): Promise<void> =>
       audit.add({ ...entry, name, ...result }).catch((error: unknown) => {
         ports.failed(`the list of actions lacks ${place} on '${name}' by ${identity.name}`, error)
@@ -199,13 +199,22 @@ async function audited(ports: ApiPorts, action: Action, act: () => Promise<unkno
   }
   try {
     const value = await act()
-    const { changed } = value as { readonly changed?: number }
-    await add(changed === undefined ? {} : { changed })
+    const { changed, id } = value as { readonly changed?: number; readonly id?: string }
+    await add(defined({ changed }), id)
     return value
   } catch (error) {
     await add({ error: isTroupeError(error) ? error.code : 'INTERNAL' })
     throw error
   }
+}
+
+/**
+ * Names the run that an action on a workflow is about.
+ *
+ * @param made the id that the action has chosen
+ */
+function runOf({ route, asked }: Action, made: string | undefined): Pick<AuditItem, 'run'> {
+  return route.access.kind === 'workflow' ? defined({ run: asked.request.query.get('id') ?? made }) : {}
 }
 
 /** Returns the full names of the datasets that an action changes, and on which its token has the right `admin`. */

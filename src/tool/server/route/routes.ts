@@ -9,11 +9,13 @@ import { QUEUE_ROUTES } from './queues.ts'
 import { RATE_ROUTES } from './rates.ts'
 import { RECEIVE_ROUTES } from './receive.ts'
 import type { Route, Routes } from './route.ts'
+import { RUN_ROUTES } from './run.ts'
 import { SCHEDULE_ROUTES } from './schedules.ts'
 import { TOPIC_ROUTES } from './topics.ts'
 import { TRACE_ROUTES } from './traces.ts'
 import { TRANSACTION_ROUTES } from './transaction.ts'
 import { VALUE_ROUTES } from './values.ts'
+import { WORKFLOW_ROUTES } from './workflows.ts'
 
 const ALL: Routes = {
   ...CLUSTER_ROUTES,
@@ -27,6 +29,8 @@ const ALL: Routes = {
   ...SCHEDULE_ROUTES,
   ...TOPIC_ROUTES,
   ...LOCK_ROUTES,
+  ...WORKFLOW_ROUTES,
+  ...RUN_ROUTES,
   ...LOG_ROUTES,
   ...TRACE_ROUTES,
 }

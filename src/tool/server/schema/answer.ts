@@ -5,6 +5,8 @@
  */
 
 import type { ProgramActors } from '../../../api/actor/inspect/census.ts'
+import type { FailureRecord } from '../../../api/message/failure-record.ts'
+import type { RunEvent, RunState, RunStatus } from '../../../api/workflow/definition/handle.ts'
 import type { ScheduleStatus, Verdict } from '../../../contract/contract.ts'
 import type { MovePlan } from '../../../contract/model/moves.ts'
 import type {
@@ -79,6 +81,16 @@ export interface Answers {
   'POST /api/lock/acquire': HeldAnswer
   'POST /api/lock/extend': ExtendedAnswer
   'POST /api/lock/release': Changed
+  'GET /api/workflows': Page<WorkflowItem>
+  'GET /api/runs': RunsAnswer
+  'POST /api/runs': StartedAnswer
+  'GET /api/run': RunAnswer
+  'GET /api/run/history': HistoryAnswer
+  'POST /api/run/signal': Changed
+  'POST /api/run/cancel': Changed
+  'POST /api/run/kill': Changed
+  'POST /api/run/resume': Changed
+  'POST /api/run/fork': StartedAnswer
   'GET /api/actors': ActorsAnswer
   'GET /api/audit': Page<AuditItem>
   'GET /api/logs': LogsAnswer
@@ -93,6 +105,7 @@ export interface Answers {
 export interface Streams {
   'GET /api/live': LiveEvent
   'GET /api/watch': EntryChange
+  'GET /api/runs/watch': RunItem
 }
 
 /** `GET /ready`: whether this node has loaded its data and serves requests. It says nothing about the other nodes. */
@@ -522,8 +535,10 @@ export interface AuditItem {
   readonly by: string
   /** The route of the action, such as `POST /api/queue/redrive`. */
   readonly action: string
-  /** The queue, map, topic, lock or rate limit that the action was about. */
+  /** The queue, map, topic, lock, rate limit or workflow that the action was about. */
   readonly name: string
+  /** The id of the run, for an action on a workflow. */
+  readonly run?: string
   readonly changed?: number
   /** The code of the error if the action has failed. */
   readonly error?: string
@@ -555,4 +570,64 @@ export interface LiveEvent {
   readonly get: string
   /** The answer of the route that `get` names, or a `Failure`. */
   readonly answer: unknown
+}
+
+/** An item of `GET /api/workflows`, whose answer is a `Page`. */
+export interface WorkflowItem {
+  readonly workflow: string
+  /** How many running programs execute the workflow. Without any, its runs wait. */
+  readonly programs: number
+  readonly runs: RunCounts
+  /** The number at which counting stops: a state with this count may have more runs. */
+  readonly countLimit: number
+}
+
+/** How many runs are in each state. */
+export interface RunCounts extends Readonly<Record<RunState, number>> {}
+
+/** A run in a list, and an event of `GET /api/runs/watch`. */
+export interface RunItem extends Pick<RunStatus, 'workflow' | 'id' | 'state' | 'startedAt' | 'changedAt'> {
+  /** The error that has ended or stopped the run, or that of a step that is tried again. It needs `payloads=true`. */
+  readonly error?: FailureRecord
+}
+
+/** The answer of `GET /api/runs`: the newest runs first. */
+export interface RunsAnswer {
+  readonly items: readonly RunItem[]
+  /** Gives the next runs if the next request has this value as its parameter `after`; absent at the end. */
+  readonly next?: string
+}
+
+/** The answer of `GET /api/run?workflow=…&id=…`, which describes one run. */
+export interface RunAnswer extends RunItem, Pick<RunStatus, 'version' | 'steps' | 'waitsFor' | 'parent' | 'traceId'> {
+  /** The latest value of `run.progress`. It needs `payloads=true`. */
+  readonly progress?: JsonValue
+  /** The result of a completed run. It needs `payloads=true`. */
+  readonly result?: JsonValue
+}
+
+/** The answer of `GET /api/run/history?workflow=…&id=…`. A page ends early when it has 4 MiB. */
+export interface HistoryAnswer extends Page<RunEventItem> {
+  /** Gives the next events if the next request has this value as its parameter `offset`; absent at the end. */
+  readonly next?: number
+}
+
+export interface RunEventItem extends Omit<RunEvent, 'value' | 'error'> {
+  /** The position of the event in the history, from 0. */
+  readonly index: number
+  /** The run that a `spawn` has started. */
+  readonly child?: { readonly workflow: string; readonly id: string }
+  /** The input of the run, a result, or the value of a signal. It needs `payloads=true`. */
+  readonly value?: JsonValue
+  /** Stands instead of a `value` that is longer than `valueLimit`: the beginning of its JSON. */
+  readonly valueStart?: string
+  /** Comes with `valueStart`: the length of the whole JSON. Absent if JSON cannot hold the value. */
+  readonly valueCharacters?: number
+  /** The error of a failure. It needs `payloads=true`. */
+  readonly error?: FailureRecord
+}
+
+export interface StartedAnswer {
+  /** The id of the run. */
+  readonly id: string
 }

@@ -17,6 +17,8 @@ export interface Bodies {
   'POST /api/messages': MessageBody
   'POST /api/settle': SettleBody
   'POST /api/records': RecordBody
+  'POST /api/runs': StartBody
+  'POST /api/run/signal': SignalBody
   /** Spans of an OpenTelemetry SDK, in OpenTelemetry's form `ExportTraceServiceRequest`. */
   'POST /v1/traces': { readonly resourceSpans?: readonly JsonValue[] }
 }
@@ -110,4 +112,19 @@ export interface RecordBody {
   readonly value: JsonValue
   readonly key?: string
   readonly headers?: Readonly<Record<string, string>>
+}
+
+export interface StartBody {
+  /** The input of the run. Default: undefined. */
+  readonly input?: JsonValue
+  /** A signal that the run gets in the same commit. If the run exists, it gets only the signal. */
+  readonly signal?: SignalBody
+}
+
+export interface SignalBody {
+  readonly name: string
+  /** Default: undefined. */
+  readonly value?: JsonValue
+  /** The run takes only one of the signals that have this name and this deduplication id. */
+  readonly deduplicate?: string
 }

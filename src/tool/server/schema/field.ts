@@ -78,15 +78,28 @@ export function required<Value>(field: Field<Value | undefined>): Field<Value> {
 }
 
 /** A parameter with one of some texts; the first one is the default. */
-export function choice<const Choice extends string>(help: string, ...choices: readonly Choice[]): Field<Choice> {
-  const [usual] = choices
+export function choice<const Choice extends string>(help: string, ...known: readonly Choice[]): Field<Choice> {
+  const [usual] = known
   return {
     help,
-    schema: { type: 'string', enum: choices, default: usual },
+    schema: { type: 'string', enum: known, default: usual },
     isRequired: false,
     read: (given = usual, name) => {
-      checkChoice(name, given, choices)
+      checkChoice(name, given, known)
       return given as Choice
+    },
+  }
+}
+
+/** A parameter that can be repeated, each time with one of some texts. The default is all of them. */
+export function choices<Choice extends string>(help: string, known: readonly Choice[]): Field<readonly Choice[]> {
+  return {
+    help,
+    schema: { type: 'array', items: { type: 'string', enum: known } },
+    isRequired: false,
+    read: (_, name, all) => {
+      for (const given of all) checkChoice(name, given, known)
+      return all.length === 0 ? known : (all as readonly Choice[])
     },
   }
 }

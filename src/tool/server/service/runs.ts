@@ -1,0 +1,21 @@
+/** Reads the state and the end of a run, for the HTTP API and the command line. */
+
+import type { RunHandle, RunState, RunStatus } from '../../../api/workflow/definition/handle.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { notFound } from './dataset.ts'
+
+export const UNFINISHED: readonly RunState[] = ['queued', 'running', 'waiting', 'paused', 'stuck']
+
+export async function existingRun(workflow: string, run: RunHandle, options: CallOptions): Promise<RunStatus> {
+  const status = await run.status(options)
+  if (status === undefined) throw notFound(`run '${run.id}' of workflow '${workflow}' does not exist, or has expired`)
+  return status
+}
+
+/**
+ * Waits until a run has ended, the time is over, or the signal aborts. Only the status tells which of these has
+ * happened, because a run can fail with any error, also with `TIMEOUT`.
+ */
+export async function awaitEnd(run: RunHandle, options: CallOptions): Promise<void> {
+  await run.result(options).catch(() => undefined)
+}

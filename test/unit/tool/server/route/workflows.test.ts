@@ -1,0 +1,235 @@
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
+import { makeToken } from '../../../../../src/tool/server/access/token.ts'
+import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer.ts'
+import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
+import { bundle, order, refunding } from '../../workflows.ts'
+import { type AskOptions, TestApi } from '../api.ts'
+
+let world: EntityWorld
+let api: TestApi
+let program: Troupe
+let isBroken: boolean
+beforeEach(async () => {
+  world = openWorld()
+  isBroken = true
+  program = world.open(
+    order,
+    bundle,
+    refunding(() => isBroken),
+  )
+  api = await world.until(TestApi.open(world.time, { driver: world.driver, seed: 1000 }))
+})
+afterEach(() => expect(api.failures).toEqual([]))
+
+const get: TestApi['get'] = (...given) => world.until(api.get(...given))
+const ask = (place: string, options?: AskOptions) => world.until(api.ask(place, options))
+const granted = (...grants: string[]) => ({ headers: { authorization: `Bearer ${api.token(...grants)}` } })
+const RUN = '?workflow=order&id=a'
+
+async function start(workflow: string, id: string, input: unknown = 1): Promise<void> {
+  await get('POST /api/runs', `?${new URLSearchParams({ workflow, id })}`, { input })
+  await world.pass(100)
+}
+
+describe('one run', () => {
+  test('a client starts a run, signals it and waits for its result, with values in the forms of all routes', async () => {
+    await start('order', 'a', { $date: '2026-01-31T12:00:00.000Z' })
+    expect(await get('GET /api/run', `${RUN}&payloads=true&wait=50`)).toMatchObject({
+      state: 'waiting',
+      waitsFor: ["signal 'confirmed'"],
+      progress: 'charged',
+    })
+    const waited = api.get('GET /api/run', `${RUN}&payloads=true&wait=20000`)
+    await get('POST /api/run/signal', RUN, { name: 'confirmed', value: { $bigint: '5' } })
+    expect(await world.until(waited)).toMatchObject({
+      state: 'completed',
+      result: { input: { $date: '2026-01-31T12:00:00.000Z' }, confirmed: { $bigint: '5' } },
+    })
+  })
+
+  test('a start can carry a signal, and gets an id if it has none', async () => {
+    await get('POST /api/runs', RUN, { signal: { name: 'confirmed', value: 2 } })
+    expect((await get('GET /api/run', `${RUN}&payloads=true&wait=5000`)).result).toMatchObject({ confirmed: 2 })
+    const { id } = await get('POST /api/runs', '?workflow=order', {})
+    expect((await ask(`GET /api/run?workflow=order&id=${id}`)).status).toBe(200)
+  })
+
+  test('no answer shows values or errors of the application without payloads', async () => {
+    await start('order', 'a', 'a secret')
+    await get('POST /api/run/signal', RUN, { name: 'confirmed', value: 'a secret' })
+    await start('refund', 'b')
+    const places = ['runs?limit=9', `run${RUN}`, `run/history${RUN}`, 'run?workflow=refund&id=b']
+    const texts = async (more: string) =>
+      Promise.all(places.map(async (place) => JSON.stringify(await api.ask(`GET /api/${place}${more}`))))
+    const payload = /secret|declined|charged|shelf|bank/
+    for (const text of await world.until(texts(''))) expect(text).not.toMatch(payload)
+    for (const text of await world.until(texts('&payloads=true'))) expect(text).toMatch(payload)
+  })
+
+  test('a history comes in pages from either end, with attempts and errors', async () => {
+    await start('order', 'a')
+    expect(await get('GET /api/run/history', `${RUN}&payloads=true&offset=1&limit=2`)).toMatchObject({
+      items: [
+        { index: 1, type: 'done', name: 'reserve', value: 'shelf 4' },
+        { index: 2, type: 'retry', name: 'charge', attempt: 1, error: { message: 'card declined' } },
+      ],
+      total: 4,
+      next: 3,
+    })
+    expect(await get('GET /api/run/history', `${RUN}&offset=3`)).not.toHaveProperty('next')
+    expect((await get('GET /api/run/history', `${RUN}&order=desc&limit=1`)).items).toMatchObject([{ index: 3 }])
+  })
+
+  test('a history cuts long values between characters, and gives them whole on request', async () => {
+    const input = '😀'.repeat(3000)
+    await start('order', 'a', input)
+    const first = async (more: string) => (await get('GET /api/run/history', `${RUN}&payloads=true${more}`)).items[0]
+    expect(await first('')).toMatchObject({ valueStart: `"${'😀'.repeat(2047)}`, valueCharacters: 6002 })
+    expect(await first('')).not.toHaveProperty('value')
+    expect(await first('&valueLimit=6002')).toMatchObject({ value: input })
+  })
+
+  test('a history names children also without payloads', async () => {
+    await start('bundle', 'x')
+    const { items } = await get('GET /api/run/history', '?workflow=bundle&id=x')
+    expect(items[1]).toMatchObject({ type: 'spawn', child: { workflow: 'order', id: 'of x' } })
+  })
+
+  test('an order says whether it has changed the run, and the audit names the run', async () => {
+    await start('order', 'a')
+    await start('refund', 'b')
+    isBroken = false
+    const { id } = await get('POST /api/run/fork', `${RUN}&from=charge&newId=again`)
+    const answers = [
+      await get('POST /api/run/resume', RUN),
+      await get('POST /api/run/resume', '?workflow=refund&id=b'),
+      await get('POST /api/run/kill', RUN),
+      await get('POST /api/run/cancel', RUN),
+      await get('POST /api/run/cancel', `?workflow=order&id=${id}`),
+    ]
+    expect(answers.map(({ changed }) => changed)).toEqual([0, 1, 1, 0, 1])
+    await world.pass(100)
+    const states = (await get('GET /api/runs')).items.map((run) => `${run.id} ${run.state}`)
+    expect(states).toEqual(['again cancelled', 'b failed', 'a killed'])
+    expect((await get('GET /api/audit')).items[2]).toMatchObject({
+      action: 'POST /api/run/kill',
+      name: 'order',
+      run: 'a',
+      changed: 1,
+    })
+  })
+
+  test.each<[string, unknown, number]>([
+    [`POST /api/runs${RUN}`, { input: 2 }, 409],
+    [`POST /api/runs${RUN}`, { value: 1 }, 400],
+    [`POST /api/runs${RUN}`, { signal: null }, 400],
+    [`POST /api/runs${RUN}`, { signal: { name: 'confirmed', valu: 1 } }, 400],
+    ['POST /api/runs?workflow=order', { signal: { name: 'confirmed' } }, 400],
+    ['POST /api/runs?workflow=order&id=', {}, 400],
+    ['POST /api/runs?workflow=order', { input: 'x'.repeat(1_000_001) }, 413],
+    ['POST /api/runs?workflow=ordr', {}, 503],
+    [`POST /api/run/signal${RUN}`, {}, 400],
+    [`POST /api/run/signal${RUN}`, { name: 'confirmd' }, 400],
+    [`POST /api/run/signal${RUN}`, { name: 'confirmed', deduplicate: { toString: 1 } }, 400],
+    ['POST /api/run/signal?workflow=order&id=b', { name: 'confirmed' }, 404],
+    ['POST /api/run/kill?workflow=order&id=b', '', 404],
+    [`POST /api/run/fork${RUN}&from=charg`, '', 400],
+    [`POST /api/run/fork${RUN}&from=charge&newId=a`, '', 409],
+    ['GET /api/run?workflow=order&id=b&wait=20000', '', 404],
+    ['GET /api/run/history?workflow=order&id=b', '', 404],
+    ['GET /api/runs?state=done', '', 400],
+    ['GET /api/runs?after=a', '', 400],
+    ['GET /api/runs/watch?workflow=a+b', '', 400],
+  ])('a wrong request changes no run, and its status tells why: %s (%#)', async (place, body, status) => {
+    await start('order', 'a')
+    const before = await get('GET /api/runs')
+    expect((await ask(place, { body })).status).toBe(status)
+    expect(await get('GET /api/runs')).toEqual(before)
+  })
+})
+
+describe('lists', () => {
+  test('the workflows come with their programs, and with counts that stop at a limit', async () => {
+    for (const id of ['a', 'b', 'c']) await start('order', id)
+    await start('refund', 'd')
+    expect(await get('GET /api/workflows', '?countLimit=2')).toMatchObject({
+      total: 2,
+      items: [
+        { workflow: 'order', programs: 1, runs: { waiting: 2, stuck: 0 }, countLimit: 2 },
+        { workflow: 'refund', runs: { stuck: 1 } },
+      ],
+    })
+  })
+
+  test('runs are selected by workflow, states and time', async () => {
+    await start('order', 'a')
+    const time = Math.floor(world.time.wallTime())
+    await start('refund', 'b')
+    const ids = async (query: string) => (await get('GET /api/runs', query)).items.map(({ id }) => id).join()
+    expect(await ids('?workflow=order')).toBe('a')
+    expect([await ids('?state=stuck'), await ids('?state=stuck&state=waiting')]).toEqual(['b', 'b,a'])
+    expect([await ids(`?from=${time}`), await ids(`?until=${time}`)]).toEqual(['b', 'a'])
+  })
+
+  test('the pages of a token have each of its runs once, and no run of another workflow', async () => {
+    await start('order', 'a,1 &')
+    await start('refund', 'hidden')
+    await start('bundle', 'c')
+    const paged = async (...grants: string[]): Promise<string[]> => {
+      const ids: string[] = []
+      for (let after: string | undefined = ''; after !== undefined; ) {
+        const query = new URLSearchParams({ limit: '1', ...(after && { after }) })
+        const page = (await ask(`GET /api/runs?${query}`, granted(...grants))).body as RunsAnswer
+        ids.push(...page.items.map(({ id }) => id))
+        after = page.next
+      }
+      return ids
+    }
+    expect(await paged('read')).toEqual(['of c', 'c', 'hidden', 'a,1 &'])
+    expect(await paged('read:workflow:order', 'read:workflow:bun*')).toEqual(['of c', 'c', 'a,1 &'])
+    const listed = await ask('GET /api/workflows', granted('read:workflow:order'))
+    expect(listed.body).toMatchObject({ items: [{ workflow: 'order' }], total: 1 })
+  })
+
+  test('a watch streams the changes of the workflows that its token may read', async () => {
+    const { body } = await world.until(
+      api.send('GET /api/runs/watch?state=waiting&state=stuck', granted('read:workflow:order')),
+    )
+    const lines = (body as AsyncIterable<string>)[Symbol.asyncIterator]()
+    await world.until(lines.next())
+    const line = lines.next()
+    await world.pass(10)
+    await start('refund', 'hidden')
+    await start('order', 'a')
+    expect((await world.until(line)).value).toMatch(/^data: {"workflow":"order","id":"a","state":"waiting"/)
+  })
+})
+
+describe('grants', () => {
+  test.each<[string, string, unknown?]>([
+    ['read', 'GET /api/runs?workflow=order'],
+    ['read', `GET /api/run${RUN}`],
+    ['read', `GET /api/run/history${RUN}`],
+    ['write', `POST /api/runs${RUN}`, { input: 1 }],
+    ['write', `POST /api/run/signal${RUN}`, { name: 'confirmed' }],
+    ['admin', `POST /api/run/cancel${RUN}`],
+    ['admin', `POST /api/run/kill${RUN}`],
+    ['admin', `POST /api/run/resume${RUN}`],
+    ['admin', `POST /api/run/fork${RUN}&from=charge`],
+  ])('a token needs the right %s on the workflow itself for %s', async (right, place, body) => {
+    await start('order', 'a')
+    const lesser = ['read', 'write', 'consume'].filter((other) => other !== right)
+    const others = granted(...lesser, 'admin:workflow:refund', 'admin:map', 'admin:queue', 'admin:cluster')
+    expect((await ask(place, { ...others, body })).status).toBe(403)
+    expect((await ask(place, { ...granted(`${right}:workflow:order`), body })).status).toBe(200)
+  })
+
+  test('a token for a namespace does not reach the runs outside it', async () => {
+    await start('order', 'a')
+    const headers = { authorization: `Bearer ${makeToken({ grants: ['admin'], namespace: 'shop' }, api.signer)}` }
+    expect((await ask('GET /api/runs', { headers })).body).toEqual({ items: [] })
+    expect((await ask(`POST /api/run/kill${RUN}`, { headers })).status).toBe(404)
+    expect(await program.workflow(order).run('a').status()).toMatchObject({ state: 'waiting' })
+  })
+})

@@ -1,0 +1,34 @@
+/** Workflows for the tests of the tools. */
+
+import { defineWorkflow, fixedDelay } from '../../../src/index.ts'
+
+/** Charges at the second attempt, waits for a signal, and returns its input and the signal's value. */
+export const order = defineWorkflow(
+  'order',
+  async (run, input: unknown) => {
+    await run.step('reserve', () => 'shelf 4', { undo: () => undefined })
+    await run.step('charge', ({ attempt }) => (attempt === 1 ? Promise.reject(new Error('card declined')) : 7n), {
+      retry: fixedDelay(0),
+    })
+    run.progress('charged')
+    return { input, confirmed: await run.signal('confirmed') }
+  },
+  { signals: { confirmed: true } },
+)
+
+/** The same workflow after a deploy that no earlier history fits. */
+export const changedOrder = defineWorkflow('order', (run) => run.step('pack', () => undefined))
+
+/** Runs a child, and returns its result. */
+export const bundle = defineWorkflow('bundle', (run, input: unknown) => run.child(order, input, { id: `of ${run.id}` }))
+
+/** Fails, and gets stuck in its undo step while `isBroken` says so. */
+export function refunding(isBroken: () => boolean) {
+  return defineWorkflow('refund', async (run) => {
+    const undo = (): void => {
+      if (isBroken()) throw new Error('the bank is closed')
+    }
+    await run.step('pay', () => undefined, { undo, retry: fixedDelay(0) })
+    throw Object.assign(new Error('out of stock'), { code: 'SOLD_OUT' })
+  })
+}
