@@ -66,8 +66,17 @@ export function show(value: unknown): string {
 
 /** Writes any value as JSON: bigints become digits, bytes become base64, sets and maps become lists. */
 export function json(value: unknown): string {
-  const text = JSON.stringify(value, (_, part: unknown) => nearest(part)) ?? 'null'
-  return text.replace(CONTROL, escaped)
+  // The objects that contain the present part, each as it is given and as it is written.
+  const above: { readonly given: unknown; readonly written: unknown }[] = []
+  function replace(this: unknown, _: string, given: unknown): unknown {
+    if (typeof given !== 'object' || given === null) return nearest(given)
+    while (above.length > 0 && above.at(-1)?.written !== this) above.pop()
+    if (above.some((each) => each.given === given)) return '[Circular]'
+    const written = nearest(given)
+    above.push({ given, written })
+    return written
+  }
+  return (JSON.stringify(value, replace) ?? 'null').replace(CONTROL, escaped)
 }
 
 function nearest(part: unknown): unknown {
@@ -78,10 +87,12 @@ function nearest(part: unknown): unknown {
   return part
 }
 
-function isPlain(value: unknown): boolean {
+function isPlain(value: unknown, above: readonly unknown[] = []): boolean {
   if (value === null || typeof value === 'boolean' || typeof value === 'number') return true
   if (typeof value === 'string') return true
-  if (Array.isArray(value)) return value.every(isPlain)
+  if (above.includes(value)) return false
+  const isPlainPart = (part: unknown): boolean => isPlain(part, [...above, value])
+  if (Array.isArray(value)) return value.every(isPlainPart)
   if (typeof value !== 'object' || Object.getPrototypeOf(value) !== Object.prototype) return false
-  return Object.values(value).every(isPlain)
+  return Object.values(value).every(isPlainPart)
 }
