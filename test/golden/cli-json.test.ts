@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { defineActor } from '../../src/api/actor/server/definition.ts'
 import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
+import { order } from '../unit/tool/workflows.ts'
 import { golden } from './golden.ts'
 
 const FILE = 'test/golden/cli-json.txt'
@@ -43,6 +44,15 @@ const LINES = [
   'topic reset t g --to earliest',
   'topic delete-group t g',
   'topic delete t --yes',
+  'workflow start order text --id a',
+  'workflow signal order a confirmed text',
+  'workflow result order a',
+  'workflow show order a',
+  'workflow runs',
+  'workflows',
+  'workflow fork order a charge --id b',
+  'workflow kill order b --yes',
+  'workflow result order b',
   'locks',
   'actors',
   'send counter text',
@@ -62,7 +72,7 @@ function fieldsOf(value: unknown, path = ''): readonly string[] {
 }
 
 test('no field of the output of --json is renamed or removed, because scripts read it', async () => {
-  const terminal = new FakeTerminal()
+  const terminal = new FakeTerminal({ workflows: [order] })
   terminal.environment.TROUPE_SECRET = 'a secret of at least 32 bytes, for tests'
   await terminal.troupe.lock('l', { value: 'ann' })
   const counter = defineActor('counter', { state: () => 0, handlers: {}, message: () => undefined })

@@ -29,6 +29,8 @@ import { TOP_COMMAND } from './command/observe/top-command.ts'
 import { TRACE_COMMANDS } from './command/observe/trace-commands.ts'
 import { EXPORT_COMMANDS } from './command/transfer/export-commands.ts'
 import { IMPORT_COMMANDS } from './command/transfer/import-commands.ts'
+import { WORKFLOW_COMMANDS } from './command/workflow/list-commands.ts'
+import { RUN_COMMANDS } from './command/workflow/run-commands.ts'
 import type { Command, Terminal } from './line/command.ts'
 import { parseCommandLine, UsageError } from './line/command-line.ts'
 import { describeFailure, EXIT } from './line/failure.ts'
@@ -59,6 +61,8 @@ export const COMMANDS: readonly Command[] = [
   ...QUEUE_COMMANDS,
   ...SCHEDULE_COMMANDS,
   ...TOPIC_COMMANDS,
+  ...WORKFLOW_COMMANDS,
+  ...RUN_COMMANDS,
   ...LOCK_COMMANDS,
   ...ACTOR_COMMANDS,
   ...EXPORT_COMMANDS,

@@ -31,6 +31,8 @@ export type Client = Pick<
   | 'transaction'
   | 'observe'
   | 'actors'
+  | 'workflow'
+  | 'workflows'
   | 'cluster'
   | 'close'
 >

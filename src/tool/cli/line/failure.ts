@@ -66,7 +66,7 @@ function exitOf(error: TroupeError): number {
 function isMisleading({ code, details }: TroupeError, command: string | undefined): boolean {
   if (code === 'CONFLICT') return details.revision === undefined
   if (code === 'FULL' || code === 'TOO_LARGE') return MOVING_COMMANDS.has(command)
-  return code === 'NOT_FOUND'
+  return code === 'NOT_FOUND' || details.workflow !== undefined
 }
 
 function remedyOf(error: TroupeError, command: string | undefined): string {

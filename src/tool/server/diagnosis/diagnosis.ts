@@ -10,6 +10,7 @@ import type { MovePlan } from '../../../contract/model/moves.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import { describeExpiry } from '../../../telemetry/node/certificate.ts'
 import type { BusyKey } from '../../../telemetry/node/facts.ts'
+import { isWorkflowData } from '../service/workflow-data.ts'
 import { type Found, findProblems } from './problems.ts'
 
 /** The answers of a cluster to the questions about its state. Answers that did not come are undefined. */
@@ -27,6 +28,8 @@ export interface Observation {
   readonly damages?: readonly LogEvent[]
   readonly moves?: MovePlan | undefined
   readonly names?: readonly NameProblem[] | undefined
+  /** The problems of the runs of workflows. */
+  readonly runs?: readonly Found[] | undefined
 }
 
 const SLOW_SYNC_MS = 100
@@ -41,6 +44,8 @@ const LEAST_CALLS = 100
 const HOT_PART = 0.5
 const LEAST_REDRIVES = 3
 const MOST_DAMAGES = 10
+/** The lock of a shard of entities or workflows. A second program waits for it on purpose, to take over. */
+const SHARD_LOCK = /^entity\/.+@.+#/s
 
 /** Lists the causes of slow and stuck parts: the worst first. */
 export function diagnose(observation: Observation): readonly Found[] {
@@ -57,6 +62,7 @@ export function diagnose(observation: Observation): readonly Found[] {
     ...pausedMoves(observation),
     ...queues(observation),
     ...locks(observation),
+    ...(observation.runs ?? []),
     ...findProblems(observation),
   ]
   const isExplained = ({ code, message }: Found): boolean =>
@@ -194,7 +200,9 @@ export function busiestKeys(nodes: readonly NodeReport[]): readonly BusyKey[] {
 
 function hotKeys({ nodes }: Observation): readonly Found[] {
   return busiestKeys(nodes)
-    .filter(({ calls, allCalls }) => allCalls >= LEAST_CALLS && calls > allCalls * HOT_PART)
+    .filter(
+      ({ name, calls, allCalls }) => allCalls >= LEAST_CALLS && calls > allCalls * HOT_PART && !isWorkflowData(name),
+    )
     .map(({ kind, name, key, calls, allCalls: all }) => {
       const remedy = 'One node handles all calls of a key, one after the other. Spread them over several keys.'
       return warning(
@@ -229,7 +237,7 @@ function locks({ locks: looks }: Observation): readonly Found[] {
   return after.flatMap(({ name, holders, waiting }) => {
     const known = earlier.get(name)
     const token = holders.find((holder) => known?.holders.some((other) => other.token === holder.token))?.token
-    if (token === undefined || waiting === 0 || (known?.waiting ?? 0) === 0) return []
+    if (token === undefined || waiting === 0 || (known?.waiting ?? 0) === 0 || SHARD_LOCK.test(name)) return []
     const calls = waiting === 1 ? '1 call waits' : `${waiting} calls wait`
     const remedy = `'troupe locks ${name}' describes the holder: let it finish, or end its process.`
     return [

@@ -5,6 +5,7 @@ import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.
 import { isServing } from '../../../contract/model/status.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import type { Problem } from '../schema/answer.ts'
+import { isWorkflowData, workflowOfQueue } from '../service/workflow-data.ts'
 
 export interface Situation {
   readonly status: ClusterStatus
@@ -63,12 +64,41 @@ function loopProblems(events: readonly LogEvent[]): readonly Found[] {
 
 export function queueProblems(queues: readonly NamedQueueStats[]): readonly Found[] {
   const stuck = queues.filter((queue) => !queue.isPaused && queue.waiting > 0 && queue.oldestWaitingMs > WAITING_MS)
-  const idle = stuck.filter(({ consumers }) => consumers.length === 0)
+  const idle = stuck.filter(({ name, consumers }) => consumers.length === 0 && !isWorkflowData(name))
   const silent = stuck.filter(({ consumers }) => isSilent(consumers))
   return [
     ...queueProblem(idle, 'NO_CONSUMER', 'No worker takes the waiting messages of'),
     ...queueProblem(silent, 'SILENT_CONSUMER', 'Restart the workers that do not ask for the waiting messages of'),
+    ...queues.flatMap(workflowQueueProblems),
   ]
+}
+
+/** Waiting timers and commands are no problem by themselves: the runs that they belong to tell whether it is one. */
+function workflowQueueProblems(queue: NamedQueueStats): readonly Found[] {
+  const { name, isPaused, waiting, oldestWaitingMs, consumers, dead } = queue
+  const { workflow, hasStarts } = workflowOfQueue(name) ?? {}
+  if (workflow === undefined) return []
+  const found: Found[] = []
+  const warn = (code: string, text: string): void => {
+    found.push({ code, severity: 'warning', message: `the workflow '${workflow}' ${text}` })
+  }
+  const held = hasStarts ? 'starts from messages' : 'timers, children and limits'
+  if (isPaused)
+    warn('WORKFLOW_QUEUE_PAUSED', `has a paused queue, so its ${held} wait. Run \`troupe queue resume ${name}\`.`)
+  else if (hasStarts && waiting > 0 && oldestWaitingMs > WAITING_MS && consumers.length === 0) {
+    const remedy = 'Start one that lists it in the option `workflows`.'
+    warn('NO_PROGRAM', `has ${counted(waiting, 'waiting start')}, and no running program executes it. ${remedy}`)
+  }
+  if (hasStarts && dead > 0) {
+    const remedy = `See why with \`troupe queue peek ${name} --state dead\`, then redrive or purge them.`
+    warn('STARTS_REFUSED', `has ${counted(dead, 'refused start')} among its dead letters. ${remedy}`)
+  }
+  return found
+}
+
+/** Writes a number with a noun, such as `1 run` or `2 runs`. */
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
 /** A worker that holds a message is busy, and not silent: if it hangs, the end of its lease takes the message away. */

@@ -4,6 +4,7 @@ import type { JsonValue, LockItem } from '../schema/answer.ts'
 import { integer, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { type Held, nodeOf, placeIn } from '../service/holdings.ts'
+import { isWorkflowLock } from '../service/workflow-data.ts'
 import { isListed, listFields, pageOf } from './list.ts'
 import { type Routes, route } from './route.ts'
 
@@ -18,7 +19,7 @@ export const LOCK_ROUTES: Routes = {
     access: { right: 'read', kind: 'lock' },
     query: listFields('lock', 'waiting'),
     answer: async ({ troupe }, { query, options, may }) => {
-      const all = await troupe.cluster.locks(options)
+      const all = (await troupe.cluster.locks(options)).filter(({ name }) => !isWorkflowLock(name))
       const shown = all.filter(({ name }) => isListed(name, query.filter) && may('read', 'lock', name))
       return pageOf(shown.map(lockItem), query)
     },

@@ -10,6 +10,7 @@ import type { MovePlan } from '../../../contract/model/moves.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import { diagnose } from '../diagnosis/diagnosis.ts'
 import type { Found } from '../diagnosis/problems.ts'
+import { findRunProblems } from '../diagnosis/workflows.ts'
 import type { ClusterAnswer, Problem } from '../schema/answer.ts'
 
 /** How often the server asks the nodes about themselves, and counts their queues. */
@@ -33,6 +34,7 @@ export class Overview {
   readonly #events: Latest<readonly LogEvent[]>
   readonly #moves: Latest<MovePlan>
   readonly #names: Latest<readonly NameProblem[]>
+  readonly #runs: Latest<readonly Found[]>
 
   constructor(troupe: Troupe, clock: Clock) {
     this.#troupe = troupe
@@ -42,17 +44,19 @@ export class Overview {
     this.#queues = new Latest(clock, () => troupe.cluster.queueStats(options))
     this.#moves = new Latest(clock, () => troupe.cluster.moves(options))
     this.#names = new Latest(clock, () => findNameProblems(troupe, options))
+    this.#runs = new Latest(clock, () => findRunProblems(troupe.workflows, options))
     this.#events = new Latest(clock, async () => (await troupe.cluster.events({ level: 'warn', ...options })).events)
   }
 
   async describe(options: CallOptions): Promise<ClusterAnswer> {
-    const [status, reports = [], queues, logged = [], moves, names] = await Promise.all([
+    const [status, reports = [], queues, logged = [], moves, names, runs] = await Promise.all([
       this.#troupe.cluster.status(options),
       this.#reports.recent(),
       this.#queues.recent(),
       this.#events.recent(),
       this.#moves.recent(),
       this.#names.recent(),
+      this.#runs.recent(),
     ])
     const facts = new Map(reports.map((report) => [report.node, report.facts]))
     const { cluster, answeredBy = '', level, members, groups, accepts } = status
@@ -79,6 +83,7 @@ export class Overview {
           events,
           moves,
           names,
+          runs,
         }),
       ),
       silent: members.flatMap(({ node }) => (facts.get(node) === undefined ? [node] : [])),
@@ -132,5 +137,5 @@ class Latest<Value> {
 
 function keyOf({ code, message }: Pick<Problem, 'code' | 'message'>): string {
   // Leave out the figures of a problem, which change while the problem lasts.
-  return `${code} ${message.replaceAll(/[\d.]+ (?:ms|s|%|times)/g, '')}`
+  return `${code} ${message.replaceAll(/(?:at least )?[\d.]+ (?:\w+ (?:run|start)s?|ms|s|%|times)/g, '')}`
 }

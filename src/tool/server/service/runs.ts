@@ -14,8 +14,11 @@ export async function existingRun(workflow: string, run: RunHandle, options: Cal
 
 /**
  * Waits until a run has ended, the time is over, or the signal aborts. Only the status tells which of these has
- * happened, because a run can fail with any error, also with `TIMEOUT`.
+ * happened, because a run can fail with any error, also with `TIMEOUT`. Resolves with the error, if there is one.
  */
-export async function awaitEnd(run: RunHandle, options: CallOptions): Promise<void> {
-  await run.result(options).catch(() => undefined)
+export function awaitEnd(run: RunHandle, options: CallOptions): Promise<unknown> {
+  return run.result(options).then(
+    () => undefined,
+    (error: unknown) => error,
+  )
 }

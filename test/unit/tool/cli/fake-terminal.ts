@@ -83,6 +83,8 @@ export class FakeTerminal implements Terminal {
       transaction: troupe.transaction.bind(troupe),
       observe: (name, options) => troupe.observe(name, options),
       actors: troupe.actors,
+      workflow: troupe.workflow.bind(troupe),
+      workflows: troupe.workflows,
       schedules: troupe.schedules,
       cluster: { ...troupe.cluster, ...cluster },
       close: async () => {

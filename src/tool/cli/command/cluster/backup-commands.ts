@@ -2,6 +2,7 @@
 
 import { type FileHandle, open } from 'node:fs/promises'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
+import { isShownQueue } from '../../../server/service/workflow-data.ts'
 import {
   addressesOf,
   askOnce,
@@ -79,6 +80,8 @@ it answers no program, except for maps with another sharding than 'hash'. After 
 continues.`,
     `Fencing tokens, revisions and offsets continue above those of the old cluster. Limits of time, such as a ttl, continue
 where they were. Schedules do not fire for the time since the backup, except once where they have the option --missed.`,
+    `The runs of workflows go on from their state in the backup, so their later steps execute again. --paused holds their
+timers, but not their steps: for that, start no program that executes them.`,
   ],
   run: (line, terminal) => {
     if (line.has('cancel') === line.parameters(0).length > 0) {
@@ -148,7 +151,8 @@ async function* load(file: FileHandle, line: CommandLine, terminal: Terminal): A
     return describe(restored)
   })
   const text = async (): Promise<readonly string[]> => {
-    const queues = await askOnce(line, terminal, ({ cluster }) => cluster.queueStats(callOptions(line)))
+    const all = await askOnce(line, terminal, ({ cluster }) => cluster.queueStats(callOptions(line)))
+    const queues = all.filter(isShownQueue)
     if (queues.length === 0) return []
     const rows = queues.map((queue) => [queue.name, ...[queue.waiting, queue.delayed, queue.dead].map(String)])
     const paused = pausesQueues ? ["all queues are paused: 'troupe queue resume QUEUE' starts one"] : []

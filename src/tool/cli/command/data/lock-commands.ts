@@ -4,6 +4,7 @@ import { hostname } from 'node:os'
 import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
 import { defined } from '../../../../base/argument.ts'
 import { aborted } from '../../../../call/aborts.ts'
+import { isWorkflowLock } from '../../../server/service/workflow-data.ts'
 import {
   CLIENT_FLAGS,
   CREDENTIAL_FLAGS,
@@ -54,7 +55,11 @@ const locks: Command = {
   name: 'locks',
   summary: 'list locks and their holders',
   parameters: ['[NAME]'],
-  flags: { watch: { help: 'with NAME: print the holder now and after each change, until Ctrl-C' }, ...CLIENT_FLAGS },
+  flags: {
+    watch: { help: 'with NAME: print the holder now and after each change, until Ctrl-C' },
+    own: { help: 'list the locks of workflows too' },
+    ...CLIENT_FLAGS,
+  },
   examples: [
     ['troupe locks', 'all locks that are held'],
     ['troupe locks scheduler --watch', 'each change of the leader'],
@@ -130,7 +135,9 @@ async function runWhileHolding(held: Lock, line: CommandLine, terminal: Terminal
 async function listLocks(client: Client, line: CommandLine): Promise<Result> {
   const name = line.parameter(0)
   const all = await client.cluster.locks(callOptions(line))
-  const found = all.filter((state) => name === '' || state.name === name)
+  const found = all.filter((state) =>
+    name === '' ? line.has('own') || !isWorkflowLock(state.name) : state.name === name,
+  )
   const none = name === '' ? 'nothing is held' : `nobody holds ${name}`
   return listing(found, none, [['LOCK', 'TOKEN', 'WAITING', 'VALUE'], ...found.flatMap(lockRows)])
 }

@@ -5,6 +5,7 @@ import type { TroupeQueue } from '../../../../api/message/queue/troupe-queue.ts'
 import { defined } from '../../../../base/argument.ts'
 import type { NamedQueueStats, QueueStats } from '../../../../contract/contract.ts'
 import { queueNamed } from '../../../server/service/dataset.ts'
+import { isShownQueue } from '../../../server/service/workflow-data.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { checkQueue } from '../../client/dataset.ts'
 import type { Command, Terminal } from '../../line/command.ts'
@@ -38,7 +39,10 @@ const list: Command = {
   name: 'queues',
   summary: 'list the queues and their messages',
   parameters: [],
-  flags: CLIENT_FLAGS,
+  flags: {
+    own: { help: 'list the queues of workflows too, also if they are not paused and have no dead letters' },
+    ...CLIENT_FLAGS,
+  },
   examples: [['troupe queues', 'one line per queue']],
   notes: [
     `OLDEST is the age of the oldest message that waits or is under way. If it grows, something is stuck: STATE says
@@ -47,7 +51,8 @@ their next attempt.`,
     'A queue exists after the first message was sent to it, or the first worker has started.',
   ],
   run: onCluster(async (client, line) => {
-    const found = await client.cluster.queueStats(callOptions(line))
+    const all = await client.cluster.queueStats(callOptions(line))
+    const found = line.has('own') ? all : all.filter(isShownQueue)
     const heads = ['QUEUE', 'WAITING', 'DELAYED', 'UNDER WAY', 'DEAD', 'OLDEST', 'WORKERS', 'STATE']
     return listing(found, 'there are no queues', [heads, ...found.map(rowOf)])
   }),

@@ -1,10 +1,11 @@
-/** `troupe doctor`: examines nodes, disks, clocks, queues and locks, and says what is slow or stuck, and why. */
+/** `troupe doctor`: examines nodes, disks, clocks, queues, locks and runs, and says what is slow or stuck, and why. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { findNameProblems } from '../../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.ts'
+import { findRunProblems } from '../../../server/diagnosis/workflows.ts'
 import { CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command } from '../../line/command.ts'
 import { EXIT } from '../../line/failure.ts'
@@ -32,7 +33,8 @@ export const DOCTOR_COMMAND: Command = {
   notes: [
     `Finds lost nodes and majorities, partitions, full or slow disks, wrong clocks, blocked event loops, different
 versions, keys with too many calls, full queues, queues without workers, locks that somebody keeps, dead letters that
-are sent back in vain, and definitions of maps that hide keys. Each problem comes with a remedy.`,
+are sent back in vain, definitions of maps that hide keys, paused and stuck runs, and workflows that no program
+executes. Each problem comes with a remedy.`,
     'The exit code is 1 if something is wrong.',
   ],
   run: onCluster(async (client, line, terminal) => {
@@ -53,13 +55,14 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const status = await client.cluster.status(call)
   const known = <Value>(promise: Promise<Value>): Promise<Value | undefined> => promise.catch(() => undefined)
   const before = known(client.cluster.locks(call))
-  const [found, nodes, queues, recent, moves, names, locks] = await Promise.all([
+  const [found, nodes, queues, recent, moves, names, runs, locks] = await Promise.all([
     reachable(status, dial, timeout),
     client.cluster.nodes({ sampleMs: SAMPLE_MS, timeout: timeout + SAMPLE_MS }),
     known(client.cluster.queueStats(call)),
     known(client.cluster.events({ ...call, level: 'warn' })),
     known(client.cluster.moves(call)),
     known(findNameProblems(client, call)),
+    known(findRunProblems(client.workflows, call)),
     before.then(async (first) => {
       if (first === undefined) return undefined
       await sleep(SAMPLE_MS)
@@ -72,7 +75,7 @@ async function observe(client: Client, dial: Dial, timeout: number): Promise<Obs
   const damages = (recent?.events ?? []).filter(
     ({ code, time }) => code === 'DATA_DAMAGED' && time > Date.now() - DAMAGE_MS,
   )
-  return { status, nodes, reachable: found, queues, locks, events, damages, moves, names }
+  return { status, nodes, reachable: found, queues, locks, events, damages, moves, names, runs }
 }
 
 /** Finds the nodes that the first node does not reach, but this process does. */

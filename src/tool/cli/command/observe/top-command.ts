@@ -5,6 +5,7 @@ import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus, GroupStatus, MemberStatus, NamedQueueStats } from '../../../../contract/contract.ts'
 import { busiestKeys } from '../../../server/diagnosis/diagnosis.ts'
 import { findProblems } from '../../../server/diagnosis/problems.ts'
+import { isShownQueue } from '../../../server/service/workflow-data.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { Result } from '../../line/result.ts'
@@ -106,7 +107,7 @@ function page(before: Look, now: Look, layout: Layout): readonly string[] {
     ...shardLines(status.groups, rates, nodes, layout),
     '',
     ...keyLines(nodes, layout),
-    ...queueLines(before.queues ?? [], queues, seconds, layout),
+    ...queueLines(before.queues ?? [], queues?.filter(isShownQueue), seconds, layout),
   ]
 }
 

@@ -5,6 +5,7 @@ import type { InspectedQueueMessage } from '../../../../api/message/queue/inspec
 import { defined, LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { isPartOfRuns } from '../../../server/service/workflow-data.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { KIND_FLAG, knownTopic } from '../../client/dataset.ts'
 import { meantMap } from '../../client/map-name.ts'
@@ -34,7 +35,10 @@ export const VALUES_NOTE = `Values that JSON lacks have the forms of the HTTP AP
 const MERGED_NOTE = `If a key of an eventually consistent map has values in conflict, "value" is the newest, and "others" lists the rest.
 Values made by \`crdt\` cannot be exported: 'troupe backup' saves them.`
 const EXPIRY_NOTE = `A key that expires has "expiresAt", the time of its end by the clock of this machine. 'troupe import' keeps this end.`
-const MOMENT_NOTE = 'An export is no backup: changes that are made meanwhile can be missing.'
+const MOMENT_NOTE = `An export is no backup: changes that are made meanwhile can be missing. Only 'troupe backup' saves the runs of
+workflows.`
+const RUNS_NOTE =
+  "troupe: this is only a part of the data of workflows, and cannot be imported: 'troupe backup' saves whole runs"
 
 const exportMap: Command = {
   name: 'export map',
@@ -50,6 +54,7 @@ const exportMap: Command = {
     const options = { ...callOptions(line), ...defined({ prefix: line.text('prefix') }) }
     return withClient(line, terminal, async function* (client) {
       const map = await meantMap(client, line, terminal, { name: line.parameter(0), isChanged: false })
+      if (isPartOfRuns(map.name)) yield { note: RUNS_NOTE }
       for await (const [entry, end] of timedScan(mapOfKind(client, map), options)) {
         const { key, others } = entry
         const expiresAt = end === undefined ? undefined : new Date(end).toISOString()
@@ -76,6 +81,7 @@ the deduplication id are not exported, nor can messages above 1 MiB and flows be
     MOMENT_NOTE,
   ],
   run: withQueue(async function* (queue, line) {
+    if (isPartOfRuns(queue.name)) yield { note: RUNS_NOTE }
     for (const state of line.has('dead') ? (['dead'] as const) : STATES) {
       for await (const message of queue.peek({ ...callOptions(line), state, limit: Number.POSITIVE_INFINITY })) {
         yield exported(line, `the message ${message.id}`, () => messageLine(message))

@@ -4,6 +4,7 @@ import { mapOfKind } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import { queueNamed, topicNamed } from '../../../server/service/dataset.ts'
+import { isPartOfRuns } from '../../../server/service/workflow-data.ts'
 import { CLIENT_FLAGS, callOptions, withClient } from '../../client/client-command.ts'
 import { KIND_FLAG } from '../../client/dataset.ts'
 import { meantMap } from '../../client/map-name.ts'
@@ -101,6 +102,8 @@ function importLines(
   fields: readonly Field[],
   writer: (client: Client) => Promise<Write>,
 ): Results {
+  if (isPartOfRuns(line.parameter(0)))
+    throw line.wrong(`${line.parameter(0)} is only a part of the data of workflows: 'troupe restore' loads whole runs`)
   return withClient(line, terminal, async (client) => {
     const write = await writer(client)
     // The writer may have added fields, which depend on the dataset.

@@ -1,0 +1,122 @@
+/** `troupe workflows`, `troupe workflow runs` and `troupe workflow watch`: count, list and follow runs. */
+
+import type { RunFilter, RunSummary } from '../../../../api/workflow/definition/handle.ts'
+import { RUN_STATES } from '../../../../api/workflow/history/head.ts'
+import { defined, nearestName } from '../../../../base/argument.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS, withClient } from '../../client/client-command.ts'
+import type { Client, Command } from '../../line/command.ts'
+import { type CommandLine, type Flags, splitList } from '../../line/command-line.ts'
+import { listing } from '../../line/result.ts'
+import { row } from '../../terminal/text.ts'
+import { RUN_HEADS, runRow } from './run-text.ts'
+
+const MOST_COUNTED = 10_000
+const SHOWN_RUNS = 100
+
+const STATE_FLAG: Flags = { state: { value: 'STATE,…', help: `only runs in these states: ${RUN_STATES.join(', ')}` } }
+
+const workflows: Command = {
+  name: 'workflows',
+  summary: 'list the workflows, and count their runs by state',
+  parameters: [],
+  flags: { limit: { value: 'N', help: `stop each count at N; default ${MOST_COUNTED}` }, ...CLIENT_FLAGS },
+  examples: [['troupe workflows', `one line per workflow that has runs; 'troupe workflow runs' lists these`]],
+  notes: [
+    `PROGRAMS counts the running programs that execute the workflow. Without any, its runs wait. A count with + has reached
+the limit.`,
+    `A queued run has not begun. A waiting one waits for a time, a signal or a child. The code of a paused run does not fit
+its history. A stuck run needs a person, for example because an undo step has failed for good.`,
+  ],
+  run: onCluster(async (client, line) => {
+    const limit = line.count('limit', 1) ?? MOST_COUNTED
+    const found = await client.workflows.summary({ ...callOptions(line), limit })
+    const rows = found.map(({ workflow, programs, runs }) => [
+      workflow,
+      programs === 0 ? 'none' : String(programs),
+      ...RUN_STATES.map((state) => `${runs[state]}${runs[state] === limit ? '+' : ''}`),
+    ])
+    const heads = ['WORKFLOW', 'PROGRAMS', ...RUN_STATES.map((state) => state.toUpperCase())]
+    const items = found.map((each) => ({ ...each, countLimit: limit }))
+    return listing(items, 'no workflow has runs', [heads, ...rows])
+  }),
+}
+
+const runs: Command = {
+  name: 'workflow runs',
+  summary: 'list runs, the newest first',
+  parameters: ['[WORKFLOW]'],
+  flags: {
+    ...STATE_FLAG,
+    from: { value: 'TIME', help: 'only runs that were started at this time or later, such as 2031-12-24T18:00Z' },
+    until: { value: 'TIME', help: 'only runs that were started before this time' },
+    limit: { value: 'N', help: `at most N runs; default ${SHOWN_RUNS}, with --json all` },
+    ...CLIENT_FLAGS,
+  },
+  examples: [
+    ['troupe workflow runs --state paused,stuck', 'the runs that need a person'],
+    ['troupe workflow runs order --from 2031-12-24', 'the runs of one workflow since a day'],
+    ['troupe workflow runs order --json | jq -r .id', 'the ids of all its runs'],
+  ],
+  notes: ['The list is no snapshot: it may lack or repeat a run whose state changes meanwhile.'],
+  run: (line, terminal) => {
+    const times = defined({ from: line.time('from'), until: line.time('until') })
+    const wanted = { ...callOptions(line), ...filterOf(line), ...times }
+    const limit = line.count('limit', 1) ?? (line.has('json') ? Number.POSITIVE_INFINITY : SHOWN_RUNS)
+    return withClient(line, terminal, async function* (client) {
+      if (line.has('json')) {
+        for await (const run of client.workflows.list({ ...wanted, limit })) yield { json: run }
+        return
+      }
+      const found: RunSummary[] = []
+      for await (const run of client.workflows.list({ ...wanted, limit: limit + 1 })) found.push(run)
+      const none = `there are no such runs${found.length === 0 ? await spellingHint(client, line) : ''}`
+      const note = found.length > limit ? `there are more than ${limit} runs: raise --limit` : undefined
+      yield { ...listing(found, none, [RUN_HEADS, ...found.slice(0, limit).map(runRow)]), note }
+    })
+  },
+}
+
+const watch: Command = {
+  name: 'workflow watch',
+  summary: 'print a run whenever its state or error changes, until Ctrl-C',
+  parameters: ['[WORKFLOW]'],
+  flags: { ...STATE_FLAG, limit: { value: 'N', help: 'end after N changes' }, ...UNTIMED_FLAGS },
+  examples: [
+    ['troupe workflow watch order', 'from now on'],
+    ['troupe workflow watch --state failed,stuck --json', 'for a program that raises an alarm'],
+  ],
+  notes: [`The columns are those of 'troupe workflow runs'.`],
+  run: (line, terminal) => {
+    const filter = filterOf(line)
+    let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
+    return withClient(line, terminal, async function* (client) {
+      const signal = terminal.interruption()
+      try {
+        for await (const run of client.workflows.watch({ ...filter, signal })) {
+          yield { json: run, text: row(...runRow(run)).trimEnd() }
+          if (--left === 0) break
+        }
+      } catch (error) {
+        if (!signal.aborted) throw error
+      }
+    })
+  },
+}
+
+export const WORKFLOW_COMMANDS: readonly Command[] = [workflows, runs, watch]
+
+function filterOf(line: CommandLine): RunFilter {
+  const states = line.texts('state').flatMap(splitList)
+  const state = RUN_STATES.filter((each) => states.includes(each))
+  if (line.has('state') && state.length < Math.max(1, new Set(states).size))
+    throw line.wrong(`--state must be some of ${RUN_STATES.join(', ')}, got '${line.texts('state').join()}'`)
+  return { ...defined({ workflow: line.parameters(0)[0] }), ...(line.has('state') && { state }) }
+}
+
+async function spellingHint(client: Client, line: CommandLine): Promise<string> {
+  const [given] = line.parameters(0)
+  if (given === undefined) return ''
+  const names = (await client.workflows.summary({ ...callOptions(line), limit: 0 })).map(({ workflow }) => workflow)
+  const near = names.includes(given) ? undefined : nearestName(given, names)
+  return near === undefined ? '' : `; did you mean '${near}'?`
+}

@@ -1,0 +1,54 @@
+/** Finds the runs of workflows that do not go on by themselves. The cost does not grow with the number of runs. */
+
+import type { RunState, TroupeWorkflows } from '../../../api/workflow/definition/handle.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { UNFINISHED } from '../service/runs.ts'
+import { counted, type Found } from './problems.ts'
+
+/** The number at which a count stops. */
+const MOST_COUNTED = 100
+
+export async function findRunProblems(workflows: TroupeWorkflows, options: CallOptions): Promise<readonly Found[]> {
+  const all = await workflows.summary({ ...options, limit: 0 })
+  const checks = all.flatMap(({ workflow, programs }) =>
+    (programs === 0 ? [NO_PROGRAM, ...HALTED] : HALTED).map(async ({ code, state, adjective, remedy }) => {
+      let count = 0
+      for await (const _ of workflows.list({ ...options, workflow, state, limit: MOST_COUNTED })) count++
+      const runs = `${count === MOST_COUNTED ? 'at least ' : ''}${counted(count, `${adjective} run`)}`
+      const list = `\`troupe workflow runs ${workflow} --state ${state.join()}\``
+      const message = `the workflow '${workflow}' has ${runs}${remedy} List them with ${list}.`
+      return count === 0 ? [] : [{ code, severity: 'warning', message } as const]
+    }),
+  )
+  return (await Promise.all(checks)).flat()
+}
+
+interface Check {
+  readonly code: string
+  readonly state: readonly RunState[]
+  readonly adjective: string
+  /** The text that follows the number of runs. */
+  readonly remedy: string
+}
+
+const NO_PROGRAM: Check = {
+  code: 'NO_PROGRAM',
+  state: UNFINISHED,
+  adjective: 'unfinished',
+  remedy: ', and no running program executes it. Start one that lists it in the option `workflows`, or kill the runs.',
+}
+
+const HALTED: readonly Check[] = [
+  {
+    code: 'RUNS_PAUSED',
+    state: ['paused'],
+    adjective: 'paused',
+    remedy: ': the code does not fit the history. Deploy code that fits, or kill the runs.',
+  },
+  {
+    code: 'RUNS_STUCK',
+    state: ['stuck'],
+    adjective: 'stuck',
+    remedy: '. Remove the cause that the error names and resume the runs, or kill them.',
+  },
+]

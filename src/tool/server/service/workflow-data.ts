@@ -1,0 +1,32 @@
+/** Recognises the maps, queues and locks in which Troupe keeps the runs of workflows. */
+
+import type { NamedQueueStats } from '../../../contract/contract.ts'
+
+const PREFIX = 'troupe/workflow/'
+const QUEUE = /^troupe\/workflow\/(start|mail)\/([^@]+)/
+
+/** Whether this map or queue belongs to workflows. */
+export function isWorkflowData(name: string): boolean {
+  return name.startsWith(PREFIX)
+}
+
+/** Whether the holder of this lock executes some of the runs of a workflow. */
+export function isWorkflowLock(name: string): boolean {
+  return name.startsWith('entity/workflow ')
+}
+
+/** Returns the workflow of a queue. Users send to its queue of starts; the other one has its timers and commands. */
+export function workflowOfQueue(name: string): { readonly workflow: string; readonly hasStarts: boolean } | undefined {
+  const [, role, workflow] = QUEUE.exec(name) ?? []
+  return workflow === undefined ? undefined : { workflow, hasStarts: role === 'start' }
+}
+
+/** Whether this map or queue makes sense only together with the others of its runs. */
+export function isPartOfRuns(name: string): boolean {
+  return isWorkflowData(name) && workflowOfQueue(name)?.hasStarts !== true
+}
+
+/** Whether a list of queues shows this one. A queue of a workflow is shown only while it needs a person. */
+export function isShownQueue({ name, isPaused, dead }: NamedQueueStats): boolean {
+  return !isWorkflowData(name) || isPaused || dead > 0
+}

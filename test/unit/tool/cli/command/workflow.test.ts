@@ -1,0 +1,216 @@
+import { beforeEach, describe, expect, test } from 'vitest'
+import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
+import { SeededRandom } from '../../../../../src/base/random.ts'
+import { defineWorkflow, TroupeError } from '../../../../../src/index.ts'
+import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
+import { changedOrder, order, refunding } from '../../workflows.ts'
+import { FakeTerminal } from '../fake-terminal.ts'
+
+let world: EntityWorld
+let terminal: FakeTerminal
+let program: Troupe
+let isBroken: boolean
+const picky = defineWorkflow('picky', () => Promise.reject(new TroupeError('INVALID_ARGUMENT', 'no\u001b[2J\nway')))
+beforeEach(() => {
+  world = openWorld()
+  isBroken = true
+  program = world.open(
+    order,
+    picky,
+    refunding(() => isBroken),
+  )
+  const { driver, time } = world
+  terminal = new FakeTerminal({ driver, clock: time, scheduler: time, random: new SeededRandom(1000) })
+})
+
+/** Runs a command line, and lets the runs go on. Resolves with the exit code and all that the command has printed. */
+async function troupe(line: string | readonly string[]): Promise<[exitCode: number, printed: string]> {
+  const exitCode = await world.until(terminal.run(line))
+  await world.pass(100)
+  return [exitCode, [...terminal.out, ...terminal.errors].join('\n')]
+}
+
+const having = (part: string | RegExp): unknown =>
+  typeof part === 'string' ? expect.stringContaining(part) : expect.stringMatching(part)
+
+describe('one run', () => {
+  test('a run is started and signalled, and its result is printed', async () => {
+    expect(await troupe('workflow start order {"item":1} --json-value --id a')).toEqual([0, 'a'])
+    terminal.stdin = 'by mail'
+    expect(await troupe('workflow signal order a confirmed -')).toEqual([0, 'sent'])
+    expect(await troupe('workflow result order a')).toEqual([0, '{"input":{"item":1},"confirmed":"by mail"}'])
+  })
+
+  test('a timeline has the input, each attempt and each error', async () => {
+    await troupe('workflow start order lamp --id a')
+    const [, printed] = await troupe('workflow show order a')
+    expect(
+      printed
+        .replaceAll(/\d{4}-\S+Z/g, 'T')
+        .replaceAll(/ +/g, ' ')
+        .split('\n'),
+    ).toEqual([
+      'run order a',
+      'state waiting since T',
+      'started T',
+      'version 1',
+      'steps 2',
+      "waits for signal 'confirmed'",
+      'progress charged',
+      '',
+      'TIME EVENT CALL ATTEMPT TOOK VALUE OR ERROR',
+      'T start lamp',
+      'T done step reserve 1 0 ms shelf 4',
+      'T retry step charge 1 0 ms Error: card declined',
+      'T done step charge 2 0 ms 7n',
+    ])
+    expect(await troupe('workflow show order a --limit 1')).toEqual([0, having(/the latest 1 of 4 events:\n.+\n.+7n$/)])
+  })
+
+  test('a timeline cuts long values unless --full is given, and shows values that contain themselves', async () => {
+    const input: Record<string, unknown> = { text: 'x'.repeat(300) }
+    input.self = new Set([input])
+    await world.until(program.workflow(order).start(input, { id: 'a' }))
+    expect(await troupe('workflow show order a')).toEqual([0, having('x…')])
+    expect(await troupe('workflow show order a --full')).toEqual([0, having(/x{300}.+Circular/)])
+    expect(await troupe('workflow show order a --json')).toEqual([0, having('"self":["[Circular]"]')])
+  })
+
+  test('ids, values and errors cannot control the terminal or forge lines', async () => {
+    const id = 'a\u001b[2J\nforged'
+    const lines = [
+      ['start', 'picky', id, '--id', id],
+      ['show', 'picky', id],
+      ['result', 'picky', id],
+      ['resume', 'picky', id],
+      ['runs'],
+    ]
+    for (const words of lines) {
+      // A table with such characters loads a module, for which virtual time does not wait.
+      await Promise.all([terminal.run(['workflow', ...words]), world.pass(1000)])
+      const printed = [...terminal.out, ...terminal.errors].join('\n')
+      expect(printed).toContain('a\\u001b[2J\\nforged')
+      expect(printed).not.toContain('\u001b')
+    }
+  })
+
+  test('a failed run gives the exit code 1, whatever the code of its error is', async () => {
+    expect(await troupe('workflow start picky --result')).toEqual([1, having('has failed: INVALID_ARGUMENT: no')])
+    expect(terminal.out).toEqual([])
+  })
+
+  test('a wait for a result ends after --timeout, and says that the run goes on', async () => {
+    await troupe('workflow start refund --id a')
+    const [exitCode, printed] = await troupe('workflow result refund a --timeout 5s')
+    expect([exitCode, printed]).toEqual([1, having(/^troupe: run 'a' .+ is stuck: .+\ntroupe: TIMEOUT: .+ goes on/)])
+  })
+
+  test('a stuck run is resumed, and a waiting one is forked, cancelled and killed', async () => {
+    await troupe('workflow start refund --id r')
+    isBroken = false
+    expect(await troupe('workflow resume refund r')).toEqual([0, 'resumed'])
+    expect(await troupe('workflow result refund r')).toEqual([1, having('SOLD_OUT: out of stock')])
+    await troupe('workflow start order --id a')
+    expect(await troupe('workflow fork order a charge --id b')).toEqual([0, 'b'])
+    expect(await troupe('workflow cancel order a')).toEqual([0, 'cancellation requested'])
+    expect(await troupe('workflow kill order b --yes')).toEqual([0, 'killed'])
+    expect(await troupe('workflow result order a')).toEqual([1, having('is cancelled')])
+    expect(await troupe('workflow cancel order b')).toEqual([1, having(/nothing to cancel, because .+ is killed/)])
+  })
+
+  test.each([
+    ['workflow kill order a', 2, 'confirm it with --yes'],
+    ['workflow resume order a', 1, 'is waiting'],
+    ['workflow start order other --id a', 1, 'CONFLICT'],
+    ['workflow start order { --json-value', 2, 'must be JSON'],
+    ['workflow signal order a confirmd', 2, "did you mean 'confirmed'?"],
+    ['workflow fork order a charg', 2, "did you mean 'charge'?"],
+    ['workflow show order b', 1, 'NOT_FOUND'],
+    ['workflow result order b', 1, 'NOT_FOUND'],
+    ['workflow runs --state stuck,done', 2, '--state must be some of'],
+    ['workflow watch --state ,', 2, '--state must be some of'],
+  ])('`troupe %s` fails with the exit code %i, and changes no run', async (line, exitCode, text) => {
+    await troupe('workflow start order --id a')
+    const before = await troupe('workflow runs')
+    expect(await troupe(line)).toEqual([exitCode, having(text)])
+    expect(await troupe('workflow runs')).toEqual(before)
+  })
+
+  test('without a program that executes the workflow, a start fails and a cancellation says that it waits', async () => {
+    await troupe('workflow start order --id a')
+    await program.close()
+    const [exitCode, printed] = await troupe('workflow start order --timeout 1s')
+    expect([exitCode, printed]).toEqual([1, having("no running program lists workflow 'order'")])
+    expect(printed).not.toContain('troupe dev')
+    expect(await troupe('workflow cancel order a')).toEqual([0, having('so the run waits for one')])
+  })
+})
+
+describe('lists', () => {
+  test('the workflows are listed with their programs, and with counts that stop at a limit', async () => {
+    expect(await troupe('workflows')).toEqual([0, 'no workflow has runs'])
+    for (const words of ['order', 'order', 'order', 'refund']) await troupe(`workflow start ${words}`)
+    await program.close()
+    world.open(order)
+    await world.pass(100)
+    const [, printed] = await troupe('workflows --limit 2')
+    expect(printed.replaceAll(/ +/g, ' ').split('\n')).toEqual([
+      'WORKFLOW PROGRAMS QUEUED RUNNING WAITING PAUSED STUCK COMPLETED FAILED CANCELLED KILLED',
+      'order 1 0 0 2+ 0 0 0 0 0 0',
+      'refund none 0 0 0 0 1 0 0 0 0',
+    ])
+  })
+
+  test('runs are selected by workflow, state and time, and a list says if it is not complete', async () => {
+    await troupe('workflow start order --id a')
+    const time = new Date(world.time.wallTime()).toISOString()
+    await troupe('workflow start refund --id b')
+    const ids = async (more: string): Promise<string> => {
+      await troupe(`workflow runs ${more} --json`)
+      return terminal.out.map((line) => JSON.parse(line).id).join()
+    }
+    expect([await ids('order'), await ids('--state stuck'), await ids('--state stuck,waiting')]).toEqual([
+      'a',
+      'b',
+      'b,a',
+    ])
+    expect([await ids(`--from ${time}`), await ids(`--until ${time}`)]).toEqual(['b', 'a'])
+    expect(await troupe('workflow runs --limit 1')).toEqual([0, having(/bank is closed.*\nthere are more than 1 runs/)])
+    expect(await troupe('workflow runs ordr')).toEqual([0, "there are no such runs; did you mean 'order'?"])
+  })
+
+  test('a watch prints the runs that a deploy pauses, and ends at Ctrl-C', async () => {
+    await troupe('workflow start order --id a')
+    const watching = terminal.run('workflow watch order --state paused')
+    await program.close()
+    await world.until(world.open(changedOrder).workflow('order').run('a').signal('confirmed'))
+    await world.pass(100)
+    terminal.interrupt()
+    expect(await world.until(watching)).toBe(0)
+    expect(terminal.out).toEqual([having(/^order\ta\tpaused\t.+'pack'/)])
+  })
+})
+
+describe('the data of workflows', () => {
+  test("is not among the users' maps, queues and locks, unless a queue needs a person", async () => {
+    await troupe('workflow start order --id a')
+    expect([await troupe('maps'), await troupe('queues'), await troupe('locks')]).toEqual([
+      [0, 'there are no maps'],
+      [0, 'there are no queues'],
+      [0, 'nothing is held'],
+    ])
+    for (const list of ['maps', 'queues', 'locks']) expect(await troupe(`${list} --own`)).toEqual([0, having('order')])
+    await troupe(`queue pause ${order.queue.name}`)
+    expect(await troupe('queues')).toEqual([0, having(/^QUEUE.+\ntroupe\/workflow\/start\/order .+ paused$/)])
+  })
+
+  test('is exported with a warning and never imported, except for the messages that start runs', async () => {
+    await troupe('workflow start order --id a')
+    const map = 'troupe/workflow/run/order@troupe/workflow'
+    expect(await troupe(`export map ${map}`)).toEqual([0, having("'troupe backup' saves whole runs")])
+    terminal.stdin = '{"key":"b","value":1}'
+    expect(await troupe(`import map ${map}`)).toEqual([2, having("'troupe restore' loads whole runs")])
+    expect(await troupe(`import queue ${order.queue.name}`)).toEqual([0, '1 imported'])
+    expect(await program.workflow(order).run('b').status()).toMatchObject({ state: 'waiting' })
+  })
+})
