@@ -1,6 +1,6 @@
 /** The head of a run: the one key that each change of the run writes. It has the status and the latest records. */
 
-import { ByteReader, ByteWriter, malformed, viewOf } from '../../../base/binary/bytes.ts'
+import { ByteReader, type ByteWriter, malformed, viewOf } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { RunState } from '../definition/handle.ts'
@@ -67,8 +67,7 @@ export function hasEnded({ state }: Pick<Head, 'state'>): boolean {
 }
 
 /** The records come first, so that the value changes only near its end. Its last four bytes say where they end. */
-export function encodeHead(head: Head): Uint8Array {
-  const writer = new ByteWriter(160 + head.tail.length)
+export function encodeHead(head: Head, writer: ByteWriter): Uint8Array {
   writer.u8(PLAIN_BYTES)
   writer.u8(FORMAT)
   writer.raw(head.tail)
@@ -84,7 +83,12 @@ export function encodeHead(head: Head): Uint8Array {
   writer.blob(head.error)
   writer.blob(head.progress)
   writer.u32(end)
-  return writer.take(0)
+  return writer.copy()
+}
+
+/** Returns the records in the encoded head, as a view. */
+export function tailOf(bytes: Uint8Array, length: number): Uint8Array {
+  return bytes.subarray(2, 2 + length)
 }
 
 export function decodeHead(bytes: Uint8Array): Head {
@@ -114,7 +118,7 @@ export function decodeHead(bytes: Uint8Array): Head {
     waitsFor: Array.from({ length: reader.u8() }, () => reader.text()),
     error: reader.blob(),
     progress: reader.blob(),
-    tail: bytes.subarray(2, end),
+    tail: tailOf(bytes, end - 2),
   }
 }
 

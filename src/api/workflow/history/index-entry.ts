@@ -4,7 +4,7 @@
  */
 
 import { LATEST_MS } from '../../../base/argument.ts'
-import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { Shards } from '../../../contract/contract.ts'
 import { decodeFailure } from '../../message/failure-record.ts'
@@ -39,12 +39,11 @@ export function saltOf(workflow: string, id: string, head: Head, shards: Shards)
 }
 
 /** `[0 u8, changed f64, error]`. The first byte says that the value consists of plain bytes. */
-export function indexValue({ changedAt, error }: Head): Uint8Array {
-  const writer = new ByteWriter(9 + error.length)
+export function indexValue({ changedAt, error }: Head, writer: ByteWriter): Uint8Array {
   writer.u8(0)
   writer.f64(changedAt)
   writer.raw(error)
-  return writer.take(0)
+  return writer.copy()
 }
 
 export function summaryOf({ key, value }: { readonly key: string; readonly value: Uint8Array }): RunSummary {

@@ -9,7 +9,7 @@ import { differences } from '../../entity/state/difference.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { End } from './changes.ts'
 import type { Draft } from './draft.ts'
-import { decodeHead, encodeHead, type Head, hasEnded } from './head.ts'
+import { decodeHead, encodeHead, type Head, hasEnded, tailOf } from './head.ts'
 import { isCounted } from './history.ts'
 import { INDEX, indexKey, indexValue, saltOf } from './index-entry.ts'
 import { PLACEMENT, Post } from './mail.ts'
@@ -50,6 +50,9 @@ export class RunStore {
   readonly parts: StoreParts
   readonly values: RunValues = new RunValues()
   readonly #post: Post
+  /** Each commit reuses these buffers, because allocating one costs more than filling it. */
+  readonly #writer = new ByteWriter()
+  readonly #tail = new ByteWriter()
   readonly #shards = new Once<Shards>()
 
   constructor(workflow: string, parts: StoreParts) {
@@ -90,7 +93,7 @@ export class RunStore {
 
   /** Writes records as the pages of a run that does not exist yet. Resolves with the number of pages. */
   async writePages(nonce: number, records: readonly HistoryRecord[], options: CallOptions): Promise<number> {
-    const pages = chunksOf(NO_BYTES, records)
+    const pages = chunksOf(NO_BYTES, records, new ByteWriter())
     await eachPage({ nonce, pages: pages.length }, (key, number) =>
       this.parts.driver.maps.set(PAGES, key, pageOf(pages[number] ?? NO_BYTES), options),
     )
@@ -108,7 +111,11 @@ export class RunStore {
   seal(former: StoredHead, draft: Draft, changed: Head, shards: Shards): Sealed {
     const { id } = draft
     const effects = [...draft.effects]
-    const head = this.#indexed({ former: former.head, draft, shards }, paged(changed, draft, effects), effects)
+    const head = this.#indexed(
+      { former: former.head, draft, shards },
+      paged(changed, draft, effects, this.#tail),
+      effects,
+    )
     const gone = former.head !== undefined && former.head.nonce !== head.nonce ? former.head : undefined
     const ttl = hasEnded(head) ? { ttl: head.keep } : undefined
     const expired = gone ?? (ttl && head)
@@ -117,10 +124,10 @@ export class RunStore {
       draft.post(id, { type: 'expire', nonce, pages, ttl: (ttl?.ttl ?? 0) + READING_MS })
     }
     for (const letter of draft.letters) effects.push(this.#post.effectOf(letter))
-    const bytes = encodeHead(head)
+    const bytes = encodeHead(head, this.#writer)
     const hunks = ttl === undefined ? differences(former.bytes, bytes) : undefined
     effects.push({ type: 'set', map: this.map, key: id, value: bytes, ifRevision: former.revision, hunks, ...ttl })
-    return { effects, head, bytes }
+    return { effects, head: { ...head, tail: tailOf(bytes, head.tail.length) }, bytes }
   }
 
   /** Adds the changes of the index. */
@@ -135,7 +142,12 @@ export class RunStore {
     if (isMoved && former !== undefined)
       effects.push({ type: 'delete', map: INDEX, key: indexKey(workflow, id, former) })
     const head = { ...changed, changedAt: now, salt: isMoved ? saltOf(workflow, id, changed, shards) : former.salt }
-    const entry = { type: 'set', map: INDEX, key: indexKey(workflow, id, head), value: indexValue(head) } as const
+    const entry = {
+      type: 'set',
+      map: INDEX,
+      key: indexKey(workflow, id, head),
+      value: indexValue(head, this.#writer),
+    } as const
     effects.push(hasEnded(head) ? { ...entry, ttl: head.keep } : entry)
     return head
   }
@@ -147,9 +159,9 @@ export function endOf({ state, tail }: Head): End {
 }
 
 /** Appends the new records. The last record of a run stays in its head, where those who wait for the result read it. */
-function paged(head: Head, { records }: Draft, effects: TransactionEffect[]): Head {
+function paged(head: Head, { records }: Draft, effects: TransactionEffect[], writer: ByteWriter): Head {
   if (records.length === 0) return head
-  const chunks = chunksOf(head.tail, records)
+  const chunks = chunksOf(head.tail, records, writer)
   const isKept = hasEnded(head) || (chunks.at(-1)?.length ?? 0) < PAGE_BYTES
   const tail = (isKept ? chunks.pop() : undefined) ?? NO_BYTES
   for (const [at, chunk] of chunks.entries())
@@ -157,16 +169,16 @@ function paged(head: Head, { records }: Draft, effects: TransactionEffect[]): He
   return { ...head, steps: head.steps + records.filter(isCounted).length, tail, pages: head.pages + chunks.length }
 }
 
-/** Encodes records behind `tail`, in parts that each fit into one value. */
-function chunksOf(tail: Uint8Array, records: readonly HistoryRecord[]): Uint8Array[] {
+/** Encodes records behind `tail`, in parts that each fit into one value. The last part is a view of the writer. */
+function chunksOf(tail: Uint8Array, records: readonly HistoryRecord[], writer: ByteWriter): Uint8Array[] {
   const chunks: Uint8Array[] = []
-  const writer = new ByteWriter(tail.length + 128)
   writer.raw(tail)
   for (const record of records) {
-    if (writer.length >= CHUNK_BYTES) chunks.push(writer.take())
+    if (writer.length >= CHUNK_BYTES) chunks.push(writer.copy())
     writeRecord(writer, record)
   }
-  return [...chunks, writer.take(0)]
+  chunks.push(writer.lend())
+  return chunks
 }
 
 function pageKey(nonce: number, number: number): string {

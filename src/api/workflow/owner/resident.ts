@@ -94,7 +94,7 @@ export class Resident {
     this.#state = head?.state
     const isActive = head !== undefined && !hasEnded(head)
     if (this.isLive && (!isActive || this.#execution?.history !== history))
-      this.#execution?.stop(new TroupeError('CANCELLED', `${this.#home.store.nameOf(this.log.id)} has ended`))
+      this.#execution?.stop(this.#execution.isIdle ? undefined : hasEndedError(this.#home.store.nameOf(this.log.id)))
     if (this.isLive) this.#execution?.poke()
     else if (isActive && !this.#isHalting && this.#needsCode(head)) this.#execute(head)
     this.#home.changed(this)
@@ -140,4 +140,8 @@ export class Resident {
       .write({ plan: (draft) => halt(draft, state, cause, home.store.values), isAlone: true })
       .then(halted, (error: unknown) => home.broke(this.log, error))
   }
+}
+
+function hasEndedError(name: string): TroupeError {
+  return new TroupeError('CANCELLED', `${name} has ended`)
 }
