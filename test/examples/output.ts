@@ -78,4 +78,11 @@ export const OUTPUT: Readonly<Record<string, readonly string[]>> = {
     'acme owes 120',
     'still open: bolt/cart-1',
   ],
+  '16-saga.ts': [
+    'ann: shipped',
+    "bob: signal 'confirmed' did not come within its `timeout` of 200 ms",
+    "eve: run 'eve' of workflow 'order' was cancelled",
+    'zoe: cake is sold out',
+    'tea left: 9 and cents earned: 500',
+  ],
 }

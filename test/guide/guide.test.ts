@@ -145,7 +145,7 @@ describe('the code blocks of README and docs', () => {
   })
 
   test('the lines in the table of patterns in the README run', () => {
-    expect(printed.get('patterns')).toEqual(['Ann 1 1 scheduler 1 tea'])
+    expect(printed.get('patterns')).toEqual(['Ann 1 1 scheduler 1 tea tea-parcel'])
   })
 
   test('the application of the guide "A first cluster" also runs by itself, without a cluster', () => {

@@ -18,7 +18,7 @@ export const PATTERNS: readonly Pattern[] = section
 
 /** The definitions that the lines name. */
 const READER = `
-  import { crdt, defineActor, defineEntity, defineMap, defineQueue, defineSupervisor, defineTopic, open } from 'troupe'
+  import { crdt, defineActor, defineEntity, defineMap, defineQueue, defineSupervisor, defineTopic, defineWorkflow, open } from 'troupe'
   import { postgres } from 'troupe/postgres'
   const [users, stock] = [defineMap<string>('users'), defineMap<number>('stock')]
   const [emails, orders] = [defineQueue<{ to: string }>('emails'), defineTopic<{ id: number }>('orders')]
@@ -28,8 +28,9 @@ const READER = `
     handlers: { add: (self, item: string) => self.state.items.push(item) },
     queries: { items: (self) => self.state.items },
   })
+  const order = defineWorkflow('order', (run, { item }: { item: string }) => run.step('ship', () => item + '-parcel'))
   async function checkOut() {}
-  const troupe = await open({ entities: [cart] })`
+  const troupe = await open({ entities: [cart], workflows: [order] })`
 
 /** Prints the effects of the lines. */
 const END = `
@@ -41,6 +42,7 @@ const END = `
     office.name,
     await (await troupe.actors.lookup<typeof counter>('visits'))?.call.add(),
     ...(await troupe.entity(cart, 'cart-42').items()),
+    await troupe.workflow(order).run('order-7').result(),
   )
   await troupe.close()`
 
