@@ -117,10 +117,10 @@ export const CONSENSUS = [
     options: ['--workload', 'transaction', '--faults', 'full-disk', '--nodes', '1'],
   },
   {
-    name: 'let a transaction commit although a key that it has only read was changed',
+    name: 'let a transaction that only reads end although one of its keys was changed',
     file: 'api/message/transaction-run.js',
-    find: 'this.#effects.changeOf(map, key) === undefined',
-    replace: 'false',
+    find: 'revisionOf(other) === revisionOf(read)',
+    replace: 'true',
     seeds: 20,
     options: ['--workload', 'transfer'],
   },
