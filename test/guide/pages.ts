@@ -359,5 +359,6 @@ export const API_READER = `
     state: () => ({ items: [] as string[] }),
     handlers: { add: (self, sku: string) => self.state.items.push(sku) },
   })
+  const order = defineWorkflow('order', (run: WorkflowRun, _: unknown) => run.signal('confirmed'))
   declare let cursor: string
   const OrderEvent = z.object({ id: z.number() })`
