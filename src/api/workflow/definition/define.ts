@@ -2,7 +2,7 @@
 
 import {
   badArgument,
-  checkDuration,
+  checkDurationOrInfinity,
   checkFunction,
   checkInteger,
   refuseUnknownOptions,
@@ -94,7 +94,7 @@ export function defineWorkflow(
   checkInteger('version', version, 1, 2 ** 32 - 1)
   if (!Array.isArray(errors) || errors.some((each) => typeof each !== 'function'))
     throw badArgument('errors', 'an array of classes', errors)
-  if (timeout !== undefined) checkDuration('timeout', timeout, 1)
+  if (timeout !== undefined) checkDurationOrInfinity('timeout', timeout, 1)
   if (keep !== undefined) checkInteger('keep', keep, 1, TTL_LIMIT_MS)
   if (key !== undefined) checkFunction('key', key)
   checkLimits('runs', options.runs, key !== undefined)

@@ -89,7 +89,10 @@ export interface StartOptions extends CallOptions {
 
 /** Options of a signal. */
 export interface RunSignalOptions extends CallOptions {
-  /** The run takes only one of the signals that have this name and this deduplication id. */
+  /**
+   * The run takes only one of the signals that have this name and this deduplication id. A fresh history knows the ids
+   * of the latest 1,000 signals of the minute before it.
+   */
   readonly deduplicate?: string
 }
 
@@ -127,7 +130,10 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
   kill(options?: CallOptions): Promise<boolean>
   /** Lets a paused or stuck run try again. Resolves with false if it is in another state. */
   resume(options?: CallOptions): Promise<boolean>
-  /** Starts a new run with the history of this one up to a step. This run stays as it is. */
+  /**
+   * Starts a new run with the history of this one up to a step. This run stays as it is. The earlier steps count as done
+   * even if this run has undone them, so fork an undone run from the first step that has an `undo`.
+   */
   fork(options: ForkOptions): Promise<RunHandle<Result, Signals>>
 }
 

@@ -82,7 +82,7 @@ export interface WorkflowDefinition<Input = unknown, Result = unknown, Signals =
   readonly signals?: Signals
 }
 
-/** The access of a step to its attempt. Its writes and messages commit together with the step's result, or not at all. */
+/** The access of a step to its attempt. Its writes and messages, at most 1,000, commit with the step's result or not at all. */
 export interface StepContext extends Transaction {
   /** A key for an effect outside Troupe, such as a payment. It is the same in all attempts of this step. */
   readonly idempotencyKey: string
@@ -153,7 +153,7 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
   sleep(this: void, time: Millis | Date): Promise<void>
   /**
    * Resolves with the value of the next signal with this name, which may have come before the call. Rejects with
-   * `TIMEOUT` if none comes within `timeout` milliseconds.
+   * `TIMEOUT` if none comes within `timeout` milliseconds. A call that has lost a `Promise.race` takes no signal.
    */
   signal<Name extends keyof Signals & string>(
     this: void,
@@ -172,13 +172,13 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
     workflow: WorkflowDefinition<Given>,
     ...rest: ChildArguments<NoInfer<Given>>
   ): Promise<string>
-  /** Shows a value of at most 16 KiB in the status of the run. */
+  /** Shows a value of at most 16 KiB in the status of the run. A step may call it too. */
   progress(this: void, value: unknown): void
   /** The time of the run's latest event, in milliseconds since 1970. Use it instead of `Date.now()`. */
   now(this: void): WallMillis
-  /** A random number from 0 to below 1. Use it instead of `Math.random()`. It is not fit for secrets. */
+  /** A random number from 0 to below 1. Use it instead of `Math.random()`, outside steps. It is not fit for secrets. */
   random(this: void): number
-  /** A random UUID. Use it instead of `crypto.randomUUID()`. It is not fit for secrets. */
+  /** A random UUID. Use it instead of `crypto.randomUUID()`, outside steps. It is not fit for secrets. */
   uuid(this: void): string
   /**
    * Return the result of this call to begin the run again with a fresh history and the present version. It keeps its id

@@ -2,6 +2,7 @@
 
 import { ByteWriter, equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
 import { Once } from '../../../call/once.ts'
 import type { CallOptions, Revision, Shards, TransactionEffect } from '../../../contract/contract.ts'
@@ -121,7 +122,7 @@ export class RunStore {
     const expired = gone ?? (ttl && head)
     if (expired !== undefined && expired.pages > 0) {
       const { nonce, pages } = expired
-      draft.post(id, { type: 'expire', nonce, pages, ttl: (ttl?.ttl ?? 0) + READING_MS })
+      draft.post(id, { type: 'expire', nonce, pages, ttl: Math.min(TTL_LIMIT_MS, (ttl?.ttl ?? 0) + READING_MS) })
     }
     for (const letter of draft.letters) effects.push(this.#post.effectOf(letter))
     const bytes = encodeHead(head, this.#writer)
