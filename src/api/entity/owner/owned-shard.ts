@@ -85,9 +85,9 @@ export class OwnedShard implements EntityShard {
     return this.#state !== 'over' && !this.#hold.lost.aborted
   }
 
-  /** Whether the shard is held, and no handover is under way. */
+  /** Whether the shard is held, and no handover is under way or urgent. */
   get isOpen(): boolean {
-    return this.#state === 'open' && this.isHeld
+    return this.#state === 'open' && this.isHeld && this.#slow?.isUrgent(this.parts.clock.now()) !== true
   }
 
   /**
@@ -190,6 +190,10 @@ class SlowRuns {
     this.#urgency.until = now + URGENT_MS
   }
 
+  isUrgent(now: Millis): boolean {
+    return this.#urgency !== undefined && now < this.#urgency.until
+  }
+
   /** Looks at the present runs. Returns whether one is slow. */
   look(runs: readonly EntityRun[], now: Millis): boolean {
     this.#seen = new Map(runs.map((run) => [run, this.#seen.get(run) ?? now]))
@@ -207,7 +211,6 @@ class SlowRuns {
    * slow run anyway, or if its handler has begun another slow run since the handover became urgent.
    */
   holdsBack({ id, handler }: Request, now: Millis): boolean {
-    const urgency = this.#urgency
-    return urgency !== undefined && now < urgency.until && (this.#ids.has(id) || urgency.handlers.has(handler))
+    return this.isUrgent(now) && (this.#ids.has(id) || this.#urgency?.handlers.has(handler) === true)
   }
 }

@@ -6,7 +6,7 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import { newHead } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { isCounted, RUN_TICKET } from '../history/history.ts'
-import { callKey, type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
+import { callKey, callTitle, type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
 import type { Commander } from './commander.ts'
 import { readRun } from './inspect.ts'
 
@@ -40,6 +40,21 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
   })
 }
 
+/** Returns the first step before `end` that the run has undone. Of the steps with one name, the latest are undone first. */
+function undoneOf(records: readonly HistoryRecord[], end: number): string | undefined {
+  const undos = new Map<string, number>()
+  let first: string | undefined
+  for (const [at, { type, subject }] of [...records.entries()].reverse()) {
+    const { kind, name } = parseCall(subject)
+    const left = undos.get(name) ?? 0
+    if (type === 'done' && kind === 'undo') undos.set(name, left + 1)
+    if (type !== 'done' || kind !== 'step' || left === 0) continue
+    undos.set(name, left - 1)
+    if (at < end) first = subject
+  }
+  return first
+}
+
 /** The fork gets the results and signals before the step. It makes the unfinished calls again, from their first attempt. */
 function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name: string): readonly HistoryRecord[] {
   const key = callKey('step', count, from)
@@ -53,6 +68,11 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
   const before = records.slice(0, end)
   if (before.some(({ type }) => type === 'cancel'))
     throw invalidArgument(`${name} was cancelled before step '${from}': fork from an earlier step`)
+  const undone = undoneOf(records, end)
+  if (undone !== undefined)
+    throw invalidArgument(
+      `${name} has undone ${callTitle(undone)}, which a fork would count as done: fork from that step`,
+    )
   // The code has begun with the permit of its run. The number tells that permit from the one which the fork needs.
   return before.flatMap((record) => {
     if (record.type === 'permit' && record.subject === RUN_TICKET) return { ...record, number: 1 }

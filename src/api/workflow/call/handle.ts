@@ -88,7 +88,7 @@ export class WorkflowHandle implements TroupeWorkflow {
     const valid = definition === undefined ? given : validInput(definition, given)
     const input = commander.store.values.encode(
       valid !== given && isPromise(valid) ? await valid : valid,
-      'the input of a run',
+      `the input of run '${id}'`,
     )
     const bytes = input.length + (signal?.value.length ?? 0)
     if (bytes > RUN_VALUE_LIMIT_BYTES)

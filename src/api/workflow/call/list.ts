@@ -3,6 +3,7 @@
 import {
   badArgument,
   checkChoice,
+  checkFunction,
   checkIntegerOrInfinity,
   checkTime,
   refuseUnknownOptions,
@@ -68,6 +69,7 @@ export function watchRuns(parts: Parts, options: RunWatchOptions): AsyncIterable
   const states = statesOf(options)
   const { workflow, state: _state, ...watching } = options
   checkSignal(watching.signal)
+  if (watching.onStanding !== undefined) checkFunction('onStanding', watching.onStanding)
   const range = workflow === undefined ? { from: '', until: '' } : { from: `${workflow} `, until: `${workflow}!` }
   const changes = parts.driver.watches.watch(INDEX, range, watching)
   return {

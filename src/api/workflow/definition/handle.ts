@@ -131,8 +131,8 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
   /** Lets a paused or stuck run try again. Resolves with false if it is in another state. */
   resume(options?: CallOptions): Promise<boolean>
   /**
-   * Starts a new run with the history of this one up to a step. This run stays as it is. The earlier steps count as done
-   * even if this run has undone them, so fork an undone run from the first step that has an `undo`.
+   * Starts a new run with the history of this one up to a step. This run stays as it is. Rejects with
+   * `INVALID_ARGUMENT` if this run has undone an earlier step, which the fork would count as done.
    */
   fork(options: ForkOptions): Promise<RunHandle<Result, Signals>>
 }

@@ -70,8 +70,8 @@ export interface WorkflowDefinition<Input = unknown, Result = unknown, Signals =
   /** The name of the workflow in the cluster. */
   readonly name: string
   /**
-   * Each message of this queue starts a run, whose id is the message's key or else its id. Give it to
-   * `troupe.schedule`, or emit to it from a handler or a transaction.
+   * Each message of this queue starts a run, whose id is the message's key or else its id. Emit to it from a
+   * handler or a transaction, or give it to `troupe.schedule`, whose runs are named after the schedule and the time.
    */
   readonly queue: QueueDefinition<unknown, Input>
   /** The function of the workflow. */

@@ -65,7 +65,11 @@ function start(command: Extract<Command, { type: 'start' }>, draft: Draft, store
   } else if (command.signal === undefined) {
     const isOfOtherParent =
       parent !== undefined && (head.parent?.nonce !== parent.nonce || head.parent.call !== parent.call)
-    if (isOfOtherParent || head.inputHash !== inputHash)
+    const first = draft.history.records[0] ?? draft.records[0]
+    const isRepeat =
+      head.inputHash === inputHash ||
+      (first !== undefined && head.inputHash === fingerprintOf(first.value) && store.values.isSame(first.value, input))
+    if (isOfOtherParent || !isRepeat)
       throw new TroupeError(
         'CONFLICT',
         `${store.nameOf(draft.id)} exists with another ${isOfOtherParent ? 'parent' : 'input'}: choose another id`,

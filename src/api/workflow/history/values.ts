@@ -1,5 +1,6 @@
 /** Stores the values and errors of a run. Its code gets only decoded copies, so the first run and a replay see the same. */
 
+import { equalBytes } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
@@ -26,6 +27,12 @@ export class RunValues {
 
   decode(bytes: Uint8Array): unknown {
     return this.#values.decode(bytes)
+  }
+
+  /** Whether two values differ at most in the order of their properties. */
+  isSame(one: Uint8Array, other: Uint8Array): boolean {
+    const sortedOf = (bytes: Uint8Array): Uint8Array => this.#values.encode(sorted(this.decode(bytes)))
+    return one.length === other.length && equalBytes(sortedOf(one), sortedOf(other))
   }
 
   /** Encodes anything that was thrown. Of an error that cannot be stored as a whole, the fields that can be stay. */
@@ -57,6 +64,17 @@ export class RunValues {
 /** A hash with 52 bits. */
 export function fingerprintOf(bytes: Uint8Array): number {
   return (hashBytes(bytes, 1) >>> 12) * 2 ** 32 + (hashBytes(bytes, 2) >>> 0)
+}
+
+/** Copies arrays and plain objects, with sorted properties. Each is copied once, because a value may contain itself. */
+function sorted(value: unknown, seen = new Map<object, number>()): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value
+  if (seen.has(value)) return new Set([seen.get(value)])
+  seen.set(value, seen.size)
+  if (Array.isArray(value)) return value.map((each) => sorted(each, seen))
+  const entries = Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1))
+  return Object.fromEntries(entries.map(([name, each]) => [name, sorted(each, seen)]))
 }
 
 /** The names of an error's class and of the classes that it extends. */

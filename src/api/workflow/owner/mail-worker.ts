@@ -59,9 +59,9 @@ export class MailWorker {
       await pauseUnlessAborted(parts, AGAIN_MS, parts.ending)
   }
 
-  /** All messages of a schedule have the same key, so each gets an id of its own. */
+  /** All messages of a schedule have the same key, so their runs are named after the schedule and the time. */
   async #start({ id, key, value, headers }: QueueMessage<unknown>): Promise<void> {
-    const run = key === '' || headers[FIRING_HEADER] !== undefined ? id : key
+    const run = headers[FIRING_HEADER] ?? (key || id)
     checkRunId(run)
     const input = this.#commander.store.values.encode(value, 'the input of a run')
     await this.#commander.start(run, { type: 'start', input, keep: STARTED_KEEP_MS, isUnchecked: true }, NO_OPTIONS)

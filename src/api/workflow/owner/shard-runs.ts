@@ -2,6 +2,7 @@
 
 import { messageOf, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
@@ -47,6 +48,7 @@ export class ShardRuns implements Residents, Home {
   readonly #residents = new Map<string, Resident>()
   /** The calls that wait for the end of a run. */
   readonly #waiting = new Map<string, Set<Request>>()
+  readonly #unlisten: () => void
   #offering: Promise<void> | undefined
 
   constructor({ definition, store, parts, observer, parking }: ShardPorts, shard: OwnedShard) {
@@ -63,6 +65,7 @@ export class ShardRuns implements Residents, Home {
       options: NO_OPTIONS,
       commit: (id, effects) => this.#commit(id, effects),
     }
+    this.#unlisten = onAbort(parts.closed, () => this.close())
     void this.#recoverAll()
   }
 
@@ -81,6 +84,7 @@ export class ShardRuns implements Residents, Home {
   }
 
   close(): void {
+    this.#unlisten()
     for (const resident of this.#residents.values()) this.#drop(resident, this.#moved(resident.log.id))
     for (const waiting of this.#waiting.values()) for (const request of waiting) request.moved()
     this.#waiting.clear()

@@ -42,6 +42,8 @@ export interface Calls {
   readonly definition: WorkflowDefinition
   readonly values: RunValues
   readonly now: WallMillis
+  /** Whether the code has called `continueAsNew`. */
+  isContinued: boolean
   show(progress: Uint8Array): void
   /** Returns whether the code may use its run now. Code that uses it at a wrong time is paused. */
   isInTurn(method: string): boolean
@@ -122,7 +124,11 @@ export class RunAccess implements WorkflowRun {
   }
 
   get continueAsNew(): WorkflowRun['continueAsNew'] {
-    return (input) => new NextInput(this.#calls.values.encode(input, 'the next input'))
+    return (input) => {
+      const next = new NextInput(this.#calls.values.encode(input, 'the next input'))
+      this.#calls.isContinued = true
+      return next
+    }
   }
 
   /** A replay skips the steps, so a number that a step draws would be drawn twice. */

@@ -57,6 +57,7 @@ export class Replay implements Calls {
   progress: Uint8Array = NO_BYTES
   input: unknown
   hasBegun = false
+  isContinued = false
   /** The error with which the run was cancelled, encoded. */
   cancellation: Uint8Array | undefined
   /** The error with which the run will end, encoded. From then on, steps get no further attempts. */
@@ -198,7 +199,9 @@ export class Replay implements Calls {
       // The code gets its own copy of the input, which it may change.
       const input = this.values.decode(history.records[0]?.value ?? NO_BYTES)
       const result = await this.definition.code(new RunAccess(this, id, head) as never, input as never)
-      this.#codeEnded(result instanceof NextInput ? result : { state: 'completed', value: this.#stored(result) })
+      if (result instanceof NextInput) this.#codeEnded(result)
+      else if (this.isContinued) this.#stray('has not returned the result of `run.continueAsNew`', 'add `return`')
+      else this.#codeEnded({ state: 'completed', value: this.#stored(result) })
     } catch (error) {
       this.#codeEnded(undefined, this.values.encodeError(error))
     }
@@ -328,11 +331,8 @@ export class Replay implements Calls {
     )
   }
 
-  #stray(what: string): void {
-    this.divergence ??= new TroupeError(
-      'DIVERGED',
-      `the code of workflow '${this.definition.name}' ${what}: await only calls of \`run\`, and move other work into steps`,
-    )
+  #stray(what: string, remedy = 'await only calls of `run`, and move other work into steps'): void {
+    this.divergence ??= new TroupeError('DIVERGED', `the code of workflow '${this.definition.name}' ${what}: ${remedy}`)
     this.#ports.strayed()
   }
 }

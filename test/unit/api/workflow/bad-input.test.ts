@@ -74,7 +74,7 @@ const a = (troupe: Troupe) => troupe.workflow(plain).run('a')
 
 test.each<[string, RegExp, (troupe: Troupe) => unknown]>([
   ['INVALID_ARGUMENT', /definition/, (troupe) => troupe.workflow(bad(null))],
-  ['INVALID_ARGUMENT', /workflow/, (troupe) => troupe.workflow(bad(defineMap('m')))],
+  ['INVALID_ARGUMENT', /defineWorkflow/, (troupe) => troupe.workflow(bad(defineMap('m')))],
   ['INVALID_ARGUMENT', /name of a workflow/, (troupe) => troupe.workflow('a b')],
   ['INVALID_ARGUMENT', /id of a run/, (troupe) => troupe.workflow(plain).run('')],
   ['INVALID_ARGUMENT', /id of a run/, (troupe) => troupe.workflow(plain).start(1, { id: bad(7) })],

@@ -41,7 +41,7 @@ const whole = defineWorkflow(
     if (earlier.length > 0) {
       await run.detach(part, 'detached')
       void run.child(part, 'loser')
-      await run.sleep(60_000)
+      await run.sleep(3000)
       return [...earlier, await run.signal('word')]
     }
     const [uuid, flaky] = [
@@ -94,7 +94,7 @@ async function disturbed(fault: Fault, number: number): Promise<{ outcome: unkno
   }
   stage.around = (commit) => (++commits === number ? fault(commit, { stage, crash }) : commit())
   const result = await stage.result(run)
-  await stage.world.pass(60_000)
+  await stage.world.pass(3000)
   const written = (await all(client.map(counts).scan())).map(({ key, value }) => `${key} ${value}`).sort()
   const messages = (await all(client.queue(sent).peek())).map(({ value }) => value).sort()
   const states = (await all(client.workflows.list())).map(({ state }) => state).sort()

@@ -17,11 +17,11 @@ beforeEach(() => {
   stage = new Stage()
 })
 
-test('a schedule starts a run each time', async () => {
-  const report = defineWorkflow('report', (run, title: string) => run.step('write', stage.effect(title)))
+test('a schedule starts a run each time, whose id names the schedule', async () => {
+  const report = defineWorkflow('report', (run, title: string) => run.step('write', stage.effect(`${title} ${run.id}`)))
   await stage.open(report).schedule(report.queue, 'often', { every: 1000 }, { value: 'sales' })
   await stage.world.pass(3500)
-  expect(stage.done).toEqual(['sales', 'sales', 'sales'])
+  expect(stage.done).toEqual(Array(3).fill(expect.stringMatching(/^sales .*often/)))
 })
 
 test('a message whose key is the id of a run with another input becomes a dead letter', async () => {
@@ -133,14 +133,17 @@ test('lists select by workflow, state and time, and their pages yield each run o
   expect(paged).toEqual(await all(troupe.workflows.list()))
 })
 
-test('a watch yields only its workflow and its states, and ends with its Troupe', async () => {
+test('a watch yields only its workflow and its states, and no expiry', async () => {
   const flows = ['w', 'w.x'].map((name) => defineWorkflow(name, (run) => run.sleep(10), { keep: 10 }))
   const [troupe, watcher] = [stage.open(...flows), stage.open()]
-  const watched = all(watcher.workflows.watch({ workflow: 'w', state: 'completed' }))
+  const changes = watcher.workflows.watch({ workflow: 'w', state: 'completed' })[Symbol.asyncIterator]()
+  const watched = Promise.all([changes.next(), changes.next()])
   for (const flow of flows) await stage.start(troupe, flow)
   await stage.world.pass(1000)
-  await stage.tell(watcher.close())
-  expect(await watched).toMatchObject([{ workflow: 'w', id: 'a', state: 'completed' }])
+  await stage.tell(troupe.workflow('w').start(undefined, { id: 'b' }))
+  expect(await stage.world.until(watched)).toMatchObject(
+    ['a', 'b'].map((id) => ({ value: { workflow: 'w', id, state: 'completed' } })),
+  )
 })
 
 const versioned = (version: number) =>

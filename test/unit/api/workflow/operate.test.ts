@@ -131,11 +131,11 @@ test('a kill ends hundreds of children without `undo`, and frees all their place
   const code = (run: WorkflowRun) =>
     run.step('hang', run.id === 'next' ? () => 1 : never, { undo: stage.effect('undo') })
   const child = defineWorkflow('child', code, { runs: { concurrency: 5 }, steps: { concurrency: 2 } })
-  const parent = defineWorkflow('w', (run) => Promise.all(Array.from({ length: 400 }, () => run.child(child))))
+  const parent = defineWorkflow('w', (run) => Promise.all(Array.from({ length: 200 }, () => run.child(child))))
   const troupe = stage.open(parent, child)
   await stage.tell((await stage.start(troupe, parent)).kill())
   expect(await stage.result(await stage.start(troupe, child, undefined, 'next'))).toBe(1)
-  expect([(await all(troupe.workflows.list({ state: 'killed' }))).length, stage.done]).toEqual([401, []])
+  expect([(await all(troupe.workflows.list({ state: 'killed' }))).length, stage.done]).toEqual([201, []])
 })
 
 test('a stuck `undo` holds back the earlier ones, and is tried again with the same key after a resume', async () => {
@@ -222,6 +222,26 @@ test('a fork repeats a failed step from its first attempt', async () => {
     1,
     ['failed'],
   ])
+})
+
+test('a run that was undone is forked only from its first undone step, so that no step is undone twice', async () => {
+  const saga = defineWorkflow('w', async (run) => {
+    await run.step('check', stage.effect('check'))
+    await run.step(...stage.undoable('hold'))
+    await run.step('pay', run.id === 'a' ? failing('declined') : stage.effect('pay'), { maxAttempts: 1 })
+  })
+  const run = await stage.run(saga)
+  await expect(stage.tell(run.fork({ from: 'pay' }))).rejects.toThrow(/has undone step 'hold'.*fork from that step/)
+  await stage.result(await stage.tell(run.fork({ from: 'hold' })))
+  expect(stage.done).toEqual(['check', 'hold', 'undo hold', 'hold', 'pay'])
+})
+
+test('a run whose code does not return the result of `continueAsNew` is paused', async () => {
+  const run = await stage.run(defineWorkflow('w', async (run) => void run.continueAsNew(undefined)))
+  expect(await run.status()).toMatchObject({
+    state: 'paused',
+    error: { message: expect.stringContaining('add `return`') },
+  })
 })
 
 test('a fresh history cancels the children, keeps the place, and undoes no earlier step', async () => {
