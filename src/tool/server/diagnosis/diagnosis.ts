@@ -10,7 +10,7 @@ import type { MovePlan } from '../../../contract/model/moves.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import { describeExpiry } from '../../../telemetry/node/certificate.ts'
 import type { BusyKey } from '../../../telemetry/node/facts.ts'
-import { isWorkflowData } from '../service/workflow-data.ts'
+import { isWorkflowData } from '../workflow/data.ts'
 import { type Found, findProblems } from './problems.ts'
 
 /** The answers of a cluster to the questions about its state. Answers that did not come are undefined. */

@@ -5,7 +5,7 @@ import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.
 import { isServing } from '../../../contract/model/status.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import type { Problem } from '../schema/answer.ts'
-import { isWorkflowData, workflowOfQueue } from '../service/workflow-data.ts'
+import { isWorkflowData, workflowOfQueue } from '../workflow/data.ts'
 
 export interface Situation {
   readonly status: ClusterStatus

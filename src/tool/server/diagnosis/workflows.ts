@@ -2,7 +2,7 @@
 
 import type { RunState, TroupeWorkflows } from '../../../api/workflow/definition/handle.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { UNFINISHED } from '../service/runs.ts'
+import { UNFINISHED } from '../workflow/runs.ts'
 import { counted, type Found } from './problems.ts'
 
 /** The number at which a count stops. */

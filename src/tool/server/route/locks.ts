@@ -4,7 +4,7 @@ import type { JsonValue, LockItem } from '../schema/answer.ts'
 import { integer, text } from '../schema/field.ts'
 import { toJson } from '../schema/json-value.ts'
 import { type Held, nodeOf, placeIn } from '../service/holdings.ts'
-import { isWorkflowLock } from '../service/workflow-data.ts'
+import { isWorkflowLock } from '../workflow/data.ts'
 import { isListed, listFields, pageOf } from './list.ts'
 import { type Routes, route } from './route.ts'
 

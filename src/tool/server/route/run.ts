@@ -8,8 +8,8 @@ import { choice, integer, optionalInteger, optionalText, text, type ValuesOf } f
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventItem, runAnswer } from '../schema/run.ts'
 import { PAYLOADS } from '../service/dataset.ts'
-import { awaitEnd, existingRun } from '../service/runs.ts'
 import type { Services } from '../service/services.ts'
+import { awaitEnd, existingRun } from '../workflow/runs.ts'
 import { PageBuilder } from './list.ts'
 import { members, type Route, type Routes, route } from './route.ts'
 
@@ -72,8 +72,8 @@ export const RUN_ROUTES: Routes = {
       payloads: PAYLOADS,
     },
     answer: async (services, { query, options }) => {
-      const { order, offset, limit } = query
-      const events = [...(await runOf(services, query).history(options)).entries()]
+      const { workflow, order, offset, limit } = query
+      const events = [...(await services.histories.read(workflow, runOf(services, query), options)).entries()]
       const page = new PageBuilder<RunEventItem>(limit)
       for (const [index, event] of (order === 'asc' ? events : events.toReversed()).slice(offset)) {
         if (page.isFull) return { items: page.items, total: events.length, next: offset + page.items.length }

@@ -7,6 +7,7 @@ import type { Clock, TimePorts } from '../../../base/time.ts'
 import type { Points } from '../../../telemetry/metric/series.ts'
 import type { TraceStore } from '../../../telemetry/trace/store.ts'
 import type { HealthAnswer } from '../schema/answer.ts'
+import { Histories } from '../workflow/histories.ts'
 import { Audit } from './audit.ts'
 import { Holdings } from './holdings.ts'
 import { Overview } from './overview.ts'
@@ -35,6 +36,7 @@ export interface Services {
   readonly holdings: Holdings
   readonly publisher: RecordPublisher
   readonly recentMaps: RecentMaps
+  readonly histories: Histories
   readonly audit: Audit
   readonly overview: Overview
   readonly traces: Traces
@@ -87,6 +89,7 @@ export async function openServices(
     holdings,
     publisher,
     recentMaps: new RecentMaps(troupe, clock),
+    histories: new Histories(ports),
     audit: new Audit(troupe),
     overview,
     traces,
@@ -110,5 +113,6 @@ function servicesOf(services: Services, troupe: Troupe, namespace: string): Serv
     namespace,
     publisher: new RecordPublisher(troupe, clock),
     recentMaps: new RecentMaps(troupe, clock),
+    histories: new Histories(services.ports),
   }
 }

@@ -2,7 +2,7 @@
 
 import { type FileHandle, open } from 'node:fs/promises'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
-import { isShownQueue } from '../../../server/service/workflow-data.ts'
+import { isShownQueue } from '../../../server/workflow/data.ts'
 import {
   addressesOf,
   askOnce,

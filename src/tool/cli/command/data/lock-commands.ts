@@ -4,7 +4,7 @@ import { hostname } from 'node:os'
 import type { Lock, LockState, ReadWriteLockOptions } from '../../../../api/data/lock/lock.ts'
 import { defined } from '../../../../base/argument.ts'
 import { aborted } from '../../../../call/aborts.ts'
-import { isWorkflowLock } from '../../../server/service/workflow-data.ts'
+import { isWorkflowLock } from '../../../server/workflow/data.ts'
 import {
   CLIENT_FLAGS,
   CREDENTIAL_FLAGS,

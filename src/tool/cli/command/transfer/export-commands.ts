@@ -5,7 +5,7 @@ import type { InspectedQueueMessage } from '../../../../api/message/queue/inspec
 import { defined, LATEST_MS } from '../../../../base/argument.ts'
 import { LARGE_HEADER, PARENT_HEADER } from '../../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
-import { isPartOfRuns } from '../../../server/service/workflow-data.ts'
+import { isPartOfRuns } from '../../../server/workflow/data.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, withClient } from '../../client/client-command.ts'
 import { KIND_FLAG, knownTopic } from '../../client/dataset.ts'
 import { meantMap } from '../../client/map-name.ts'

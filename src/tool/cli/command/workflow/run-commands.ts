@@ -3,7 +3,7 @@
 import type { RunHandle, RunStatus } from '../../../../api/workflow/definition/handle.ts'
 import { defined } from '../../../../base/argument.ts'
 import { TroupeError } from '../../../../base/error.ts'
-import { awaitEnd, existingRun, UNFINISHED } from '../../../server/service/runs.ts'
+import { awaitEnd, existingRun, UNFINISHED } from '../../../server/workflow/runs.ts'
 import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
@@ -170,7 +170,10 @@ const fork: Command = {
   parameters: [...RUN, 'STEP'],
   flags: { count: { value: 'N', help: 'which use of the name STEP it is; default 1' }, ...ID_FLAG, ...CLIENT_FLAGS },
   examples: [['troupe workflow fork order order-7 charge --id order-7b', 'execute charge and all later steps again']],
-  notes: ['Prints the id of the new run. The first run stays as it is.'],
+  notes: [
+    `Prints the id of the new run. The first run stays as it is. The new one takes the earlier steps for done, even if the
+first has undone them: fork a failed saga from its first undone step.`,
+  ],
   run: onRun(async (named) => {
     const { workflow, run, line } = named
     const more = defined({ count: line.count('count', 1), id: line.text('id') })

@@ -1,14 +1,15 @@
 /** Reads the state and the end of a run, for the HTTP API and the command line. */
 
 import type { RunHandle, RunState, RunStatus } from '../../../api/workflow/definition/handle.ts'
+import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { notFound } from './dataset.ts'
 
 export const UNFINISHED: readonly RunState[] = ['queued', 'running', 'waiting', 'paused', 'stuck']
 
 export async function existingRun(workflow: string, run: RunHandle, options: CallOptions): Promise<RunStatus> {
   const status = await run.status(options)
-  if (status === undefined) throw notFound(`run '${run.id}' of workflow '${workflow}' does not exist, or has expired`)
+  if (status === undefined)
+    throw new TroupeError('NOT_FOUND', `run '${run.id}' of workflow '${workflow}' does not exist, or has expired`)
   return status
 }
 
