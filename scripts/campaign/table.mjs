@@ -176,6 +176,26 @@ const REAL_NODES = {
     size: { counts: 'timers', default: 1_000_000 },
     isOnlyCampaign: true,
   },
+  orders: {
+    checks: 'each order ends once and the books balance, through kills, suspensions and deploys',
+    files: ['test/process/workflow-orders.test.ts'],
+    size: { counts: 'orders', default: 100_000, least: 1000 },
+  },
+  'sleeping-runs': {
+    checks: 'a sleeping run takes no processor time, and at most 1 kB',
+    files: ['test/process/workflow-size.test.ts'],
+    title: 'sleeping runs',
+    // With fewer runs, the memory that does not depend on their number exceeds the limit.
+    size: { counts: 'runs', default: 1_000_000, least: 500_000 },
+    isOnlyCampaign: true,
+  },
+  'long-run': {
+    checks: 'the last steps of a long run take as long as its first steps',
+    files: ['test/process/workflow-size.test.ts'],
+    title: 'as long as',
+    size: { counts: 'steps', default: 10_000, least: 1000 },
+    isOnlyCampaign: true,
+  },
   'idle-actors': {
     checks: 'an idle actor takes less than 2 kB',
     files: ['test/process/actors.test.ts'],
