@@ -27,6 +27,7 @@ import { benchOutage } from './mode/outage.mjs'
 import { printScan } from './mode/scan.mjs'
 import { benchTracing } from './mode/tracing.mjs'
 import { printWaiting } from './mode/waiting.mjs'
+import { benchWorkflows, WORKFLOWS } from './mode/workflows.mjs'
 
 const USAGE = `npm run bench -- [mode] [options]
 
@@ -45,6 +46,9 @@ Modes that compare
                        processor time of an operation, and the memory of an idle actor; default 3 rounds
   --entities           compares committed calls of entities, whose state has 256 bytes, with writes of a map. Three
                        programs run, each with its own node; default 3 rounds
+  --workflows          compares workflows of three steps on one node with DBOS on PostgreSQL and with Restate, which it
+                       installs, and measures them on three nodes. Its systems are one-node, dbos, restate and
+                       three-nodes; default 1,64 in flight and 3 rounds
   --eventual           compares writes of an eventually consistent map with those of a strong one, with 256 in flight;
                        default 15 rounds
   --tracing            prints the processor time that it costs to trace 1 % of an application's requests. With
@@ -112,6 +116,10 @@ const BESIDE_JOB_QUEUES = {
   inflight: '1,256',
 }
 const SYSTEMS = ['troupe', 'floor', 'etcd', 'nats', 'rabbitmq']
+const KNOWN = {
+  systems: [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'before'],
+  workloads: [...WORKLOADS, ...NEWER, ...EMBEDDED.workloads],
+}
 const TURN_CLIENT = fileURLToPath(new URL('./harness/turn-client.mjs', import.meta.url))
 
 /** @satisfies {import('node:util').ParseArgsConfig['options']} */
@@ -131,6 +139,7 @@ const ARGUMENTS = {
   embedded: { type: 'boolean', default: false },
   actors: { type: 'boolean', default: false },
   entities: { type: 'boolean', default: false },
+  workflows: { type: 'boolean', default: false },
   eventual: { type: 'boolean', default: false },
   tracing: { type: 'boolean', default: false },
   goals: { type: 'boolean', default: false },
@@ -152,6 +161,7 @@ try {
   else if (options.growth) await printGrowth(site, options)
   else if (options.actors) await benchActors(options)
   else if (options.entities) await benchEntities(site, CLIENT, options)
+  else if (options.workflows) await benchWorkflows(site, options)
   else if (options.eventual) await printEventual(site, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.keys > 0) await printKeys(site, options)
@@ -182,12 +192,21 @@ function benchEngines(names, seconds, rounds = '5') {
   process.exit(status ?? 1)
 }
 
-/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, eventual: boolean }} values */
-function usualRounds({ against, tracing, outage, actors, entities, eventual }) {
+/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, workflows: boolean, eventual: boolean }} values */
+function usualRounds({ against, tracing, outage, actors, entities, workflows, eventual }) {
   if (eventual) return 15
   if (tracing || outage) return 5
   if (against !== undefined) return 50
-  return actors || entities ? 3 : 1
+  return actors || entities || workflows ? 3 : 1
+}
+
+/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean }} values */
+function usualCells({ against, embedded, peers, workflows }) {
+  if (workflows) return WORKFLOWS
+  const inProcess = peers ? BESIDE_JOB_QUEUES : EMBEDDED
+  const onNodes = { systems: peers ? SYSTEMS : ['troupe'], workloads: WORKLOADS, inflight: '1,64,256' }
+  const usual = embedded ? inProcess : onNodes
+  return against === undefined ? usual : { ...usual, systems: ['troupe', 'before'] }
 }
 
 function readOptions() {
@@ -199,15 +218,9 @@ function readOptions() {
     }
     const seconds = Number(values.seconds ?? (values.idle === '0' ? 5 : 60))
     if (values.engines !== undefined) benchEngines(values.engines, `${seconds}`, values.rounds)
-    const usual = values.embedded
-      ? { ...EMBEDDED }
-      : { systems: ['troupe'], workloads: WORKLOADS, inflight: '1,64,256' }
-    if (values.peers) usual.systems = SYSTEMS
-    if (values.peers && values.embedded) Object.assign(usual, BESIDE_JOB_QUEUES)
-    if (values.against !== undefined) {
-      usual.systems = ['troupe', 'before']
-      process.env.BENCH_AGAINST = resolve(values.against)
-    }
+    const usual = usualCells(values)
+    const known = values.workflows ? WORKFLOWS : KNOWN
+    if (values.against !== undefined) process.env.BENCH_AGAINST = resolve(values.against)
     if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkPart('sampled', values)
     if (values.exported !== undefined) process.env.BENCH_EXPORTED = checkPart('exported', values)
     const systems = values.system?.split(',') ?? usual.systems
@@ -217,8 +230,8 @@ function readOptions() {
       Number,
     )
     const rounds = Number(values.rounds ?? usualRounds(values))
-    refuse(workloads, [...WORKLOADS, ...NEWER, ...EMBEDDED.workloads], 'workload')
-    refuse(systems, [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'before'], 'system')
+    refuse(workloads, known.workloads, 'workload')
+    refuse(systems, known.systems, 'system')
     const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, scan + 1, groups + 1].filter(
       (number) => !(number > 0),
     )
@@ -229,6 +242,7 @@ function readOptions() {
       json: values.json,
       actors: values.actors,
       entities: values.entities,
+      workflows: values.workflows,
       eventual: values.eventual,
       tracing: values.tracing,
       outage: values.outage,

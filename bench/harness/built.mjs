@@ -53,15 +53,19 @@ export function installClients() {
     return undefined
   } catch {
     console.error('Installing the clients of other systems (npm ci in bench/) …')
-    const npm = process.env.npm_execpath
-    const [command, words] = npm?.endsWith('.js') ? [process.execPath, [npm, 'ci']] : ['npm', ['ci']]
-    const { status } = spawnSync(command, words, {
-      cwd: BENCH,
-      stdio: ['ignore', 2, 2],
-      shell: process.platform === 'win32',
-    })
-    return status === 0 ? undefined : 'its client could not be installed (npm ci in bench/ failed)'
+    return installIn(BENCH) ? undefined : 'its client could not be installed (npm ci in bench/ failed)'
   }
+}
+
+/**
+ * Installs the packages of a folder's lockfile, without their scripts. Returns whether that has succeeded.
+ * @param {string} cwd
+ */
+export function installIn(cwd) {
+  const npm = process.env.npm_execpath
+  const [command, words] = npm?.endsWith('.js') ? [process.execPath, [npm]] : ['npm', []]
+  const shell = process.platform === 'win32'
+  return spawnSync(command, [...words, 'ci', '--ignore-scripts'], { cwd, stdio: ['ignore', 2, 2], shell }).status === 0
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Starts processes in a temporary directory. Closing the site ends them and removes the directory. */
 
-import { fork, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -68,9 +68,11 @@ export class Site {
    * @param {string} program
    * @param {string[]} words
    * @param {string[]} [nodeOptions]
+   * @param {string[]} [launcher] a command that runs Node
    */
-  fork(program, words, nodeOptions = []) {
-    const child = fork(program, words, { cwd: this.directory, execArgv: nodeOptions, stdio: ['ignore', 2, 2, 'ipc'] })
+  fork(program, words, nodeOptions = [], launcher = []) {
+    const [command = '', ...rest] = [...launcher, process.execPath, ...nodeOptions, program, ...words]
+    const child = spawn(command, rest, { cwd: this.directory, stdio: ['ignore', 2, 2, 'ipc'] })
     this.#children.push(child)
     return child
   }

@@ -51,10 +51,12 @@ export interface SystemClient {
 
 export interface System {
   readonly name: string
-  readonly workloads: readonly WorkloadName[]
+  readonly workloads: readonly (WorkloadName | 'workflow')[]
   /** Names a program that is missing on this machine, and how to install it; undefined if the system can run. */
   missing(): string | undefined
   /** Starts the servers. Another process passes the result to `connect`. */
   serve(site: Site, profileDirectory: string | undefined): Promise<unknown>
+  /** A command that runs the client's process where it reaches the servers. */
+  launcherOf?(connection: unknown): string[]
   connect(connection: unknown): Promise<SystemClient>
 }

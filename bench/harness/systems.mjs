@@ -6,7 +6,7 @@ import { installClients } from './built.mjs'
 import { Conversation } from './conversation.mjs'
 
 /** If one of these does not start, the bench fails. Other systems are left out. */
-export const OURS = ['troupe', 'embedded', 'inline']
+export const OURS = ['troupe', 'embedded', 'inline', 'one-node', 'three-nodes']
 export const CLIENT = fileURLToPath(new URL('./client.mjs', import.meta.url))
 
 /** @typedef {import('./site.mjs').Site} Site */
@@ -18,18 +18,21 @@ export const CLIENT = fileURLToPath(new URL('./client.mjs', import.meta.url))
  * @param {Site} site
  * @param {string} program the client of each system
  * @param {{ systems: string[], profile?: string | undefined }} options
+ * @param {string} [folder] the folder within `system/` that has their modules
  * @returns {Promise<Measured[]>}
  */
-export async function startAll(site, program, options) {
+export async function startAll(site, program, options, folder = '') {
   const measured = []
   const noClients = options.systems.some(needsClients) ? installClients() : undefined
   for (const name of options.systems) {
     /** @type {System} */
-    const system = await import(new URL(`../system/${name}.mjs`, import.meta.url).href)
+    const system = await import(new URL(`../system/${folder}${name}.mjs`, import.meta.url).href)
     const missing = system.missing() ?? (needsClients(name) ? noClients : undefined)
     const started =
       missing ??
-      (await startSystem(site, system, program, options.profile).catch((error) => leftOut(site, name, error)))
+      (await startSystem(site, system, [program, folder + name], options.profile).catch((error) =>
+        leftOut(site, name, error),
+      ))
     if (typeof started === 'string') console.error(`${name} is left out: ${started}`)
     else measured.push(started)
   }
@@ -67,11 +70,11 @@ function lastWords(site, name) {
 /**
  * @param {Site} site
  * @param {System} system
- * @param {string} program
+ * @param {[program: string, module: string]} client the program that measures, and the module that it loads
  * @param {string | undefined} profileDirectory
  * @returns {Promise<Measured>}
  */
-async function startSystem(site, system, program, profileDirectory) {
+async function startSystem(site, system, [program, module], profileDirectory) {
   const { name } = system
   const isProfiled = profileDirectory !== undefined && ['troupe', 'before'].includes(name)
   const profiles = isProfiled ? join(profileDirectory, name) : undefined
@@ -79,7 +82,8 @@ async function startSystem(site, system, program, profileDirectory) {
   const connection = await system.serve(site, profiles)
   const servers = site.pids.filter((pid) => !others.has(pid))
   const profile = profiles === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${join(profiles, 'client')}`]
-  const client = new Conversation(name, site.fork(program, [name, JSON.stringify(connection)], profile))
+  const words = [module, JSON.stringify(connection)]
+  const client = new Conversation(name, site.fork(program, words, profile, system.launcherOf?.(connection)))
   await client.heard()
   return { system, client, servers }
 }

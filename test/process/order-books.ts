@@ -67,11 +67,12 @@ export async function audit(troupe: Troupe, orders: readonly Order[]): Promise<A
   const received = await receivedSteps(troupe)
   await forEach(orders, async ({ id, fate }) => {
     const run = troupe.workflow(ordering).run(id)
-    const [status, history, journal = []] = await Promise.all([
+    const [status, history, stored] = await Promise.all([
       run.status(PATIENT),
       run.history(PATIENT),
       troupe.map(journals).get(id, PATIENT),
     ])
+    const journal = stored?.value ?? []
     const types = history.map(({ type }) => type)
     const bounds = types.filter((type) => type === 'start' || type === 'end')
     compare(`the state of ${id}`, status?.state, ENDS[fate])
@@ -84,7 +85,7 @@ export async function audit(troupe: Troupe, orders: readonly Order[]): Promise<A
   })
   compare('the number of listed runs', listed.size, orders.length)
   await forEach([...balancesAfter(orders)], async ([account, balance]) =>
-    compare(`the account '${account}'`, (await troupe.map(accounts).get(account, PATIENT)) ?? 0, balance),
+    compare(`the account '${account}'`, (await troupe.map(accounts).get(account, PATIENT))?.value ?? 0, balance),
   )
   return { faults, counts }
 }

@@ -75,7 +75,9 @@ async function handleWithProgress(run, order) {
   return await handle(run, order)
 }
 
-const order = defineWorkflow('order', release === '1' ? handle : handleWithProgress, { version: release === '3' ? 2 : 1 })
+const order = defineWorkflow('order', release === '1' ? handle : handleWithProgress, {
+  version: release === '3' ? 2 : 1,
+})
 const join = addresses.split(',')
 const listen = join[Number(name.slice(1)) - 1] ?? ''
 const troupe = await open({ node: name, dataDir, join, listen, workflows: [order] })

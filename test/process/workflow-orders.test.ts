@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import { open, type Troupe } from '../../src/index.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
-import { audit, forEach, type Order, orderOf, ordering, PATIENT } from './order-books.ts'
+import { audit, forEach, type Order, ordering, orderOf, PATIENT } from './order-books.ts'
 import { endAll, freePorts, OsProcess, root, until } from './os-process.ts'
 
 const ORDERS = Array.from({ length: sizeOf('orders', 360) }, (_, number) => orderOf(number))
@@ -68,7 +68,15 @@ function deploy(next: number): Disturbance[] {
   })
 }
 
-const FAULTS = [kill('n1'), suspend('n2', 1), kill('n3'), suspend('n1', 5), kill('n2'), suspend('n3', 15), kill(...NAMES)]
+const FAULTS = [
+  kill('n1'),
+  suspend('n2', 1),
+  kill('n3'),
+  suspend('n1', 5),
+  kill('n2'),
+  suspend('n3', 15),
+  kill(...NAMES),
+]
 const DISTURBANCES = IS_CAMPAIGN
   ? [...FAULTS, ...deploy(2), ...FAULTS, ...deploy(3), ...FAULTS]
   : [kill('n1'), ...deploy(2), ...deploy(3), suspend('n2', 3)]

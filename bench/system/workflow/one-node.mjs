@@ -1,0 +1,31 @@
+/** Measures workflows in a program that has the only node. The node syncs each step to its disk. */
+
+import { built } from '../../harness/built.mjs'
+import { clientOf, STEPS } from './three-steps.mjs'
+
+export const name = 'one-node'
+export { missing } from '../embedded.mjs'
+export { workloads } from './three-steps.mjs'
+
+/** @typedef {{ dataDir: string, node?: string, listen?: string, join?: string[] }} Place */
+
+/**
+ * @param {import('../../harness/site.mjs').Site} site
+ * @returns {Promise<Place>}
+ */
+export async function serve(site) {
+  return { dataDir: site.folder(name) }
+}
+
+/** @param {Place} place */
+export async function connect(place) {
+  /** @type {typeof import('../../../src/index.ts')} */
+  const { defineWorkflow, open } = await built('index')
+  const counting = defineWorkflow('counting', async (run, /** @type {number} */ input) => {
+    let count = input
+    for (const step of STEPS) count = await run.step(step, () => count + 1)
+    return count
+  })
+  const workflow = (await open({ ...place, workflows: [counting] })).workflow(counting)
+  return clientOf(async (id) => (await workflow.start(0, { id })).result())
+}
