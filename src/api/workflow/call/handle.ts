@@ -50,8 +50,7 @@ export class WorkflowHandle implements TroupeWorkflow {
     id: string,
     input: unknown,
     name: string,
-    value?: unknown,
-    ...[options = NO_OPTIONS]: [RunSignalOptions?]
+    ...[value, options = NO_OPTIONS]: [unknown?, RunSignalOptions?]
   ): Promise<RunHandle> {
     checkCall('workflow.startAndSignal', options, SIGNAL_OPTIONS)
     return this.#start(id, input, await this.signalOf(name, value, options), options)

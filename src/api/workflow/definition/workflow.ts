@@ -149,8 +149,8 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
     work: (context: StepContext) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<Result>>,
   ): Promise<Result>
-  /** Waits for this many milliseconds, or until a date. The wait survives restarts. */
-  sleep(this: void, time: Millis | Date): Promise<void>
+  /** Waits for this many milliseconds, or until a `Date`. The wait survives restarts. */
+  sleep(this: void, time: Millis | { getTime(): WallMillis }): Promise<void>
   /**
    * Resolves with the value of the next signal with this name, which may have come before the call. Rejects with
    * `TIMEOUT` if none comes within `timeout` milliseconds. A call that has lost a `Promise.race` takes no signal.

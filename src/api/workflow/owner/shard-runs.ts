@@ -49,7 +49,7 @@ export class ShardRuns implements Residents, Home {
   /** The calls that wait for the end of a run. */
   readonly #waiting = new Map<string, Set<Request>>()
   readonly #unlisten: () => void
-  #offering: Promise<void> | undefined
+  #isYielding = false
 
   constructor({ definition, store, parts, observer, parking }: ShardPorts, shard: OwnedShard) {
     this.definition = definition
@@ -99,7 +99,8 @@ export class ShardRuns implements Residents, Home {
     const offer = async (): Promise<void> => {
       for (; this.writer.isHeld; await pause(this.parts, AGAIN_MS)) this.#shard.yields()
     }
-    this.#offering ??= offer()
+    if (!this.#isYielding) void offer()
+    this.#isYielding = true
   }
 
   broke(log: RunLog, error: unknown): void {
@@ -199,7 +200,10 @@ export class ShardRuns implements Residents, Home {
   async #recoverListed(seen: Set<string>): Promise<boolean> {
     const shards = await this.store.learnShards()
     let isWhole = true
-    const options = { reverse: false, limit: Number.POSITIVE_INFINITY, onMissing: () => void (isWhole = false) }
+    const onMissing = (): void => {
+      isWhole = false
+    }
+    const options = { reverse: false, limit: Number.POSITIVE_INFINITY, onMissing }
     const loading = new Set<Promise<unknown>>()
     for (const state of ['running', 'paused'] as const) {
       const from = indexPrefix(this.definition.name, state)

@@ -138,7 +138,7 @@ export class RunAccess implements WorkflowRun {
     return this.#random.next()
   }
 
-  #endOf(time: Millis | Date): WallMillis {
+  #endOf(time: Parameters<WorkflowRun['sleep']>[0]): WallMillis {
     if (typeof time === 'object' && typeof time?.getTime === 'function') {
       checkTime('the end of a sleep', time.getTime())
       return time.getTime()

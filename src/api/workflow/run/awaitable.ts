@@ -12,8 +12,8 @@ type Handler<Value> = ((value: never) => Value | PromiseLike<Value>) | null | un
 export type Races = WeakMap<object, (() => void)[]>
 
 export class Awaitable<Value = unknown> extends Promise<Value> {
-  readonly #races: Races
-  readonly #changed: (isAwaited: boolean) => void
+  #races: Races | undefined
+  #changed: ((isAwaited: boolean) => void) | undefined
   /** How many `await`s, undecided combinators and derived promises depend on this one. */
   #takers = 0
   /** A new promise counts as awaited, because the code may await it later. */
@@ -21,14 +21,11 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
   /** Whether the latest taker has only read `constructor`, and may call `then` next. */
   #isAnnounced = false
 
-  constructor(
-    executor: (resolve: (value: Value | PromiseLike<Value>) => void, reject: (error: unknown) => void) => void,
-    races: Races,
-    changed: (isAwaited: boolean) => void,
-  ) {
-    super(executor)
+  /** @param changed called when the code stops awaiting the promise, and when it awaits the promise again */
+  watch(races: Races | undefined, changed: (isAwaited: boolean) => void): this {
     this.#races = races
     this.#changed = changed
+    return this
   }
 
   static {
@@ -60,17 +57,14 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
       : super.then(onValue, onError)
     this.#isAnnounced = false
     if (isMember) return next
-    return new Awaitable(
-      (resolve) => resolve(next),
-      this.#races,
-      (isAwaited) => this.#count(isAwaited ? 1 : -1),
-    )
+    const derived = new Awaitable<Next | Caught>((resolve) => resolve(next))
+    return derived.watch(this.#races, (isAwaited) => this.#count(isAwaited ? 1 : -1))
   }
 
   /** The first call of a resolving function decides its race, and so releases all members. */
   #joined<Input, Output>(resolve: (input: Input) => Output, release: () => void): (input: Input) => Output {
-    const members = this.#races.get(resolve) ?? []
-    if (members.push(release) === 1) this.#races.set(resolve, members)
+    const members = this.#races?.get(resolve) ?? []
+    if (members.push(release) === 1) this.#races?.set(resolve, members)
     return (input) => {
       for (const member of members.splice(0)) member()
       return resolve(input)
@@ -81,7 +75,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     this.#takers += change
     if (this.#isAwaited === this.#takers > 0) return
     this.#isAwaited = !this.#isAwaited
-    this.#changed(this.#isAwaited)
+    this.#changed?.(this.#isAwaited)
   }
 }
 

@@ -63,7 +63,7 @@ export class Call {
       this.resolve = resolve
       this.#reject = reject
     }
-    this.promise = new Awaitable(keep, caller.races, (isAwaited) => caller.awaits(this, isAwaited))
+    this.promise = new Awaitable(keep).watch(caller.races, (isAwaited) => caller.awaits(this, isAwaited))
   }
 
   get isWait(): boolean {

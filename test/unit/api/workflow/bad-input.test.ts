@@ -65,7 +65,7 @@ test('defineWorkflow refuses a malformed name, and code that is no function', ()
   expect(() => defineWorkflow('w', bad({}))).toThrow(/code of a workflow/)
 })
 
-const plain = defineWorkflow('plain', async (run, _: unknown) => [
+const plain = defineWorkflow<unknown, unknown>('plain', async (run) => [
   await run.step('first', work),
   await run.signal('go'),
 ])

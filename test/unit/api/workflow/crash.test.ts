@@ -87,16 +87,16 @@ async function disturbed(fault: Fault, number: number): Promise<{ outcome: unkno
   const run = await stage.tell(client.workflow(whole).startAndSignal('a', [], 'word', 'one'))
   await stage.tell(run.signal('word', 'two'))
   let commits = 0
-  let program = stage.open(whole, part)
+  const program = stage.open(whole, part)
   const crash = (): Promise<never> => {
-    void program.close().then(() => void (program = stage.open(whole, part)))
+    void program.close().then(() => stage.open(whole, part))
     return never()
   }
   stage.around = (commit) => (++commits === number ? fault(commit, { stage, crash }) : commit())
   const result = await stage.result(run)
   await stage.world.pass(3000)
   const written = (await all(client.map(counts).scan())).map(({ key, value }) => `${key} ${value}`).sort()
-  const messages = (await all(client.queue(sent).peek())).map(({ value }) => value).sort()
+  const messages = (await all(client.queue(sent).peek())).map(({ value }) => String(value)).sort()
   const states = (await all(client.workflows.list())).map(({ state }) => state).sort()
   const gates = await all(client.map(defineMap('troupe/workflow/gate', { placement: 'troupe/workflow' })).scan())
   return { outcome: { number, result, written, messages, states, gates }, isReached: commits >= number }

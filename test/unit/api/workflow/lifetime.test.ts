@@ -160,7 +160,7 @@ const versioned = (version: number) =>
 test('old and new programs side by side end all runs, and none of a newer version in an older program', async () => {
   const older = stage.open(versioned(1))
   const startSome = (name: string) =>
-    Promise.all([...'abcdefgh'].map((id) => older.workflow('w').start(undefined, { id: name + id })))
+    Promise.all('abcdefgh'.split('').map((id) => older.workflow('w').start(undefined, { id: name + id })))
   const runs = await stage.tell(startSome('early '))
   stage.open(versioned(2))
   await stage.world.pass(8000)
@@ -174,7 +174,7 @@ test('runs that an older program has paused go on when a newer one starts beside
   const newer = stage.open(versioned(2))
   for (const id of 'abcdefgh') await stage.start(newer, versioned(2), undefined, id)
   const older = await stage.replace(newer, versioned(1))
-  const runs = [...'abcdefgh'].map((id) => older.workflow('w').run(id))
+  const runs = 'abcdefgh'.split('').map((id) => older.workflow('w').run(id))
   await stage.tell(Promise.all(runs.map((run) => run.signal('go'))))
   expect(new Set(await statesOf(...runs))).toEqual(new Set(['paused']))
   stage.open(versioned(2))
@@ -200,17 +200,17 @@ test.each(['beside it', 'after it'])(
 )
 
 test('a drain that runs out of time aborts the step with a reason that names its run', async () => {
-  let reason: unknown
+  const reasons: unknown[] = []
   const hanging = defineWorkflow('w', (run) =>
     run.step('hang', ({ signal }) => {
-      signal.addEventListener('abort', () => void (reason = signal.reason))
+      signal.addEventListener('abort', () => reasons.push(signal.reason))
       return never()
     }),
   )
   const troupe = stage.open(hanging)
   await stage.start(troupe, hanging)
   await stage.tell(troupe.drain({ timeout: 100 }))
-  expect(reason).toMatchObject({ code: 'LEASE_LOST', message: expect.stringContaining("run 'a' of workflow 'w'") })
+  expect(reasons[0]).toMatchObject({ code: 'LEASE_LOST', message: expect.stringContaining("run 'a' of workflow 'w'") })
 })
 
 test('after a hot reload, a run goes on with the new code, also for the handles of the former module', async () => {

@@ -30,12 +30,18 @@ async function beginnings(options: WorkflowOptions<string>, ids: readonly string
 const key = (id: string): string => id.charAt(0)
 
 test.each(['runs', 'steps'])('the concurrency of %s holds for all programs, in the order of arrival', async (kind) => {
-  expect(await beginnings({ [kind]: { concurrency: 2 } }, [...'abcde'])).toEqual(['a 0', 'b 0', 'c 1', 'd 1', 'e 2'])
+  expect(await beginnings({ [kind]: { concurrency: 2 } }, 'abcde'.split(''))).toEqual([
+    'a 0',
+    'b 0',
+    'c 1',
+    'd 1',
+    'e 2',
+  ])
 })
 
 test.each(['runs', 'steps'])('the rate of %s holds for all programs', async (kind) => {
   const rate = { limit: 2, per: 1000 }
-  expect(await beginnings({ [kind]: { rate } }, [...'abcd'])).toEqual(['a 0', 'b 0', 'c 5', 'd 10'])
+  expect(await beginnings({ [kind]: { rate } }, 'abcd'.split(''))).toEqual(['a 0', 'b 0', 'c 5', 'd 10'])
 })
 
 test.each(['runs', 'steps'])('%s that wait for their key hold no common place', async (kind) => {

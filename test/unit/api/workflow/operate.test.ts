@@ -16,7 +16,7 @@ test.each<[string, (run: WorkflowRun) => Promise<unknown>, string[]]>([
   ['a step that goes on', (run) => run.step(...stage.undoable('b', 100)), ['b', 'undo b']],
   ['the pause between attempts', (run) => run.step('b', failing('no'), { retry: fixedDelay(DAY) }), []],
   ['a wait for a signal', (run) => run.signal('never'), []],
-  ['a `finally`', (run) => run.sleep(DAY).finally(() => run.step('b', stage.effect('b'))), []],
+  ['a sleep with a `catch`', (run) => run.sleep(DAY).catch(() => run.step('b', stage.effect('b'))), []],
   [
     'an uncancellable step',
     (run) =>

@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { defineWorkflow, type WorkflowRun } from '../../../../src/index.ts'
-import { aborted, DAY, failing, Stage, statesOf } from './stage.ts'
+import { aborted, DAY, failing, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage
 beforeEach(() => {
@@ -15,12 +15,12 @@ test.each([
   ['while a step executes', 0],
   ['before the run looks', 500],
 ])('a loop that races two signals loses none that comes %s', async (_, delay) => {
-  const cart = defineWorkflow('cart', async (run) => {
+  const cart = defineWorkflow('cart', async (run: WorkflowRun<{ add: string; pay: undefined }>) => {
     await run.sleep(delay)
     for (;;) {
       const item = await Promise.race([run.signal('pay').then(() => undefined), run.signal('add')])
       if (item === undefined) return run.sleep(1000)
-      await run.step('add', stage.effect(String(item), 100))
+      await run.step('add', stage.effect(item, 100))
     }
   })
   const first = stage.open(cart)
@@ -49,7 +49,7 @@ test('a signal that comes between two races with a sleep goes to the next race',
 test.each<[string, (lost: Promise<unknown>) => unknown]>([
   ['awaits', async (lost) => await lost],
   ['returns', async (lost) => lost],
-  ['races', (lost) => Promise.race([lost])],
+  ['races', (lost) => Promise.race([lost, never()])],
   ['chains', (lost) => lost.then((value) => value).finally(() => {})],
 ])('a wait that has lost a race gets its signal if the code %s it later', async (_, use) => {
   const reminding = defineWorkflow('w', async (run) => {

@@ -129,7 +129,7 @@ test('a run with a fresh history keeps its id and its unread signals', async () 
   expect(await world.until(run.result())).toBe(6)
 })
 
-test('a history of many pages is replayed and forked', async () => {
+test('a history of many pages is replayed and forked', { tags: 'long' }, async () => {
   const long = defineWorkflow('long', async (run) => {
     let sum = 0
     for (let at = 0; at < 300; at++) sum += await run.step('add', () => done.push('add') && at)
