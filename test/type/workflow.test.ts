@@ -33,9 +33,9 @@ interface Signals {
 type ResultOf<Definition> = Definition extends WorkflowDefinition<unknown, infer Result> ? Result : never
 
 const DAY = 86_400_000
-const stock = { reserve: async (_: Order): Promise<Held> => ({ parcel: 1 }), release: async (_: Held) => {} }
-const pay = async (_: Order, receipt: string): Promise<Payment> => ({ receipt })
-const refund = async (_: Payment): Promise<void> => {}
+const stock = { reserve: async (_order: Order): Promise<Held> => ({ parcel: 1 }), release: async (_held: Held) => {} }
+const pay = async (_order: Order, receipt: string): Promise<Payment> => ({ receipt })
+const refund = async (_payment: Payment): Promise<void> => {}
 const tea: Order = { item: 'tea', kind: 'plain' }
 const Digits = z.string().transform(Number)
 
@@ -75,7 +75,7 @@ test('a step resolves with the result of its function, which is also the first a
     await step('c', ({ attempt }) => attempt, { undo: refund })
     return [
       await step('d', () => later),
-      await step('e', ({ idempotencyKey }) => pay(tea, idempotencyKey), { undo: (_: unknown) => {} }),
+      await step('e', ({ idempotencyKey }) => pay(tea, idempotencyKey), { undo: (_value: unknown) => {} }),
       await step('f', ({ attempt }) => ({ receipt: '', attempt }), { undo: refund }),
     ] as const
   }).returns.resolves.toEqualTypeOf<readonly [Held, Payment, { receipt: string; attempt: number }]>()
@@ -176,7 +176,7 @@ test('`continueAsNew` takes the input of the code, and is no part of the result'
 
 test('a helper that takes any `run` takes that of each workflow', () => {
   const rest = (run: WorkflowRun): Promise<void> => run.sleep(DAY)
-  const first = defineWorkflow('a', (run: WorkflowRun<{ paid: number }>, _: Order) => rest(run))
+  const first = defineWorkflow('a', (run: WorkflowRun<{ paid: number }>, _order: Order) => rest(run))
   const second = defineWorkflow('b', (run) => rest(run), { input: Digits, signals: { paid: Digits } })
   expectTypeOf<ResultOf<typeof first | typeof second>>().toBeVoid()
 })
