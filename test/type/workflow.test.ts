@@ -131,6 +131,16 @@ test('schemas and annotations can be mixed', () => {
   expectTypeOf(withAnySignals).toEqualTypeOf<WorkflowDefinition<string, unknown, Readonly<Record<string, unknown>>>>()
 })
 
+test('an annotated `key` may take less than the input, and nothing else', () => {
+  const key = ({ item }: { readonly item: string }): string => item
+  const plain = defineWorkflow('a', async (run, { kind }: Order) => run.id + kind, { key })
+  const signalled = defineWorkflow('b', async (run, { kind }: Order) => run.id + kind, { key, signals: { paid: true } })
+  // @ts-expect-error a number has no item
+  defineWorkflow('c', async (run, count: number) => run.id.repeat(count), { key })
+  expectTypeOf(plain.queue).toEqualTypeOf(order.queue)
+  expectTypeOf(signalled.queue).toEqualTypeOf(order.queue)
+})
+
 test('the result has the type that the code returns, because the schema of the result only checks it', () => {
   const sent = defineWorkflow('a', async (run) => run.id, { result: Digits })
   expectTypeOf<ResultOf<typeof sent>>().toEqualTypeOf<string>()

@@ -71,13 +71,13 @@ export function defineWorkflow<Schema extends StandardSchema, Result, Signals = 
 export function defineWorkflow<const Schemas extends SignalSchemas, Result, Input = void>(
   name: string,
   code: (run: WorkflowRun<ReceivedSignals<Schemas>, NoInfer<Input>>, input: Input) => Promise<Result>,
-  options: WorkflowOptions<NoInfer<Input>> & { readonly signals: Schemas },
+  options: WorkflowOptions<Input> & { readonly signals: Schemas },
 ): WorkflowDefinition<Input, Exclude<Result, Continuation>, SentSignals<Schemas>>
 /** Defines a workflow whose types come from the parameters of its function. */
 export function defineWorkflow<Input = void, Result = unknown, Signals = AnySignals>(
   name: string,
   code: (run: WorkflowRun<Signals, NoInfer<Input>>, input: Input) => Promise<Result>,
-  options?: WorkflowOptions<NoInfer<Input>>,
+  options?: WorkflowOptions<Input>,
 ): WorkflowDefinition<Input, Exclude<Result, Continuation>, Signals>
 export function defineWorkflow(
   name: string,
