@@ -17,6 +17,7 @@ const PAGES: readonly (readonly [page: string, title: string, single?: string])[
   ['queues', 'Queues', 'queue'],
   ['maps', 'Maps', 'map'],
   ['topics', 'Topics', 'topic'],
+  ['workflows', 'Workflows', 'run'],
   ['locks', 'Locks'],
   ['actors', 'Actors'],
   ['traces', 'Traces', 'trace'],

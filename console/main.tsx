@@ -7,6 +7,7 @@ import './style/frame.css'
 import './style/table.css'
 import './style/part.css'
 import './style/page.css'
+import './style/workflow.css'
 import { type ComponentType, render, type VNode } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { address, subjectOf } from './address.ts'
@@ -22,11 +23,13 @@ import { NamedMapPage } from './page/named-map.tsx'
 import { OverviewPage } from './page/overview.tsx'
 import { QueuePage } from './page/queue.tsx'
 import { QueuesPage } from './page/queues.tsx'
+import { RunPage } from './page/run.tsx'
 import { SignInPage } from './page/sign-in.tsx'
 import { TopicPage } from './page/topic.tsx'
 import { TopicsPage } from './page/topics.tsx'
 import { TracePage } from './page/trace.tsx'
 import { TracesPage } from './page/traces.tsx'
+import { WorkflowsPage } from './page/workflows.tsx'
 import { Failed } from './part/failure.tsx'
 
 const PAGES: Readonly<Record<string, ComponentType>> = {
@@ -37,6 +40,8 @@ const PAGES: Readonly<Record<string, ComponentType>> = {
   map: NamedMapPage,
   topics: TopicsPage,
   topic: TopicPage,
+  workflows: WorkflowsPage,
+  run: RunPage,
   locks: LocksPage,
   actors: ActorsPage,
   traces: TracesPage,

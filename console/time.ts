@@ -57,6 +57,19 @@ export function timeIn(at: number, timeZone: string): string | undefined {
   return text === own ? undefined : text
 }
 
+/** Writes a time as the value of a `datetime-local` field in the chosen zone; empty if the number is no time. */
+export function fieldTime(at: number): string {
+  const offset = zone.value === 'UTC' ? 0 : new Date(at).getTimezoneOffset() * 60_000
+  const shifted = new Date(at - offset)
+  return Number.isNaN(shifted.getTime()) ? '' : shifted.toISOString().slice(0, 16)
+}
+
+/** Reads the value of a `datetime-local` field. While the user types a year, the time may lie before 1970. */
+export function timeOfField(text: string): number | undefined {
+  const at = Date.parse(zone.value === 'UTC' ? `${text}Z` : text)
+  return at >= 0 ? at : undefined
+}
+
 function zoneAt(at: number): string {
   return formats.value.zone.formatToParts(at).find(({ type }) => type === 'timeZoneName')?.value ?? 'UTC'
 }

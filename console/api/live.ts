@@ -164,7 +164,8 @@ function lose(): void {
 function accept(get: string, answer: unknown): void {
   const live = watched.get(get)?.live
   if (live === undefined) return
-  const isFailure = typeof answer === 'object' && answer !== null && 'error' in answer
+  // The answer about a run has a member `error` too, among others.
+  const isFailure = Object.keys(answer ?? {}).join() === 'error'
   const error = isFailure ? errorOf(answer) : undefined
   // Ask for a new token if the token has expired while the stream was open.
   if (error?.code === 'UNAUTHENTICATED') isRefused.value = true

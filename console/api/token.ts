@@ -34,6 +34,27 @@ export function forgetToken(): void {
   token.value = undefined
 }
 
+/**
+ * Whether the token names a right on a dataset. This only spares the user a refusal: the server checks each request.
+ */
+export function isGranted(right: string, kind: string, name: string): boolean {
+  return grantsOf(token.value ?? '').some((grant) => {
+    const [, given, givenKind = kind, pattern = '*'] = /^(\w+)(?::(\w+)(?::(.+))?)?$/.exec(grant) ?? []
+    const fits = pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
+    return (given === right || given === 'admin') && givenKind === kind && fits
+  })
+}
+
+/** A token begins with its claims, as JSON in Base64 for URLs. */
+function grantsOf(given: string): readonly string[] {
+  const [claims = ''] = given.split('.')
+  try {
+    return (JSON.parse(atob(claims.replaceAll('-', '+').replaceAll('_', '/'))) as { grants?: string[] }).grants ?? []
+  } catch {
+    return []
+  }
+}
+
 function takeFromAddress(): string | undefined {
   const [, given] = LINK.exec(location.hash) ?? []
   if (given === undefined) return undefined

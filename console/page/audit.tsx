@@ -11,7 +11,7 @@ export function AuditPage(): VNode {
     <List<AuditItem>
       title="Audit"
       get="audit?limit=500"
-      nameOf={({ time, node, by, action, name }) => `${action} ${name} ${by} ${node} ${time}`}
+      nameOf={({ time, node, by, action, name, run = '' }) => `${action} ${name} ${run} ${by} ${node} ${time}`}
       none="Nobody has changed anything through the HTTP API."
       columns={COLUMNS}
     />
@@ -22,7 +22,10 @@ const COLUMNS: readonly Column<AuditItem>[] = [
   { title: 'Time', width: 170, cell: ({ time }) => <Time at={time} /> },
   { title: 'Token', width: 160, cell: ({ by }) => by },
   { title: 'Action', width: 240, cell: ({ action }) => <span class="code">{action}</span> },
-  { title: 'On', cell: ({ name }) => <span class="name">{name}</span> },
+  {
+    title: 'On',
+    cell: ({ name, run }) => <span class="name">{run === undefined ? name : `${name}, run ${run}`}</span>,
+  },
   { title: 'Changed', isNumber: true, width: 100, cell: ({ changed = 0 }) => <Count value={changed} /> },
   { title: 'Node', width: 100, cell: ({ node }) => <span class="code">{node}</span> },
 ]

@@ -29,12 +29,27 @@ export interface Action {
   readonly done: (changed: number) => string
   /** A name that the user has to type before the action runs. */
   readonly confirm?: string
-  /** A parameter whose value the user has to type. */
-  readonly asks?: { readonly label: string; readonly name: string }
+  /** The values that the user has to type. They become parameters, unless the action has a `body`. */
+  readonly asks?: readonly Asked[]
+  /** Makes the body of the request from the typed values. */
+  readonly body?: (typed: Typed) => string
+  /** The text of the button that closes the dialog without the action. Default `Cancel`. */
+  readonly dismissal?: string
   /** Whether the server does the action at once or refuses it, so that it takes no `limit`. */
   readonly isWhole?: boolean
   readonly isDangerous?: boolean
-  readonly after?: () => void
+  readonly after?: (typed: Typed) => void
+}
+
+type Typed = Readonly<Record<string, string>>
+
+interface Asked {
+  readonly label: string
+  readonly name: string
+  /** Whether the field takes JSON. Only such a field may stay empty. */
+  readonly isJson?: boolean
+  /** The text with which the field begins. */
+  readonly first?: string | undefined
 }
 
 export function ActionButton({
@@ -61,6 +76,8 @@ export function ActionButton({
   )
 }
 
+const CONFIRMATION: Asked = { label: 'Type the name to confirm', name: 'confirm' }
+
 interface QuestionProps {
   readonly action: Action
   readonly close: () => void
@@ -68,7 +85,8 @@ interface QuestionProps {
 
 function Question({ action, close }: QuestionProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null)
-  const [typed, setTyped] = useState('')
+  const asks: readonly Asked[] = action.confirm === undefined ? (action.asks ?? []) : [CONFIRMATION]
+  const [typed, setTyped] = useState(Object.fromEntries(asks.map(({ name, first = '' }) => [name, first])))
   const [result, setResult] = useState<string>()
   const [error, setError] = useState<ApiError>()
   const [isRunning, setIsRunning] = useState(false)
@@ -86,15 +104,15 @@ function Question({ action, close }: QuestionProps): VNode {
   }, [])
   const run = async (): Promise<void> => {
     setIsRunning(true)
+    setError(undefined)
     try {
-      const query = action.asks === undefined ? action.query : { ...action.query, [action.asks.name]: typed }
-      const text = await perform({ ...action, query }, selected, (changed) => {
+      const text = await perform(action, typed, selected, (changed) => {
         setProgress(changed)
         return !isStopped.current
       })
       setResult(text)
       announce(text)
-      action.after?.()
+      action.after?.(typed)
     } catch (cause) {
       setError(cause as ApiError)
     }
@@ -102,8 +120,7 @@ function Question({ action, close }: QuestionProps): VNode {
   }
   const question = typeof action.question === 'string' ? action.question : action.question(total)
   const facts = { Cluster: cluster?.cluster ?? '', ...action.facts, ...(selected && { Messages: count(total) }) }
-  const isReady =
-    !isRunning && !isCounting && (action.asks === undefined ? (action.confirm ?? typed) === typed : typed !== '')
+  const isTyped = typed.confirm === action.confirm && asks.every((asked) => isValid(asked, typed[asked.name]))
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
       <h2 id="question">{result ?? (isCounting ? 'Counting the messages…' : question)}</h2>
@@ -116,25 +133,23 @@ function Question({ action, close }: QuestionProps): VNode {
         ))}
       </dl>
       {isRunning && progress > 0 && <p class="note">{count(progress)} so far. To stop, close this dialog.</p>}
-      {(action.confirm ?? action.asks) !== undefined && result === undefined && (
-        <label class="typed">
-          {action.asks?.label ?? 'Type the name to confirm'}
-          <input
-            value={typed}
-            onInput={(event) => setTyped(event.currentTarget.value)}
-            autocomplete="off"
-            spellcheck={false}
+      {result === undefined &&
+        asks.map((asked) => (
+          <Field
+            key={asked.name}
+            asked={asked}
+            text={typed[asked.name] ?? ''}
+            change={(text) => setTyped({ ...typed, [asked.name]: text })}
           />
-        </label>
-      )}
+        ))}
       {error !== undefined && <Failed error={error} />}
       <form method="dialog" class="buttons answers">
-        <button type="submit">{result === undefined ? 'Cancel' : 'Close'}</button>
+        <button type="submit">{result === undefined ? (action.dismissal ?? 'Cancel') : 'Close'}</button>
         {result === undefined && (
           <button
             type="button"
             class={action.isDangerous ? 'dangerous' : 'main'}
-            disabled={!isReady}
+            disabled={isRunning || isCounting || !isTyped}
             onClick={() => void run()}
           >
             {selected === undefined ? action.label : (action.answer?.(total) ?? action.label)}
@@ -143,6 +158,42 @@ function Question({ action, close }: QuestionProps): VNode {
       </form>
     </dialog>
   )
+}
+
+interface FieldProps {
+  readonly asked: Asked
+  readonly text: string
+  readonly change: (text: string) => void
+}
+
+function Field({ asked, text, change }: FieldProps): VNode {
+  const common = { value: text, autocomplete: 'off', spellcheck: false }
+  return (
+    <>
+      <label class="typed">
+        {asked.label}
+        {asked.isJson ? (
+          <textarea rows={5} {...common} onInput={(event) => change(event.currentTarget.value)} />
+        ) : (
+          <input {...common} onInput={(event) => change(event.currentTarget.value)} />
+        )}
+      </label>
+      {asked.isJson && !isValid(asked, text) && (
+        <p class="note" role="alert">
+          This is not JSON. Enter a value such as "text" or {'{"name": "Ann"}'}.
+        </p>
+      )}
+    </>
+  )
+}
+
+function isValid({ isJson }: Asked, text = ''): boolean {
+  if (!isJson) return text !== ''
+  try {
+    return text.trim() === '' || JSON.parse(text) !== undefined
+  } catch {
+    return false
+  }
 }
 
 /** Counts the messages of an action once. Returns undefined until all are counted. */
@@ -172,14 +223,17 @@ function useSelection(query: Query | undefined, failed: (error: ApiError) => voi
  */
 async function perform(
   action: Action,
+  typed: Typed,
   selected: SelectionAnswer | undefined,
   goesOn: (changed: number) => boolean,
 ): Promise<string> {
+  const options = action.body === undefined ? {} : { body: action.body(typed) }
+  const parameters = action.asks === undefined || action.body !== undefined ? {} : typed
   let [changed, after] = [0, undefined as string | undefined]
   do {
     const limit = selected === undefined || action.isWhole ? undefined : selected.total - changed
-    const query = { ...action.query, shown: selected?.shown, limit, after }
-    const answer = await call<ChangedSome>(action.method ?? 'POST', action.path, query)
+    const query = { ...action.query, ...parameters, shown: selected?.shown, limit, after }
+    const answer = await call<ChangedSome>(action.method ?? 'POST', action.path, query, options)
     changed += answer.changed
     after = answer.next
   } while (goesOn(changed) && after !== undefined)

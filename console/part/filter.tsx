@@ -3,6 +3,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { address, changeList } from '../address.ts'
+import { fieldTime, timeOfField } from '../time.ts'
 
 interface FilterProps {
   /** The name of the parameter in the address. */
@@ -64,5 +65,43 @@ export function Choice({ name, label, choices, usual = choices[0]?.[0] ?? '' }: 
         </label>
       ))}
     </fieldset>
+  )
+}
+
+/** Shows choices that are too many for a row. */
+export function Menu({ name, label, choices }: ChoiceProps): VNode {
+  return (
+    <label class="field">
+      {label}
+      <select
+        value={address.value.query.get(name) ?? ''}
+        onChange={(event) => changeList({ [name]: event.currentTarget.value })}
+      >
+        {choices.map(([value, text]) => (
+          <option key={value} value={value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  )
+}
+
+/** A field for a time in the chosen zone. The address has it in milliseconds since 1970, so a link fits every zone. */
+export function TimeFilter({ name, label }: FilterProps): VNode {
+  const field = useRef<HTMLInputElement>(null)
+  const given = fieldTime(Number(address.value.query.get(name) ?? Number.NaN))
+  useEffect(() => {
+    if (field.current !== null && document.activeElement !== field.current) field.current.value = given
+  }, [given])
+  return (
+    <label class="field">
+      {label}
+      <input
+        ref={field}
+        type="datetime-local"
+        onChange={(event) => changeList({ [name]: timeOfField(event.currentTarget.value) })}
+      />
+    </label>
   )
 }

@@ -123,7 +123,7 @@ function DeadLetterActions({ queue, answer }: { readonly queue: string; readonly
           ...common,
           label: 'Move',
           question: (number) => `Move ${letters(number)} to another queue?`,
-          asks: { label: 'Name of the other queue', name: 'to' },
+          asks: [{ label: 'Name of the other queue', name: 'to' }],
           done: (changed) => `${counted(changed, 'message')} moved.`,
         }}
       />

@@ -4,7 +4,7 @@ import type { VNode } from 'preact'
 import type { TraceAnswer } from '../../src/tool/server/schema/answer.ts'
 import { changeQuery, linkTo } from '../address.ts'
 import { duration } from '../time.ts'
-import { Time } from './text.tsx'
+import { Fact, Time } from './text.tsx'
 import { placeOf } from './waterfall.tsx'
 
 interface SpanDetailsProps {
@@ -46,14 +46,5 @@ export function SpanDetails({ span, close }: SpanDetailsProps): VNode {
         ))}
       </dl>
     </section>
-  )
-}
-
-function Fact({ name, children }: { readonly name: string; readonly children: VNode | string }): VNode {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd>{children}</dd>
-    </div>
   )
 }

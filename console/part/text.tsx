@@ -54,3 +54,13 @@ export function NameLink({ page, query, children }: NameProps): VNode {
 export function Empty({ children }: { readonly children: ComponentChildren }): VNode {
   return <p class="empty">{children}</p>
 }
+
+/** An item of a `dl` with the class `facts`. */
+export function Fact({ name, children }: { readonly name: string; readonly children: ComponentChildren }): VNode {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
+    </div>
+  )
+}

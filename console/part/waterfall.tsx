@@ -49,7 +49,7 @@ export function Waterfall({ spans, start, end }: WaterfallProps): VNode {
     { title: 'Duration', isNumber: true, width: 88, cell: ({ durationUs }) => duration(durationUs / 1000) },
     {
       title: 'Time',
-      head: <Ticks length={length} />,
+      head: <Ticks ms={length / 1000} />,
       cell: (span) => <Bar span={span} from={(span.startUs - start) / length} share={span.durationUs / length} />,
     },
   ]
@@ -66,11 +66,11 @@ export function Waterfall({ spans, start, end }: WaterfallProps): VNode {
 }
 
 /** Shows the time at each quarter of the axis. */
-function Ticks({ length }: { readonly length: number }): VNode {
+export function Ticks({ ms }: { readonly ms: number }): VNode {
   return (
     <span class="ticks">
       {[0, 1, 2, 3].map((quarter) => (
-        <span key={quarter}>{duration((quarter * length) / 4000)}</span>
+        <span key={quarter}>{duration((quarter * ms) / 4)}</span>
       ))}
     </span>
   )

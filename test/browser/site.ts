@@ -1,4 +1,4 @@
-/** A cluster of three processes that serve the console, and a browser that looks at it. */
+/** A cluster of processes that serve the console, and a browser that looks at it. */
 
 import { accessSync, constants, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -44,18 +44,25 @@ export class Site {
     this.#home = home
   }
 
-  static async open(): Promise<Site> {
-    const ports = await freePorts(3)
+  static async open(size = 3): Promise<Site> {
+    const ports = await freePorts(size)
     // The home directory of the nodes, in which they keep the key of their tokens.
     const home = mkdtempSync(join(tmpdir(), 'troupe-home-'))
     const [browser, cluster] = await Promise.all([
       launchBrowser(),
       ProcessCluster.start({
+        size,
         environmentOf: (name) => ({ HOME: home, TROUPE_HTTP: `127.0.0.1:${ports[Number(name.slice(1)) - 1]}` }),
       }),
     ])
     const { stdout } = await troupe(['token'], { HOME: home })
     return new Site({ cluster, token: stdout.trim() }, ports, browser, home)
+  }
+
+  /** Makes a token with only these grants. */
+  async tokenWith(...grants: readonly string[]): Promise<string> {
+    const { stdout } = await troupe(['token', ...grants.flatMap((grant) => ['--grant', grant])], { HOME: this.#home })
+    return stdout.trim()
   }
 
   /** The address of the console on this node. */

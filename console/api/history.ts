@@ -1,0 +1,51 @@
+/** Loads the events of a run without their values, page by page, and then each new one. */
+
+import { useEffect, useState } from 'preact/hooks'
+import type { HistoryAnswer, RunEventItem, RunItem } from '../../src/tool/server/schema/answer.ts'
+import { queryText } from '../address.ts'
+import { useLive } from './live.ts'
+import { type ApiError, call } from './request.ts'
+
+export interface History {
+  readonly events: readonly RunEventItem[]
+  /** How many events the run has; undefined before the first answer. */
+  readonly total?: number
+  /** The reason why there are no newer events. */
+  readonly error?: ApiError
+  /** The newest event of the run at the time when the last page was asked for; undefined while pages are missing. */
+  readonly stamp?: string | undefined
+}
+
+const PAGE_EVENTS = 10_000
+const RETRY_MS = 2_000
+
+export function useHistory({ workflow, id }: Pick<RunItem, 'workflow' | 'id'>): History {
+  const [history, setHistory] = useState<History>({ events: [] })
+  const { events } = history
+  const isWhole = events.at(-1)?.type === 'end'
+  const newest = `run/history?${queryText({ workflow, id, order: 'desc', limit: 1 })}`
+  const stamp = JSON.stringify(useLive<HistoryAnswer>(isWhole ? undefined : newest).answer ?? null)
+  const isBehind = !isWhole && history.stamp !== stamp
+  useEffect(() => {
+    if (!isBehind) return
+    const stop = new AbortController()
+    let timer: ReturnType<typeof setTimeout> | undefined
+    // Read the last known event again. If it differs, the run has begun a fresh history.
+    const query = { workflow, id, offset: Math.max(0, events.length - 1), limit: PAGE_EVENTS }
+    call<HistoryAnswer>('GET', 'run/history', query, { signal: stop.signal }).then(
+      ({ items, total, next }) => {
+        const isSame = events.length === 0 || JSON.stringify(items[0]) === JSON.stringify(events.at(-1))
+        const all = isSame ? [...events.slice(0, -1), ...items] : []
+        setHistory({ events: all, total, stamp: isSame && next === undefined ? stamp : undefined })
+      },
+      (error: ApiError) => {
+        if (!stop.signal.aborted) timer = setTimeout(() => setHistory({ ...history, error }), RETRY_MS)
+      },
+    )
+    return () => {
+      stop.abort()
+      clearTimeout(timer)
+    }
+  }, [history, isBehind])
+  return history
+}

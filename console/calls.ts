@@ -1,0 +1,88 @@
+/** Turns the events of a run into the rows of its timeline: one for each call of the code, with all its attempts. */
+
+import type { RunAnswer, RunEventItem } from '../src/tool/server/schema/answer.ts'
+
+export interface Call {
+  readonly key: string
+  /** `run` stands for an event of the whole run, such as its start. */
+  readonly kind: NonNullable<RunEventItem['kind']> | 'run'
+  readonly name: string
+  /** Which use of the name it is. */
+  readonly count: number
+  readonly events: RunEventItem[]
+  readonly start: number
+  /** Undefined while the call is open. */
+  end: number | undefined
+  outcome: 'done' | 'failed' | 'timed out' | 'received' | 'retrying' | 'waiting' | 'running' | 'left open' | ''
+}
+
+const RUN_EVENTS: Partial<Record<RunEventItem['type'], string>> = {
+  start: 'started',
+  cancel: 'told to stop',
+  resume: 'resumed',
+  recovered: 'moved to another program',
+  end: 'ended',
+}
+const OUTCOMES: Partial<Record<RunEventItem['type'], Call['outcome']>> = {
+  done: 'done',
+  failed: 'failed',
+  retry: 'retrying',
+  spawn: 'waiting',
+  signal: 'received',
+}
+/** An item of `waitsFor`, such as `signal 'confirmed' #2`. */
+const WAIT = /^(\w+)(?: '(.*)')?(?: #(\d+))?$/s
+
+/** Returns the calls in the order in which they began. */
+export function callsOf(events: readonly RunEventItem[]): readonly Call[] {
+  const calls = new Map<string, Call>()
+  const idleSince = signalWaits(events)
+  for (const event of events) {
+    const { type, at, index, name = RUN_EVENTS[type] ?? '', count = 1 } = event
+    const kind = event.kind ?? (type === 'signal' ? 'signal' : 'run')
+    const key = event.kind === undefined ? `${index}` : `${kind} ${count} ${name}`
+    const start = Math.min(at, event.began ?? idleSince.get(event) ?? at)
+    const call: Call = calls.get(key) ?? { key, kind, name, count, events: [], start, end: at, outcome: '' }
+    call.events.push(event)
+    call.end = type === 'retry' || type === 'spawn' ? undefined : at
+    call.outcome = type === 'failed' && kind === 'signal' ? 'timed out' : (OUTCOMES[type] ?? '')
+    calls.set(key, call)
+  }
+  const last = events.at(-1)
+  if (last?.type === 'end')
+    for (const call of calls.values())
+      if (call.end === undefined) Object.assign(call, { end: last.at, outcome: 'left open' })
+  return [...calls.values()].sort((one, other) => one.start - other.start)
+}
+
+/** Returns the open calls that have no event yet. They began with the latest event, or earlier. */
+export function waitsOf({ state, waitsFor }: RunAnswer, calls: readonly Call[], start: number): readonly Call[] {
+  const open = { events: [], start, end: undefined }
+  if (state === 'running') return [{ ...open, key: state, kind: 'run', name: 'executes', count: 1, outcome: state }]
+  return waitsFor.flatMap((title): Call[] => {
+    const [, kind, name = '', count = '1'] = WAIT.exec(title) ?? []
+    const key = `${kind} ${count} ${name}`
+    if (calls.some((call) => call.key === key)) return []
+    return [{ ...open, key, kind: kind as Call['kind'], name, count: Number(count), outcome: 'waiting' }]
+  })
+}
+
+/** A history does not say when the code asked for a signal. So the wait is the idle time before the signal came. */
+function signalWaits(events: readonly RunEventItem[]): ReadonlyMap<RunEventItem, number> {
+  const waits = new Map<RunEventItem, number>()
+  let busyFrom = Number.POSITIVE_INFINITY
+  for (const event of events.toReversed()) {
+    if (event.type === 'signal' && busyFrom >= event.at) waits.set(event, events[event.index - 1]?.at ?? event.at)
+    busyFrom = Math.min(busyFrom, event.began ?? busyFrom)
+  }
+  return waits
+}
+
+export function isFailure({ type }: RunEventItem): boolean {
+  return type === 'retry' || type === 'failed'
+}
+
+/** Names a call without its kind, such as `charge #2`. */
+export function titleOf({ name, count }: Call): string {
+  return `${name}${count > 1 ? ` #${count}` : ''}`.trim()
+}

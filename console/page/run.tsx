@@ -1,0 +1,172 @@
+/** One run of a workflow: its state, its relatives, its timeline, and actions. */
+
+import type { VNode } from 'preact'
+import { useEffect, useMemo, useRef } from 'preact/hooks'
+import type { RunAnswer, RunEventItem } from '../../src/tool/server/schema/answer.ts'
+import { address, changeQuery, linkTo, queryText } from '../address.ts'
+import { useHistory } from '../api/history.ts'
+import { freshAt, useLive } from '../api/live.ts'
+import { isGranted } from '../api/token.ts'
+import { isFailure } from '../calls.ts'
+import { count } from '../number.ts'
+import { announce } from '../part/announce.tsx'
+import { EventContent } from '../part/event-content.tsx'
+import { Failed, Missing } from '../part/failure.tsx'
+import { Figures } from '../part/figures.tsx'
+import { RunActions } from '../part/run-actions.tsx'
+import { hasEnded, RunLink, type RunState, StateOfRun } from '../part/run-state.tsx'
+import { Empty, Fact, Time } from '../part/text.tsx'
+import { Timeline } from '../part/timeline.tsx'
+import { Value } from '../part/value.tsx'
+import { duration } from '../time.ts'
+
+const SHOWN_CHILDREN = 5
+const ADVICE: Partial<Record<RunState, string>> = {
+  queued: 'The run waits for a program that executes its workflow, or for a place within its limit.',
+  paused: 'The code does not fit the history. The run goes on when a program with fitting code takes it over.',
+  stuck: 'The run needs a person. Correct the cause and resume the run, or kill it.',
+}
+
+export function RunPage(): VNode {
+  const { workflow = '', id = '' } = Object.fromEntries(address.value.query)
+  const { answer, error } = useLive<RunAnswer>(`run?${queryText({ workflow, id, payloads: true })}`)
+  const run = error?.code === 'NOT_FOUND' ? undefined : answer
+  useAnnouncement(run?.state)
+  return (
+    <>
+      <header class="head">
+        <p class="parent">
+          <a href={linkTo('workflows')}>Workflows</a> <span class="quiet">/</span>{' '}
+          <a href={linkTo('workflows', { name: workflow })}>{workflow}</a>
+        </p>
+        <h1 class="name">{id}</h1>
+        {run !== undefined && <StateOfRun state={run.state} />}
+        {run !== undefined && <RunActions run={run} />}
+      </header>
+      {run !== undefined && error !== undefined && <Failed error={error} />}
+      {/* After a run has expired, another one can have its id. */}
+      {run === undefined ? <Missing error={error} /> : <Run key={run.startedAt} run={run} />}
+    </>
+  )
+}
+
+/** Tells screen readers when the run ends or needs attention. Its other states change too often. */
+function useAnnouncement(state: RunState | undefined): void {
+  const former = useRef(state)
+  useEffect(() => {
+    const isNews = state !== undefined && former.current !== undefined && former.current !== state
+    if (isNews && (hasEnded(state) || state in ADVICE)) announce(`The state of the run is now: ${state}.`)
+    former.current = state
+  }, [state])
+}
+
+function Run({ run }: { readonly run: RunAnswer }): VNode {
+  const { workflow, state, error, startedAt, changedAt, steps, version } = run
+  const history = useHistory(run)
+  const { events, total } = history
+  const isPartial = total === undefined || events.length < total
+  const failures = useMemo(() => events.filter(isFailure).length, [events])
+  return (
+    <>
+      {error !== undefined && (
+        <p class="failed name">
+          <b>{error.code ?? error.name}</b> {error.message}
+        </p>
+      )}
+      {state in ADVICE && <Empty>{ADVICE[state]}</Empty>}
+      {!isGranted('admin', 'workflow', workflow) && (
+        <Empty>To cancel, kill, resume or fork, use a token with the grant admin:workflow:{workflow}.</Empty>
+      )}
+      <Figures
+        figures={[
+          ['Duration', duration(Math.max(0, (hasEnded(state) ? changedAt : freshAt.value) - startedAt))],
+          ['Finished calls', count(steps)],
+          ['Failures', isPartial ? '–' : count(failures), failures > 0 ? 'bad' : undefined],
+          ['Version', version === undefined ? '–' : `${version}`],
+        ]}
+      />
+      <div class="pair">
+        <Facts run={run} events={events} />
+        <Contents run={run} events={events} />
+      </div>
+      {history.error !== undefined && <Failed error={history.error} />}
+      {isPartial && (
+        <Empty>Loading events…{total !== undefined && ` ${count(events.length)} of ${count(total)}`}</Empty>
+      )}
+      {total !== undefined && <Timeline run={run} events={events} isPartial={isPartial} />}
+    </>
+  )
+}
+
+interface PartProps {
+  readonly run: RunAnswer
+  readonly events: readonly RunEventItem[]
+}
+
+function Facts({ run, events }: PartProps): VNode {
+  const { state, startedAt, changedAt, waitsFor, parent, traceId } = run
+  const children = useMemo(() => events.flatMap(({ child }) => child ?? []), [events])
+  return (
+    <dl class="facts run">
+      <Fact name="Started">
+        <Time at={startedAt} />
+      </Fact>
+      <Fact name={hasEnded(state) ? 'Ended' : 'Changed'}>
+        <Time at={changedAt} />
+      </Fact>
+      {waitsFor.length > 0 && <Fact name="Waits for">{waitsFor.join(', ')}</Fact>}
+      {parent !== undefined && (
+        <Fact name="Parent">
+          <RunLink run={parent} /> <small>{parent.workflow}</small>
+        </Fact>
+      )}
+      {children.length > 0 && (
+        <Fact name="Children">
+          {children.slice(0, SHOWN_CHILDREN).map((child) => (
+            <p key={`${child.workflow} ${child.id}`}>
+              <RunLink run={child} /> <small>{child.workflow}</small>
+            </p>
+          ))}
+          {children.length > SHOWN_CHILDREN && (
+            <button type="button" class="plain" onClick={() => changeQuery({ show: 'children' })}>
+              Show all {count(children.length)} in the timeline
+            </button>
+          )}
+        </Fact>
+      )}
+      {traceId !== undefined && (
+        <Fact name="Trace">
+          <a class="code" href={linkTo('trace', { id: traceId })}>
+            {traceId}
+          </a>
+        </Fact>
+      )}
+    </dl>
+  )
+}
+
+function Contents({ run, events }: PartProps): VNode {
+  const [first, last] = [events[0], events.at(-1)]
+  return (
+    <div class="contents">
+      {first !== undefined && (
+        <EventContent key={first.at} run={run} event={first}>
+          <b>Input</b>
+        </EventContent>
+      )}
+      {last?.type === 'end' && (
+        <EventContent key="end" run={run} event={last}>
+          <b>{run.state === 'completed' ? 'Result' : 'Error'}</b>
+        </EventContent>
+      )}
+      {run.progress !== undefined && (
+        <details class="group event" open>
+          <summary>
+            <b>Progress</b>
+          </summary>
+          <Value value={run.progress} />
+        </details>
+      )}
+    </div>
+  )
+}

@@ -1,0 +1,89 @@
+/** All workflows with the number of their runs in each state, and the newest runs that fit the filters. */
+
+import type { VNode } from 'preact'
+import type { Page, WorkflowItem } from '../../src/tool/server/schema/answer.ts'
+import { useLive } from '../api/live.ts'
+import { count, counted } from '../number.ts'
+import { Failed, Missing } from '../part/failure.tsx'
+import { capitalized, hasEnded, RUN_STATES, RUN_TONES, type RunState } from '../part/run-state.tsx'
+import { Runs } from '../part/runs.tsx'
+import { type Column, Table } from '../part/table.tsx'
+import { Count, Empty, NameLink, State } from '../part/text.tsx'
+
+const EXAMPLE = `const greet = defineWorkflow('greet', async (run, name: string) => {
+  await run.sleep(1000)
+  return run.step('write', () => \`Hello, \${name}\`)
+})
+const troupe = await open({ connect: ['127.0.0.1:7400'], workflows: [greet] })
+await troupe.workflow(greet).start('Ann')`
+
+export function WorkflowsPage(): VNode {
+  const { answer, error } = useLive<Page<WorkflowItem>>('workflows?limit=1000')
+  const workflows = answer?.items
+  return (
+    <>
+      <header class="head">
+        <h1>Workflows</h1>
+      </header>
+      {answer !== undefined && error !== undefined && <Failed error={error} />}
+      {workflows === undefined ? (
+        <Missing error={error} />
+      ) : workflows.length === 0 ? (
+        <>
+          <Empty>There is no run yet. Define a workflow, give it to a program, and start a run:</Empty>
+          <pre class="value">{EXAMPLE}</pre>
+        </>
+      ) : (
+        <div class="broad">
+          <Table caption="Workflows" columns={COLUMNS} items={workflows} keyOf={({ workflow }) => workflow} />
+        </div>
+      )}
+      {answer !== undefined && answer.total > answer.items.length && (
+        <p class="note">
+          The list covers only the first {count(answer.items.length)} of {count(answer.total)} workflows.
+        </p>
+      )}
+      {/* Show the runs before the counts are there, because counting takes longer. */}
+      {workflows?.length !== 0 && <Runs names={workflows?.map(({ workflow }) => workflow) ?? []} />}
+    </>
+  )
+}
+
+const COLUMNS: readonly Column<WorkflowItem>[] = [
+  {
+    title: 'Workflow',
+    cell: ({ workflow }) => (
+      <NameLink page="workflows" query={{ name: workflow }}>
+        {workflow}
+      </NameLink>
+    ),
+  },
+  { title: 'Executed by', width: 116, cell: (item) => <Programs item={item} /> },
+  ...RUN_STATES.map((state) => ({
+    title: capitalized(state),
+    isNumber: true,
+    width: 78,
+    cell: (item: WorkflowItem) => <Counted item={item} state={state} />,
+  })),
+]
+
+function Programs({ item: { programs, runs } }: { readonly item: WorkflowItem }): VNode {
+  if (programs > 0) return <State tone="good">{counted(programs, 'program')}</State>
+  const isNeeded = RUN_STATES.some((state) => runs[state] > 0 && !hasEnded(state))
+  return <State tone={isNeeded ? 'bad' : 'quiet'}>no program</State>
+}
+
+function Counted({ item, state }: { readonly item: WorkflowItem; readonly state: RunState }): VNode {
+  const value = item.runs[state]
+  if (value === 0) return <Count value={0} />
+  const tone = RUN_TONES[state]
+  return (
+    <NameLink page="workflows" query={{ name: item.workflow, state }}>
+      <span class={tone === 'quiet' ? '' : tone}>
+        {count(value)}
+        {value >= item.countLimit && '+'}
+      </span>
+      <span class="unseen"> {state}</span>
+    </NameLink>
+  )
+}

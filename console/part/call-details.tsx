@@ -1,0 +1,118 @@
+/** One call of a run: its attempts with their results and errors, and its child. */
+
+import type { VNode } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { RunEventItem } from '../../src/tool/server/schema/answer.ts'
+import { changeQuery } from '../address.ts'
+import { type Call, isFailure, titleOf } from '../calls.ts'
+import { count, counted } from '../number.ts'
+import { duration } from '../time.ts'
+import { EventContent } from './event-content.tsx'
+import { ForkButton } from './run-actions.tsx'
+import { RunLink, type RunPlace } from './run-state.tsx'
+import { Fact, State, Time, type Tone } from './text.tsx'
+
+/** How many attempts are listed at first, and after each request for more. */
+const ATTEMPTS = 20
+const TONES: Partial<Record<Call['outcome'], Tone>> = {
+  failed: 'bad',
+  'timed out': 'bad',
+  retrying: 'warning',
+  waiting: 'good',
+  running: 'good',
+}
+
+export function Outcome({ call: { outcome, events } }: { readonly call: Call }): VNode | null {
+  if (outcome === '') return null
+  const attempts = events.at(-1)?.attempt ?? 0
+  return (
+    <State tone={TONES[outcome] ?? 'quiet'}>
+      {outcome} {attempts > 1 && <small>{counted(attempts, 'attempt')}</small>}
+    </State>
+  )
+}
+
+export function CallDetails({ run, call }: { readonly run: RunPlace; readonly call: Call }): VNode {
+  const { key, kind, events, start } = call
+  const [most, setMost] = useState(ATTEMPTS)
+  const section = useRef<HTMLElement>(null)
+  // Take the focus, because thousands of rows may lie between the chosen one and this section.
+  useEffect(() => section.current?.focus({ preventScroll: true }), [])
+  const close = (): void => {
+    document.querySelector<HTMLElement>('.span-name[aria-current]')?.focus()
+    changeQuery({ call: undefined })
+  }
+  const child = events[0]?.child
+  const detached = kind === 'child' && child === undefined ? call.name : undefined
+  const shown = events.filter(({ type }) => type !== 'spawn' && kind !== 'sleep').reverse()
+  return (
+    <section ref={section} class="aside" aria-label="Call" tabIndex={-1}>
+      <header class="head">
+        <h2 class="name">
+          {kind} {titleOf(call)}
+        </h2>
+        <div class="buttons">
+          {kind !== 'run' && (
+            <button type="button" onClick={() => changeQuery({ zoom: key })}>
+              Zoom in
+            </button>
+          )}
+          <button type="button" onClick={close}>
+            Close
+          </button>
+        </div>
+      </header>
+      <dl class="facts">
+        {call.outcome !== '' && (
+          <Fact name="State">
+            <Outcome call={call} />
+          </Fact>
+        )}
+        {events.length > 0 && (
+          <Fact name="Began">
+            <Time at={start} />
+          </Fact>
+        )}
+        {child !== undefined && (
+          <Fact name="Run">
+            <RunLink run={child} />
+          </Fact>
+        )}
+      </dl>
+      {kind === 'step' && events.length > 0 && <ForkButton run={run} call={call} />}
+      {shown.slice(0, most).map((event, at) => (
+        <EventContent
+          key={`${event.index} ${event.at}`}
+          run={run}
+          event={event}
+          detached={detached}
+          isFirstOpen={at === 0}
+        >
+          <Summary event={event} />
+        </EventContent>
+      ))}
+      {shown.length > most && (
+        <p class="pages">
+          <button type="button" onClick={() => setMost(most + ATTEMPTS)}>
+            Show earlier attempts
+          </button>
+          {count(shown.length - most)} more
+        </p>
+      )}
+    </section>
+  )
+}
+
+function Summary({ event }: { readonly event: RunEventItem }): VNode {
+  const { type, attempt, at, began = at } = event
+  if (attempt === undefined) return <b>{type === 'start' ? 'Input' : isFailure(event) ? 'Error' : 'Value'}</b>
+  return (
+    <>
+      <b class={isFailure(event) ? 'bad' : ''}>
+        Attempt {count(attempt)} {isFailure(event) && 'failed'}
+      </b>
+      <Time at={began} />
+      <span>{duration(Math.max(0, at - began))}</span>
+    </>
+  )
+}

@@ -1,0 +1,73 @@
+/** The value or the error of one event of a run. It is fetched only when somebody opens it. */
+
+import type { ComponentChildren, VNode } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { HistoryAnswer, RunEventItem } from '../../src/tool/server/schema/answer.ts'
+import { type ApiError, call } from '../api/request.ts'
+import { Missing } from './failure.tsx'
+import { RunLink, type RunPlace } from './run-state.tsx'
+import { Empty } from './text.tsx'
+import { Value } from './value.tsx'
+
+/** The most characters of a value that the server sends. */
+const VALUE_LIMIT = 16 * 2 ** 20
+
+interface ContentProps {
+  readonly run: RunPlace
+  readonly event: RunEventItem
+  /** The workflow of a detached child, whose id is the value of the event. */
+  readonly detached?: string | undefined
+}
+
+interface EventContentProps extends ContentProps {
+  readonly isFirstOpen?: boolean
+  /** The line that opens the content. */
+  readonly children: ComponentChildren
+}
+
+export function EventContent({ isFirstOpen = false, children, ...content }: EventContentProps): VNode {
+  const [isOpen, setIsOpen] = useState(isFirstOpen)
+  return (
+    <details class="group event" open={isOpen} onToggle={({ currentTarget }) => setIsOpen(currentTarget.open)}>
+      <summary>{children}</summary>
+      {isOpen && <Content {...content} />}
+    </details>
+  )
+}
+
+function Content({ run: { workflow, id }, event: { index, at }, detached }: ContentProps): VNode {
+  const [answer, setAnswer] = useState<HistoryAnswer>()
+  const [error, setError] = useState<ApiError>()
+  useEffect(() => {
+    const query = { workflow, id, offset: index, limit: 1, payloads: true, valueLimit: VALUE_LIMIT }
+    call<HistoryAnswer>('GET', 'run/history', query).then(setAnswer, setError)
+  }, [workflow, id, index])
+  if (answer === undefined) return <Missing error={error} />
+  const [event] = answer.items
+  if (event?.at !== at) return <Empty>The run has begun a fresh history.</Empty>
+  if (event.error !== undefined) return <pre class="value">{textOf(event.error)}</pre>
+  if (event.valueStart !== undefined) return <Empty>The value is too large for JSON. Read it in a program.</Empty>
+  if (detached !== undefined && typeof event.value === 'string')
+    return <RunLink run={{ workflow: detached, id: event.value }} />
+  return <Value value={event.value} />
+}
+
+function textOf({
+  name,
+  message,
+  code,
+  stack,
+  causes = [],
+  errors = [],
+  issues,
+}: NonNullable<RunEventItem['error']>): string {
+  return [
+    stack?.includes(message) ? stack : [`${name}: ${message}`, stack ?? []],
+    code === undefined ? [] : `Code: ${code}`,
+    causes.map((cause) => `Caused by ${cause}`),
+    errors,
+    issues === undefined ? [] : JSON.stringify(issues, null, 2),
+  ]
+    .flat(2)
+    .join('\n')
+}

@@ -1,0 +1,92 @@
+/** The actions on a run. A button is disabled if the run's state or the token does not allow its action. */
+
+import type { VNode } from 'preact'
+import type { RunAnswer } from '../../src/tool/server/schema/answer.ts'
+import { linkTo } from '../address.ts'
+import { isGranted } from '../api/token.ts'
+import { type Call, titleOf, waitsOf } from '../calls.ts'
+import { type Action, ActionButton } from './action.tsx'
+import { hasEnded, type RunPlace } from './run-state.tsx'
+
+export function RunActions({ run }: { readonly run: RunAnswer }): VNode {
+  const { workflow, state } = run
+  const isOpen = !hasEnded(state)
+  const mayOrder = isOpen && isGranted('admin', 'workflow', workflow)
+  return (
+    <div class="buttons">
+      <ActionButton isDisabled={!isOpen || !isGranted('write', 'workflow', workflow)} action={signalling(run)} />
+      <ActionButton
+        isDisabled={!mayOrder || (state !== 'paused' && state !== 'stuck')}
+        action={{
+          ...about(run, 'resume', 'The run tries again where it has stopped.'),
+          label: 'Resume',
+          question: 'Resume this run?',
+          done: (changed) => (changed === 0 ? 'The run is not paused or stuck any more.' : 'The run tries again.'),
+        }}
+      />
+      <ActionButton
+        isDisabled={!mayOrder}
+        action={{
+          ...about(run, 'cancel', 'The run stops, cancels its children and undoes its steps.'),
+          label: 'Cancel the run',
+          question: 'Cancel this run?',
+          dismissal: 'Keep the run',
+          done: (changed) => (changed === 0 ? ENDED : 'The run is told to stop.'),
+          isDangerous: true,
+        }}
+      />
+      <ActionButton
+        isDisabled={!mayOrder}
+        action={{
+          ...about(run, 'kill', 'The run and its children end at once. No step is undone.'),
+          label: 'Kill',
+          question: 'Kill this run?',
+          done: (changed) => (changed === 0 ? ENDED : 'The run is killed.'),
+          isDangerous: true,
+        }}
+      />
+    </div>
+  )
+}
+
+export function ForkButton({ run, call }: { readonly run: RunPlace; readonly call: Call }): VNode {
+  const { workflow, id } = run
+  const effect = 'The new run takes over the earlier results, and executes this step and all later ones again.'
+  const common = about(run, 'fork', effect)
+  return (
+    <ActionButton
+      isDisabled={!isGranted('admin', 'workflow', workflow)}
+      action={{
+        ...common,
+        label: 'Fork from this step',
+        question: `Start a new run from the step “${titleOf(call)}”?`,
+        query: { ...common.query, from: call.name, count: call.count },
+        asks: [{ label: 'Id of the new run', name: 'newId', first: `${id}-fork` }],
+        done: () => 'The new run is started.',
+        after: ({ newId }) => location.assign(linkTo('run', { workflow, id: newId })),
+      }}
+    />
+  )
+}
+
+const ENDED = 'The run has ended already.'
+
+function about({ workflow, id }: RunPlace, action: string, effect: string): Pick<Action, 'facts' | 'path' | 'query'> {
+  return { facts: { Workflow: workflow, Run: id, Effect: effect }, path: `run/${action}`, query: { workflow, id } }
+}
+
+function signalling(run: RunAnswer): Action {
+  const awaited = waitsOf(run, [], 0).find(({ kind }) => kind === 'signal')
+  return {
+    ...about(run, 'signal', 'The run keeps the signal until it asks for it.'),
+    label: 'Send a signal',
+    question: 'Send a signal to this run?',
+    asks: [
+      { label: 'Name of the signal', name: 'name', first: awaited?.name },
+      { label: 'Value as JSON, if it has one', name: 'value', isJson: true },
+    ],
+    // Pass the typed JSON on as it is, because parsing would round large numbers.
+    body: ({ name, value = '' }) => `{"name":${JSON.stringify(name)}${value.trim() === '' ? '' : `,"value":${value}`}}`,
+    done: () => 'The signal is stored.',
+  }
+}
