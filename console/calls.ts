@@ -13,7 +13,17 @@ export interface Call {
   readonly start: number
   /** Undefined while the call is open. */
   end: number | undefined
-  outcome: 'done' | 'failed' | 'timed out' | 'received' | 'retrying' | 'waiting' | 'running' | 'left open' | ''
+  outcome:
+    | 'done'
+    | 'failed'
+    | 'timed out'
+    | 'received'
+    | 'retrying'
+    | 'waiting'
+    | 'running'
+    | 'left open'
+    | 'detached'
+    | ''
 }
 
 const RUN_EVENTS: Partial<Record<RunEventItem['type'], string>> = {
@@ -34,7 +44,7 @@ const OUTCOMES: Partial<Record<RunEventItem['type'], Call['outcome']>> = {
 const WAIT = /^(\w+)(?: '(.*)')?(?: #(\d+))?$/s
 
 /** Returns the calls in the order in which they began. */
-export function callsOf(events: readonly RunEventItem[]): readonly Call[] {
+export function callsOf(events: readonly RunEventItem[], startedAt: number): readonly Call[] {
   const calls = new Map<string, Call>()
   const idleSince = signalWaits(events)
   for (const event of events) {
@@ -45,7 +55,7 @@ export function callsOf(events: readonly RunEventItem[]): readonly Call[] {
     const call: Call = calls.get(key) ?? { key, kind, name, count, events: [], start, end: at, outcome: '' }
     call.events.push(event)
     call.end = type === 'retry' || type === 'spawn' ? undefined : at
-    call.outcome = type === 'failed' && kind === 'signal' ? 'timed out' : (OUTCOMES[type] ?? '')
+    call.outcome = outcomeOf(event, call, startedAt)
     calls.set(key, call)
   }
   const last = events.at(-1)
@@ -53,6 +63,13 @@ export function callsOf(events: readonly RunEventItem[]): readonly Call[] {
     for (const call of calls.values())
       if (call.end === undefined) Object.assign(call, { end: last.at, outcome: 'left open' })
   return [...calls.values()].sort((one, other) => one.start - other.start)
+}
+
+function outcomeOf({ type, at }: RunEventItem, { kind, events }: Call, startedAt: number): Call['outcome'] {
+  if (type === 'failed' && kind === 'signal') return 'timed out'
+  // A detached child has no `spawn`. Neither has a child whose result a fork has copied from an earlier run.
+  if (type === 'done' && kind === 'child' && events.length === 1 && at >= startedAt) return 'detached'
+  return OUTCOMES[type] ?? ''
 }
 
 /** Returns the open calls that have no event yet. They began with the latest event, or earlier. */

@@ -1,7 +1,7 @@
 /** All workflows with the number of their runs in each state, and the newest runs that fit the filters. */
 
 import type { VNode } from 'preact'
-import type { Page, WorkflowItem } from '../../src/tool/server/schema/answer.ts'
+import type { ClusterAnswer, Page, WorkflowItem } from '../../src/tool/server/schema/answer.ts'
 import { useLive } from '../api/live.ts'
 import { count, counted } from '../number.ts'
 import { Failed, Missing } from '../part/failure.tsx'
@@ -9,13 +9,6 @@ import { capitalized, hasEnded, RUN_STATES, RUN_TONES, type RunState } from '../
 import { Runs } from '../part/runs.tsx'
 import { type Column, Table } from '../part/table.tsx'
 import { Count, Empty, NameLink, State } from '../part/text.tsx'
-
-const EXAMPLE = `const greet = defineWorkflow('greet', async (run, name: string) => {
-  await run.sleep(1000)
-  return run.step('write', () => \`Hello, \${name}\`)
-})
-const troupe = await open({ connect: ['127.0.0.1:7400'], workflows: [greet] })
-await troupe.workflow(greet).start('Ann')`
 
 export function WorkflowsPage(): VNode {
   const { answer, error } = useLive<Page<WorkflowItem>>('workflows?limit=1000')
@@ -29,10 +22,7 @@ export function WorkflowsPage(): VNode {
       {workflows === undefined ? (
         <Missing error={error} />
       ) : workflows.length === 0 ? (
-        <>
-          <Empty>There is no run yet. Define a workflow, give it to a program, and start a run:</Empty>
-          <pre class="value">{EXAMPLE}</pre>
-        </>
+        <FirstSteps />
       ) : (
         <div class="broad">
           <Table caption="Workflows" columns={COLUMNS} items={workflows} keyOf={({ workflow }) => workflow} />
@@ -45,6 +35,24 @@ export function WorkflowsPage(): VNode {
       )}
       {/* Show the runs before the counts are there, because counting takes longer. */}
       {workflows?.length !== 0 && <Runs names={workflows?.map(({ workflow }) => workflow) ?? []} />}
+    </>
+  )
+}
+
+function FirstSteps(): VNode {
+  const node = useLive<ClusterAnswer>('cluster').answer?.nodes[0]?.address ?? '127.0.0.1:7400'
+  const program = `import { defineWorkflow, open } from 'troupe'
+
+const greet = defineWorkflow('greet', async (run, name) => {
+  await run.sleep(1000)
+  return run.step('write', () => 'Hello, ' + name)
+})
+const troupe = await open({ connect: ['${node}'], workflows: [greet] })
+await troupe.workflow(greet).start('Ann')`
+  return (
+    <>
+      <Empty>There is no run yet. Define a workflow, give it to a program, and start a run:</Empty>
+      <pre class="value">{program}</pre>
     </>
   )
 }

@@ -167,23 +167,24 @@ interface FieldProps {
 }
 
 function Field({ asked, text, change }: FieldProps): VNode {
-  const common = { value: text, autocomplete: 'off', spellcheck: false }
+  const Control = asked.isJson ? 'textarea' : 'input'
+  const id = `asked-${asked.name}`
   return (
-    <>
-      <label class="typed">
-        {asked.label}
-        {asked.isJson ? (
-          <textarea rows={5} {...common} onInput={(event) => change(event.currentTarget.value)} />
-        ) : (
-          <input {...common} onInput={(event) => change(event.currentTarget.value)} />
-        )}
-      </label>
+    <div class="typed">
+      <label htmlFor={id}>{asked.label}</label>
+      <Control
+        id={id}
+        value={text}
+        autocomplete="off"
+        spellcheck={false}
+        onInput={(event: Event) => change((event.currentTarget as HTMLInputElement).value)}
+      />
       {asked.isJson && !isValid(asked, text) && (
         <p class="note" role="alert">
           This is not JSON. Enter a value such as "text" or {'{"name": "Ann"}'}.
         </p>
       )}
-    </>
+    </div>
   )
 }
 

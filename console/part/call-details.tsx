@@ -21,6 +21,16 @@ const TONES: Partial<Record<Call['outcome'], Tone>> = {
   waiting: 'good',
   running: 'good',
 }
+/** The events that can have a value or an error, with its name. */
+const CONTENTS: Partial<Record<RunEventItem['type'], string>> = {
+  start: 'Input',
+  done: 'Result',
+  retry: 'Error',
+  failed: 'Error',
+  signal: 'Value',
+  cancel: 'Reason',
+  end: 'Outcome',
+}
 
 export function Outcome({ call: { outcome, events } }: { readonly call: Call }): VNode | null {
   if (outcome === '') return null
@@ -43,8 +53,8 @@ export function CallDetails({ run, call }: { readonly run: RunPlace; readonly ca
     changeQuery({ call: undefined })
   }
   const child = events[0]?.child
-  const detached = kind === 'child' && child === undefined ? call.name : undefined
-  const shown = events.filter(({ type }) => type !== 'spawn' && kind !== 'sleep').reverse()
+  const detached = call.outcome === 'detached' ? call.name : undefined
+  const shown = events.filter(({ type }) => type in CONTENTS && kind !== 'sleep').reverse()
   return (
     <section ref={section} class="aside" aria-label="Call" tabIndex={-1}>
       <header class="head">
@@ -105,7 +115,7 @@ export function CallDetails({ run, call }: { readonly run: RunPlace; readonly ca
 
 function Summary({ event }: { readonly event: RunEventItem }): VNode {
   const { type, attempt, at, began = at } = event
-  if (attempt === undefined) return <b>{type === 'start' ? 'Input' : isFailure(event) ? 'Error' : 'Value'}</b>
+  if (attempt === undefined) return <b>{CONTENTS[type]}</b>
   return (
     <>
       <b class={isFailure(event) ? 'bad' : ''}>

@@ -45,29 +45,27 @@ function Content({ run: { workflow, id }, event: { index, at }, detached }: Cont
   if (answer === undefined) return <Missing error={error} />
   const [event] = answer.items
   if (event?.at !== at) return <Empty>The run has begun a fresh history.</Empty>
-  if (event.error !== undefined) return <pre class="value">{textOf(event.error)}</pre>
+  if (event.error !== undefined) return <ErrorText error={event.error} />
   if (event.valueStart !== undefined) return <Empty>The value is too large for JSON. Read it in a program.</Empty>
   if (detached !== undefined && typeof event.value === 'string')
     return <RunLink run={{ workflow: detached, id: event.value }} />
   return <Value value={event.value} />
 }
 
-function textOf({
-  name,
-  message,
-  code,
-  stack,
-  causes = [],
-  errors = [],
-  issues,
-}: NonNullable<RunEventItem['error']>): string {
-  return [
-    stack?.includes(message) ? stack : [`${name}: ${message}`, stack ?? []],
+function ErrorText({ error }: { readonly error: NonNullable<RunEventItem['error']> }): VNode {
+  const { name, message, code, stack, causes = [], errors = [], issues } = error
+  const lines = [
+    `${name}: ${message}`,
     code === undefined ? [] : `Code: ${code}`,
     causes.map((cause) => `Caused by ${cause}`),
     errors,
     issues === undefined ? [] : JSON.stringify(issues, null, 2),
   ]
-    .flat(2)
-    .join('\n')
+  const frames = stack?.match(/(?<=^ +)at .*/gm)
+  return (
+    <>
+      <pre class="value">{lines.flat().join('\n')}</pre>
+      {frames && <pre class="value stack">{frames.join('\n')}</pre>}
+    </>
+  )
 }

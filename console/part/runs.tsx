@@ -94,8 +94,8 @@ function Opener({ workflow }: { readonly workflow: string }): VNode {
 
 const COLUMNS: readonly Column<RunItem>[] = [
   { title: 'Run', cell: (run) => <RunLink run={run} /> },
-  { title: 'Workflow', width: 140, cell: ({ workflow }) => <span class="name">{workflow}</span> },
   { title: 'State', width: 104, cell: ({ state }) => <StateOfRun state={state} /> },
+  { title: 'Workflow', width: 140, cell: ({ workflow }) => <span class="name">{workflow}</span> },
   { title: 'Started', width: 150, cell: ({ startedAt }) => <Time at={startedAt} /> },
   {
     title: 'Took',

@@ -32,6 +32,8 @@ const KEYS = {
 }
 /** A bar shows only so many of its latest attempts. */
 const MOST_PIECES = 50
+/** Up to this width of the screen, the bars take the place of the durations. */
+const NARROW_PX = 760
 
 interface Axis {
   readonly start: number
@@ -50,7 +52,7 @@ interface TimelineProps {
 export function Timeline({ run, events, isPartial }: TimelineProps): VNode {
   const { filter = '', show, order, call, zoom } = Object.fromEntries(address.value.query)
   const latest = events.at(-1)?.at ?? run.startedAt
-  const recorded = useMemo(() => callsOf(events), [events])
+  const recorded = useMemo(() => callsOf(events, run.startedAt), [events, run.startedAt])
   const hasWaits = !isPartial && events.at(-1)?.type !== 'end'
   const calls = useMemo(
     () => (hasWaits ? [...recorded, ...waitsOf(run, recorded, latest)] : recorded),
@@ -83,7 +85,7 @@ export function Timeline({ run, events, isPartial }: TimelineProps): VNode {
         ))}
       </div>
       <div class={chosen === undefined ? '' : 'split run'}>
-        <div class="waterfall broad">
+        <div class="waterfall timeline">
           {shown.length === 0 ? (
             <Empty>Nothing in this run fits.</Empty>
           ) : (
@@ -106,9 +108,10 @@ function axisOf(calls: readonly Call[], now: number): Axis {
 }
 
 function columnsOf(axis: Axis): readonly Column<Call>[] {
-  return [
-    { title: 'Call', width: 220, cell: (call) => <Name call={call} /> },
-    { title: 'State', width: 140, cell: (call) => <Outcome call={call} /> },
+  const isNarrow = innerWidth <= NARROW_PX
+  const columns: readonly Column<Call>[] = [
+    { title: 'Call', width: isNarrow ? 140 : 220, cell: (call) => <Name call={call} /> },
+    { title: 'State', width: isNarrow ? 84 : 140, cell: (call) => <Outcome call={call} /> },
     {
       title: 'Duration',
       isNumber: true,
@@ -118,6 +121,7 @@ function columnsOf(axis: Axis): readonly Column<Call>[] {
     },
     { title: 'Time', head: <Ticks ms={axis.end - axis.start} />, cell: (call) => <Bar call={call} axis={axis} /> },
   ]
+  return columns.filter(({ isNumber }) => !(isNarrow && isNumber))
 }
 
 function Name({ call }: { readonly call: Call }): VNode {

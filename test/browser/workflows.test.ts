@@ -1,6 +1,6 @@
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { defineWorkflow, fixedDelay, open, type RunHandle, type RunState, type Troupe } from '../../src/index.ts'
+import { defineWorkflow, fixedDelay, open, type RunHandle, type RunStatus, type Troupe } from '../../src/index.ts'
 import { until } from '../process/os-process.ts'
 import { SCRIPT } from './data.ts'
 import { browserPath, Site } from './site.ts'
@@ -22,6 +22,8 @@ const order = defineWorkflow('order', async (run, input: unknown) => {
   run.progress(SCRIPT)
   return run.signal(SCRIPT)
 })
+
+const sender = defineWorkflow('sender', (run) => run.detach(parcel, undefined))
 
 let isBankOpen = false
 
@@ -55,8 +57,6 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
   const cells = (table: string): Locator => page.getByRole('table', { name: table }).getByRole('rowheader')
   const shows = (table: string, names: readonly string[]): Promise<void> =>
     expect.poll(() => cells(table).allTextContents(), { timeout: PATIENCE_MS }).toEqual(names)
-  const reaches = (run: RunHandle, state: RunState): Promise<void> =>
-    until(async () => (await run.status())?.state === state, PATIENCE_MS)
 
   async function confirm(name: string, result: string): Promise<void> {
     await page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
@@ -74,7 +74,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
 
   beforeAll(async () => {
     site = await Site.open(1)
-    troupe = await open({ connect: site.cluster.addresses, workflows: [order, parcel, refund, bulk, rounds] })
+    troupe = await open({ connect: site.cluster.addresses, workflows: [order, parcel, sender, refund, bulk, rounds] })
     page = await site.visit('workflows')
     page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => errors.push(error.message))
@@ -92,7 +92,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
 
   test('without any run, the console says how to start one, and says so when a run does not exist', async () => {
     await seen('There is no run yet.')
-    await seen('defineWorkflow')
+    await seen(`connect: ['${site.cluster.addresses[0]}']`)
     await go('run?workflow=order&id=none')
     await seen('NOT_FOUND')
   })
@@ -156,6 +156,21 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await page.getByRole('link', { name: 'step reserve' }).waitFor()
   })
 
+  test('the console links a run to its detached child and to its trace', async () => {
+    let status: RunStatus | undefined
+    // A program traces only some of its calls.
+    await until(async () => {
+      status = await (await troupe.trace('send', () => troupe.workflow(sender).start(undefined))).status()
+      return status?.traceId !== undefined
+    }, PATIENCE_MS)
+    await go(`run?workflow=sender&id=${status?.id}`)
+    const trace = page.getByRole('link', { name: `${status?.traceId}` })
+    expect(await trace.getAttribute('href')).toBe(`#/trace?id=${status?.traceId}`)
+    await page.getByRole('row', { name: 'child parcel detached' }).getByRole('link').click()
+    await page.getByRole('region', { name: 'Call' }).getByRole('link').click()
+    await page.getByRole('link', { name: 'step print' }).waitFor()
+  })
+
   test('the console sends a signal only with valid JSON, shows the result, and forks from a step', async () => {
     const run = await showOrder('signalled')
     await button('Send a signal').click()
@@ -200,7 +215,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     isBankOpen = true
     await button('Resume').click()
     await confirm('Resume', 'The run tries again.')
-    await reaches(run, 'failed')
+    await expect(run.result()).rejects.toThrow('sold out')
     await seen('sold out')
   })
 
