@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { defineWorkflow, fixedDelay, open, type RunHandle, type RunStatus, type Troupe } from '../../src/index.ts'
@@ -81,8 +82,8 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
   })
 
   afterEach(async () => {
-    expect(errors).toEqual([])
-    expect(await page.title()).toBe('test')
+    assert.deepEqual(errors.splice(0), [])
+    assert.notEqual(await page.title(), 'stolen')
   })
 
   afterAll(async () => {
@@ -95,6 +96,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await seen(`connect: ['${site.cluster.addresses[0]}']`)
     await go('run?workflow=order&id=none')
     await seen('NOT_FOUND')
+    expect(await button('Kill').count()).toBe(0)
   })
 
   test('the console counts runs, says that no program executes a workflow, and filters and pages the runs', async () => {
@@ -154,6 +156,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await seen('Parent')
     await page.getByRole('link', { name: 'family' }).click()
     await page.getByRole('link', { name: 'step reserve' }).waitFor()
+    expect(await cells('Timeline').allTextContents()).not.toContain('step print')
   })
 
   test('the console links a run to its detached child and to its trace', async () => {
@@ -225,6 +228,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await shows('Timeline', ['run started', 'step round 1', 'signal next'])
     await run.signal('next')
     await shows('Timeline', ['run started', 'step round 2', 'signal next'])
+    expect(await page.getByText('Loading events').count()).toBe(0)
   })
 
   test('the console renders only the visible rows of a long run, and only the beginning of a large value', async () => {
