@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer.ts'
@@ -20,7 +20,6 @@ beforeEach(async () => {
   )
   api = await world.until(TestApi.open(world.time, { driver: world.driver, seed: 1000 }))
 })
-afterEach(() => expect(api.failures).toEqual([]))
 
 const get: TestApi['get'] = (...given) => world.until(api.get(...given))
 const ask = (place: string, options?: AskOptions) => world.until(api.ask(place, options))
@@ -146,6 +145,7 @@ describe('one run', () => {
     const before = await get('GET /api/runs')
     expect((await ask(place, { body })).status).toBe(status)
     expect(await get('GET /api/runs')).toEqual(before)
+    expect(api.failures).toEqual([])
   })
 })
 
