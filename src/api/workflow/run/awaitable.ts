@@ -29,7 +29,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
   }
 
   static {
-    Object.defineProperty(Awaitable.prototype, 'constructor', {
+    Reflect.defineProperty(Awaitable.prototype, 'constructor', {
       get(this: object) {
         if (#takers in this) {
           this.#count(1)

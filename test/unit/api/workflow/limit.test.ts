@@ -19,11 +19,15 @@ async function beginnings(options: WorkflowOptions<string>, ids: readonly string
     await stage.world.sleep(100)
     return began
   }
-  const timed = defineWorkflow('w', async (run, id: string) => `${id} ${await run.step('work', work)}`, options)
-  const troupe = [stage.open(timed), stage.open(timed)][0]
+  const timed = defineWorkflow<string, string>(
+    'w',
+    async (run, id: string) => `${id} ${await run.step('work', work)}`,
+    options,
+  )
+  const [troupe] = [stage.open(timed), stage.open(timed)]
   await stage.world.pass(1000)
   const runs = []
-  for (const id of ids) runs.push(await stage.start(troupe ?? stage.open(), timed, id, id))
+  for (const id of ids) runs.push(await stage.start(troupe, timed, id, id))
   return stage.world.until(Promise.all(runs.map((run) => run.result())))
 }
 
@@ -92,11 +96,11 @@ test('a paused run holds no place for steps, and gets one again after the fix', 
   expect(await stage.result((await stage.replace(second, named('old'))).workflow('w').run('a'))).toBe('a')
 })
 
-test.each<[string, WorkflowOptions, number]>([
+test.each<[string, WorkflowOptions<void>, number]>([
   ['raises', { runs: { concurrency: 3 } }, 3],
   ['removes', {}, 4],
 ])('the line moves when a deploy %s its limit, although no run ends', async (_, options, begun) => {
-  const limited = (limits: WorkflowOptions) => defineWorkflow('w', (run) => run.signal('never'), limits)
+  const limited = (limits: WorkflowOptions<void>) => defineWorkflow('w', (run) => run.signal('never'), limits)
   const former = limited({ runs: { concurrency: 1 } })
   const first = stage.open(former)
   for (const id of 'abcd') await stage.start(first, former, undefined, id)
@@ -108,7 +112,7 @@ test.each<[string, WorkflowOptions, number]>([
 })
 
 test('runs that began before a deploy has added limits go on', async () => {
-  const limited = (limits: WorkflowOptions) =>
+  const limited = (limits: WorkflowOptions<void>) =>
     defineWorkflow('w', (run) => run.sleep(100).then(() => run.step('a', () => 1)), limits)
   const first = stage.open(limited({}))
   await stage.start(first, limited({}))

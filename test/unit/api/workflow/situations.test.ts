@@ -195,33 +195,30 @@ test('11: two calls that start and signal a run together start it once, and lose
   expect([await stage.result(one.run('a')), stage.done]).toEqual([new Set([0, 1]), ['begin']])
 })
 
-test(
-  '12: a run warns at 12,500 steps and stops at 50,000, and each step costs the same',
-  { tags: 'long' },
-  async () => {
-    const bytes: number[] = []
-    stage.around = (commit, effects) => {
-      bytes.push(effects.reduce((sum, effect) => sum + (effect.type === 'set' ? effect.value.length : 0), 0))
-      return commit()
-    }
-    const endless = defineWorkflow('w', async (run) => {
-      await run.step(...stage.undoable('first'))
-      for (;;) await run.step('again', () => {})
-    })
-    const run = await stage.run(endless)
-    while ((await run.status())?.state === 'running') await stage.world.pass(1)
-    expect(await run.status()).toMatchObject({ state: 'stuck', steps: 50_000, error: { code: 'TOO_LARGE' } })
-    expect(stage.warnings).toMatchObject([
-      { code: 'RUN_LONG', message: expect.stringMatching(/12500 steps.*continueAsNew/) },
-      { code: 'RUN_STUCK' },
-    ])
-    expect(Math.max(...bytes.slice(-1000))).toBeLessThan(Math.max(...bytes.slice(0, 1000)) + 500)
-    await stage.tell(run.cancel())
-    await expect(stage.result(run)).rejects.toMatchObject({ code: 'CANCELLED' })
-    expect(stage.done).toEqual(['first', 'undo first'])
-  },
-  120_000,
-)
+test('12: a run warns at 12,500 steps and stops at 50,000, and each step costs the same', {
+  tags: 'long',
+}, async () => {
+  const bytes: number[] = []
+  stage.around = (commit, effects) => {
+    bytes.push(effects.reduce((sum, effect) => sum + (effect.type === 'set' ? effect.value.length : 0), 0))
+    return commit()
+  }
+  const endless = defineWorkflow('w', async (run) => {
+    await run.step(...stage.undoable('first'))
+    for (;;) await run.step('again', () => {})
+  })
+  const run = await stage.run(endless)
+  while ((await run.status())?.state === 'running') await stage.world.pass(1)
+  expect(await run.status()).toMatchObject({ state: 'stuck', steps: 50_000, error: { code: 'TOO_LARGE' } })
+  expect(stage.warnings).toMatchObject([
+    { code: 'RUN_LONG', message: expect.stringMatching(/12500 steps.*continueAsNew/) },
+    { code: 'RUN_STUCK' },
+  ])
+  expect(Math.max(...bytes.slice(-1000))).toBeLessThan(Math.max(...bytes.slice(0, 1000)) + 500)
+  await stage.tell(run.cancel())
+  await expect(stage.result(run)).rejects.toMatchObject({ code: 'CANCELLED' })
+  expect(stage.done).toEqual(['first', 'undo first'])
+})
 
 test('13: a cancelled run undoes its finished steps in reverse order, durably, and ends as cancelled', async () => {
   const moving = (undo: () => unknown) =>
@@ -253,10 +250,10 @@ test('14: a cancellation outlasts a replay and a `catch`, and no fresh history f
 
 test('15: each way in which a child ends tells its parent once', async () => {
   const input = { '~standard': { version: 1, vendor: 'test', validate: checkWay } } as const
-  function checkWay(value: unknown) {
+  function checkWay(value: unknown): { value: string } | { issues: { message: string }[] } {
     return value === 'invalid' ? { issues: [{ message: 'no such way' }] } : { value: String(value) }
   }
-  const code = async (run: WorkflowRun, way: string) => (way === 'throws' ? failing('bad')() : run.sleep(DAY))
+  const code = async (run: WorkflowRun, way: unknown) => (way === 'throws' ? failing('bad')() : run.sleep(DAY))
   const child = defineWorkflow('child', code, { timeout: 1000, runs: { concurrency: 1 }, input })
   const ways = ['throws', 'late', 'late in line', 'cancelled', 'killed', 'invalid']
   const parent = defineWorkflow('parent', (run) =>
