@@ -6,6 +6,7 @@ import { LOCKS } from './locks.mjs'
 import { MAPS } from './maps.mjs'
 import { MESSAGES } from './messages.mjs'
 import { STORAGE } from './storage.mjs'
+import { WORKFLOWS } from './workflows.mjs'
 
 /**
  * @typedef {object} Canary
@@ -19,4 +20,4 @@ import { STORAGE } from './storage.mjs'
  */
 
 /** @type {readonly Canary[]} */
-export const CANARIES = [...CONSENSUS, ...STORAGE, ...MESSAGES, ...LOCKS, ...MAPS, ...ACTORS]
+export const CANARIES = [...CONSENSUS, ...STORAGE, ...MESSAGES, ...LOCKS, ...MAPS, ...ACTORS, ...WORKFLOWS]

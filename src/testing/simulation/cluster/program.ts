@@ -3,6 +3,7 @@
 import type { EntityDefinition } from '../../../api/entity/definition/entity.ts'
 import { createTroupe } from '../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import type { WorkflowDefinition } from '../../../api/workflow/definition/workflow.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -25,6 +26,8 @@ export interface Program {
   readonly isTraced?: boolean
   /** The entities that the program runs. */
   readonly entities?: readonly EntityDefinition[]
+  /** The workflows that the program executes. */
+  readonly workflows?: readonly WorkflowDefinition[]
 }
 
 export interface ProgramContext {
@@ -43,8 +46,8 @@ export interface ProgramContext {
   readonly block: (duration: Millis) => Promise<void>
   /** Kills or suspends the program after `delay`, for `duration`. Does nothing once the faults are over. */
   readonly interrupt: (fault: 'kill' | 'stall', delay: Millis, duration: Millis) => void
-  /** Opens another Troupe, which runs these entities. */
-  readonly open: (entities: readonly EntityDefinition[]) => Troupe
+  /** Opens another Troupe, which runs these entities and workflows. */
+  readonly open: (definitions: readonly (EntityDefinition | WorkflowDefinition)[]) => Troupe
 }
 
 /** One program through all its starts. */
@@ -138,13 +141,14 @@ export class SimulatedPrograms {
       state.closing.abort(new Error('the simulation has stopped its faults: programs start no new work'))
     const random = this.#cluster.fork()
     const driver = this.#cluster.connect(computer, state.beside, undefined, state.notes)
-    const { entities = [], isTraced = false } = state.program
+    const { entities = [], workflows = [], isTraced = false } = state.program
     const troupe = createTroupe({
       driver,
       clock: computer,
       scheduler: computer,
       random: random.fork(),
       entities,
+      workflows,
       ...(isTraced ? { tracing: { service: computer.name } } : {}),
     })
     const context: ProgramContext = {
@@ -160,10 +164,15 @@ export class SimulatedPrograms {
         void queue.at(queue.now() + delay, () => {
           if (state.computer === computer && !this.#isClosing) this.interrupt(name, fault, duration)
         }),
-      open: (definitions) => {
-        const ports = { clock: computer, scheduler: computer, random: random.fork() }
-        return createTroupe({ driver: this.#cluster.connect(computer, state.beside), ...ports, entities: definitions })
-      },
+      open: (definitions) =>
+        createTroupe({
+          random: random.fork(),
+          driver: this.#cluster.connect(computer, state.beside),
+          clock: computer,
+          scheduler: computer,
+          entities: definitions.filter((each) => each.kind === 'entity'),
+          workflows: definitions.filter((each) => each.kind === 'workflow'),
+        }),
     }
     computer.defer(() => void this.#run(state, computer, () => state.program.run(troupe, context)))
   }

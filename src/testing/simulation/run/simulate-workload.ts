@@ -34,6 +34,7 @@ import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
 import { watchWorkload } from '../workload/watch.ts'
+import { workflowsWorkload } from '../workload/workflows/workflows.ts'
 import type { Workload, WorkloadPorts } from '../workload/workload.ts'
 import { Computer } from '../world/computer.ts'
 import type { RareState } from '../world/coverage.ts'
@@ -82,6 +83,7 @@ export const WORKLOADS = [
   'space',
   'accounts',
   'expiry',
+  'workflows',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -113,6 +115,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   space: spaceWorkload,
   accounts: accountsWorkload,
   expiry: expiryWorkload,
+  workflows: workflowsWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */

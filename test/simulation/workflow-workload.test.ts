@@ -1,0 +1,17 @@
+/** Seeds of the workload `workflows`, whose orders end in each possible way. */
+
+import { expect, test } from 'vitest'
+import { type FaultKind, simulateWorkload } from '../../src/simulation.ts'
+import type { RunCall } from '../../src/testing/simulation/check/workflows.ts'
+
+test.each<[string, number, readonly FaultKind[]]>([
+  ['programs are killed and suspended', 12, ['kill', 'stall']],
+  ['nodes crash and are cut off', 14, ['crash', 'partition', 'kill']],
+])('each run ends once, has its effects once and keeps its limits while %s', async (_, seed, faults) => {
+  const options = { workload: 'workflows', seed, faults, nodes: 3, shards: 2, virtualSeconds: 12 } as const
+  const { failure, history, faults: injected } = await simulateWorkload(options)
+  expect(failure).toBeUndefined()
+  expect(injected).toBeGreaterThan(1)
+  const ends = new Set((history as readonly RunCall[]).flatMap(({ state }) => state ?? []))
+  expect(ends.size).toBeGreaterThan(1)
+})
