@@ -6,11 +6,7 @@ import type { Shards } from '../contract.ts'
  * @param shardOf returns the shard of a key, which depends on the placement
  * @param isNear see {@link Shards.isNear}
  */
-export function placedShards(
-  count: number,
-  shardOf: Shards['shardOf'],
-  isNear: Shards['isNear'] = () => false,
-): Shards {
+export function placedShards(count: number, shardOf: Shards['shardOf'], isNear?: Shards['isNear']): Shards {
   const keys: string[] = []
   // The search takes about `count * ln(count)` attempts.
   for (let found = 0, attempt = 0; found < count; attempt++) {
@@ -20,5 +16,5 @@ export function placedShards(
     keys[shard] = key
     found++
   }
-  return { keys, shardOf, isNear }
+  return isNear === undefined ? { keys, shardOf, isNear: () => false, isSettled: true } : { keys, shardOf, isNear }
 }

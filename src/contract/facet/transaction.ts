@@ -50,6 +50,8 @@ export interface Shards {
    * while no leader is known.
    */
   isNear(shard: number): boolean | undefined
+  /** Whether the answers of `isNear` never change, so that a program asks only once. Default false. */
+  readonly isSettled?: boolean
 }
 
 /** Transactions. An engine promises that all effects happen or none, and that each call takes effect at most once. */

@@ -3,6 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { nextTick } from 'node:process'
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
+import { callbackify } from 'node:util'
 import {
   type Clock,
   LONGEST_TIMER_MS,
@@ -23,6 +24,19 @@ export type TimeSource = Pick<typeof globalThis, 'clearTimeout' | 'setImmediate'
  * Node's own functions for time, which fake timers do not affect: an engine keeps time while a test stops the clock.
  */
 const NODE: TimeSource = Object.freeze({ clearTimeout, setImmediate, setTimeout, performance, Date })
+
+/** A sum of times has a rounding error, which must not delay a timer by a whole millisecond. */
+const ROUNDING_MS: Millis = 0.001
+/** Fake timers that a test installs later do not replace this copy. */
+const NEXT_TICK = nextTick
+
+/**
+ * Calls `task` when no promise is left that can settle by itself: Node runs a tick that a microtask has queued only after
+ * all microtasks. Jest may have faked `nextTick` before this import, but not the one that Node's own modules call.
+ */
+export const afterPromises: (task: () => void) => void = Object.hasOwn(NEXT_TICK, 'clock')
+  ? callbackify(() => Promise.resolve())
+  : (task) => void Promise.resolve().then(() => NEXT_TICK(task))
 
 export class RealClock implements Clock {
   readonly #source: TimeSource
@@ -92,12 +106,23 @@ export class RealScheduler implements Scheduler {
 
   defer(task: () => void): void {
     const create = (): unknown => this.#source.setImmediate(task)
-    createDetached(create)
+    if (this.#source.setImmediate === NODE.setImmediate) createDetached(create)
+    else this.#deferFaked(task)
   }
 
-  /** Node runs a tick that a microtask has queued only after all microtasks. */
+  /** The turn ends when the test advances its fake timers, or else when the real turn ends. */
+  #deferFaked(task: () => void): void {
+    let isDue = true
+    const once = (): void => {
+      if (!isDue) return
+      isDue = false
+      task()
+    }
+    createDetached(() => [this.#source.setImmediate(once), NODE.setImmediate(once)])
+  }
+
   afterPromises(task: () => void): void {
-    void Promise.resolve().then(() => nextTick(task))
+    afterPromises(task)
   }
 
   detach<Result>(task: () => Result): Result {
@@ -118,8 +143,8 @@ export class RealScheduler implements Scheduler {
     if (earliest === Number.POSITIVE_INFINITY) return
     // Arm the timer again if it fired too early: Node drops fractions of a millisecond.
     const now = this.#clock.now()
-    const delay = Math.min(Math.max(0, Math.ceil(earliest - now)), LONGEST_TIMER_MS)
-    this.#wakesAt = now + delay
+    const delay = Math.min(Math.max(0, Math.ceil(earliest - now - ROUNDING_MS)), LONGEST_TIMER_MS)
+    this.#wakesAt = Math.max(now + delay, Math.min(earliest, now + delay + ROUNDING_MS))
     this.#armed = createDetached(() => this.#source.setTimeout(() => this.#run(), delay))
     this.#armed.unref()
   }

@@ -379,7 +379,7 @@ class NearShards {
     this.#changed = changed
     this.#found = this.#look()
     this.#near = new Set([...this.#found.keys()].filter((shard) => this.#found[shard] === true))
-    this.#checkLater()
+    if (shards.isSettled !== true) this.#checkLater()
   }
 
   get all(): ReadonlySet<number> {
