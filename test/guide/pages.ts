@@ -316,6 +316,13 @@ export const PAGES: Readonly<Record<string, Page>> = {
     end: `await other.close(); ${CLOSE}`,
     prints: ['false Error: seat 1 was sold twice'],
   },
+  'docs/guide/start/testing-workflows.md': {
+    end: CLOSE,
+    prints: [
+      expect.stringMatching(/^after a kill before step 'announce' .* calls `Math.random\(\)` outside a step/),
+      expect.stringMatching(/^run 'order-7' .*: the history has step 'charge', but the code asks for step 'screen'/),
+    ],
+  },
   'docs/guide/messages/topics.md': {
     reader: `async function bill(value: { id: number }) { console.log('bill for', value.id) }`,
     end: CLOSE,

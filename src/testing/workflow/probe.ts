@@ -1,0 +1,131 @@
+/**
+ * Wraps the code of a workflow for a simulation. The wrapper announces the points at which the program can be killed, and
+ * gives the run the same random numbers, ids and keys in each round.
+ */
+
+import type {
+  ChildRunOptions,
+  StepContext,
+  WorkflowDefinition,
+  WorkflowRun,
+} from '../../api/workflow/definition/workflow.ts'
+import { callKey, callTitle } from '../../api/workflow/history/record.ts'
+import { fingerprintOf } from '../../api/workflow/history/values.ts'
+import { type Random, SeededRandom } from '../../base/random.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
+import type { Ambience, TestPorts } from './ports.ts'
+import { never, replacing } from './program.ts'
+
+/** How much later `Date` is for the code at each replay. It changes each part of a date, from the year to the millisecond. */
+const REPLAY_LATER_MS: Millis = ((401 * 24 + 13) * 60 + 31) * 60_000 + 31_007
+
+/** A round, as one of its programs sees it. */
+export interface ProbePorts extends Pick<TestPorts, 'surround'> {
+  /** The number of the program, which differs from that of all programs in the round without a kill. */
+  readonly number: number
+  wallTime(): WallMillis
+  /** Names the present history of a run. */
+  titleOf(workflow: string, id: string): string
+  /** Announces a point. Returns false if the program is dead now. */
+  survives(point: string): boolean
+  /** Called with the promise of a step's function, for which virtual time waits. */
+  works(attempt: string, working: Promise<unknown>, timeout: Millis | undefined): void
+  /** Called when the code itself reads the clock or draws a random number. */
+  suspects(called: string): void
+}
+
+export function probed(definition: WorkflowDefinition, ports: ProbePorts): WorkflowDefinition {
+  const random = new SeededRandom(ports.number)
+  const ambience: Ambience = {
+    now: (called) => {
+      ports.suspects(called)
+      return ports.wallTime() + ports.number * REPLAY_LATER_MS
+    },
+    random: (called) => {
+      ports.suspects(called)
+      return random
+    },
+  }
+  const code = (run: WorkflowRun, input: never): Promise<unknown> => {
+    const probe = new Probe(run, ports.titleOf(definition.name, run.id), ports)
+    return ports.surround(ambience, () => definition.code(probe.run as never, input))
+  }
+  return { ...definition, code }
+}
+
+class Probe {
+  readonly run: WorkflowRun
+  readonly #title: string
+  readonly #ports: ProbePorts
+  readonly #counts = new Map<string, number>()
+
+  constructor(run: WorkflowRun, title: string, ports: ProbePorts) {
+    this.#title = title
+    this.#ports = ports
+    const random = new SeededRandom(seedOf(title))
+    this.run = replacing(run, {
+      step: (name, work, options) => {
+        const count = this.#count(`step ${name}`)
+        const undo = options?.undo
+        const undone = typeof undo === 'function' && {
+          undo: (result: never, context: StepContext) =>
+            this.#attempt(callKey('undo', count, name), context, (own) => undo(result, own), options?.timeout),
+        }
+        const attempt = (context: StepContext) =>
+          this.#attempt(callKey('step', count, name), context, work, options?.timeout)
+        return run.step(name, typeof work === 'function' ? attempt : work, undone ? { ...options, ...undone } : options)
+      },
+      child: this.#naming(run.child),
+      detach: this.#naming(run.detach),
+      random: () => drawn(run.random(), random.next()),
+      uuid: () => drawn(run.uuid(), uuidOf(random)),
+    })
+  }
+
+  #count(name: string): number {
+    const count = (this.#counts.get(name) ?? 0) + 1
+    this.#counts.set(name, count)
+    return count
+  }
+
+  /** Replaces the default id of a child, which is random. */
+  #naming<Start>(start: Start): Start {
+    const named = (workflow?: WorkflowDefinition, input?: unknown, options?: ChildRunOptions): unknown => {
+      const name = `${workflow?.name}-${this.#count(`child ${workflow?.name}`)}`
+      const id = options?.id ?? `${name}-${seedOf(this.#title).toString(36)}`
+      return (start as typeof named)(workflow, input, { ...options, id })
+    }
+    return named as Start
+  }
+
+  async #attempt<Result>(
+    key: string,
+    context: StepContext,
+    work: (context: StepContext) => Result | PromiseLike<Result>,
+    timeout: Millis | undefined,
+  ): Promise<Result> {
+    const ports = this.#ports
+    const title = `${callTitle(key)} of ${this.#title}`
+    if (!ports.survives(`before ${title}`)) return never()
+    const random = new SeededRandom(seedOf(title) + context.attempt)
+    const own = replacing(context, { idempotencyKey: `simulated/${seedOf(title).toString(36)}` })
+    const working = ports.surround({ now: () => ports.wallTime(), random: () => random }, async () => work(own))
+    ports.works(`${context.attempt} ${title}`, working, timeout)
+    await working.catch(() => {})
+    return ports.survives(`between the function and the commit of ${title}`) ? working : never()
+  }
+}
+
+/** The run draws a value too, because it checks that the code may do that now. */
+function drawn<Value>(_random: Value, repeatable: Value): Value {
+  return repeatable
+}
+
+function seedOf(text: string): number {
+  return fingerprintOf(new TextEncoder().encode(text))
+}
+
+export function uuidOf(random: Random): string {
+  const digit = (place: string): string => (place === 'x' ? random.below(16) : 8 + random.below(4)).toString(16)
+  return 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replace(/[xy]/g, digit)
+}
