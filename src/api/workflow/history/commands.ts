@@ -60,7 +60,7 @@ function start(command: Extract<Command, { type: 'start' }>, draft: Draft, store
   const { head } = draft
   const inputHash = fingerprintOf(input)
   if (head === undefined) {
-    draft.begin({ ...newHead(draft.now, store.parts.random), inputHash, parent, trace, keep })
+    draft.begin(Object.assign(newHead(draft.now, store.parts.random), { inputHash, parent, trace, keep }))
     draft.add({ type: 'start', value: input })
   } else if (command.signal === undefined) {
     const isOfOtherParent =

@@ -2,7 +2,7 @@
 
 import type { WallMillis } from '../../../base/time.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
-import type { Head } from './head.ts'
+import { copyOf, type Head } from './head.ts'
 import { History } from './history.ts'
 import type { Letter } from './mail.ts'
 import { type HistoryRecord, identityOf, type NewRecord, recordOf, sizeOf } from './record.ts'
@@ -56,7 +56,7 @@ export class Draft {
   }
 
   change(changes: Partial<Head>): void {
-    if (this.head !== undefined) this.head = { ...this.head, ...changes }
+    if (this.head !== undefined) this.head = Object.assign(copyOf(this.head), changes)
   }
 
   /** Begins a new history, which has no records yet. */

@@ -62,6 +62,32 @@ export interface Head {
   readonly tail: Uint8Array
 }
 
+export type OpenHead = { -readonly [Field in keyof Head]: Head[Field] }
+
+/** Returns a copy that may be changed. It names each field, because a spread takes several times longer on Node 20. */
+export function copyOf(head: Head): OpenHead {
+  return {
+    state: head.state,
+    version: head.version,
+    salt: head.salt,
+    pages: head.pages,
+    steps: head.steps,
+    nonce: head.nonce,
+    seed: head.seed,
+    inputHash: head.inputHash,
+    startedAt: head.startedAt,
+    changedAt: head.changedAt,
+    keep: head.keep,
+    alarm: head.alarm,
+    parent: head.parent,
+    trace: head.trace,
+    waitsFor: head.waitsFor,
+    error: head.error,
+    progress: head.progress,
+    tail: head.tail,
+  }
+}
+
 export function hasEnded({ state }: Pick<Head, 'state'>): boolean {
   return RUN_STATES.indexOf(state) >= RUN_STATES.indexOf('completed')
 }

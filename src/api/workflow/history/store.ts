@@ -10,7 +10,7 @@ import { differences } from '../../entity/state/difference.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { End } from './changes.ts'
 import type { Draft } from './draft.ts'
-import { decodeHead, encodeHead, type Head, hasEnded, tailOf } from './head.ts'
+import { copyOf, decodeHead, encodeHead, type Head, hasEnded, type OpenHead, tailOf } from './head.ts'
 import { isCounted } from './history.ts'
 import { INDEX, indexKey, indexValue, saltOf } from './index-entry.ts'
 import { PLACEMENT, Post } from './mail.ts'
@@ -112,11 +112,9 @@ export class RunStore {
   seal(former: StoredHead, draft: Draft, changed: Head, shards: Shards): Sealed {
     const { id } = draft
     const effects = [...draft.effects]
-    const head = this.#indexed(
-      { former: former.head, draft, shards },
-      paged(changed, draft, effects, this.#tail),
-      effects,
-    )
+    const head = copyOf(changed)
+    append(head, draft, effects, this.#tail)
+    this.#index({ former: former.head, draft, shards }, head, effects)
     const gone = former.head !== undefined && former.head.nonce !== head.nonce ? former.head : undefined
     const ttl = hasEnded(head) ? { ttl: head.keep } : undefined
     const expired = gone ?? (ttl && head)
@@ -127,30 +125,32 @@ export class RunStore {
     for (const letter of draft.letters) effects.push(this.#post.effectOf(letter))
     const bytes = encodeHead(head, this.#writer)
     const hunks = ttl === undefined ? differences(former.bytes, bytes) : undefined
-    effects.push({ type: 'set', map: this.map, key: id, value: bytes, ifRevision: former.revision, hunks, ...ttl })
-    return { effects, head: { ...head, tail: tailOf(bytes, head.tail.length) }, bytes }
+    const write = { type: 'set', map: this.map, key: id, value: bytes, ifRevision: former.revision, hunks } as const
+    effects.push(Object.assign(write, ttl))
+    head.tail = tailOf(bytes, head.tail.length)
+    return { effects, head, bytes }
   }
 
   /** Adds the changes of the index. */
-  #indexed(
+  #index(
     { former, draft, shards }: { readonly former: Head | undefined; readonly draft: Draft; readonly shards: Shards },
-    changed: Head,
+    head: OpenHead,
     effects: TransactionEffect[],
-  ): Head {
+  ): void {
     const { workflow, id, now } = draft
-    const isMoved = former?.state !== changed.state
-    if (!isMoved && equalBytes(former.error, changed.error)) return changed
+    const isMoved = former?.state !== head.state
+    if (!isMoved && equalBytes(former.error, head.error)) return
     if (isMoved && former !== undefined)
       effects.push({ type: 'delete', map: INDEX, key: indexKey(workflow, id, former) })
-    const head = { ...changed, changedAt: now, salt: isMoved ? saltOf(workflow, id, changed, shards) : former.salt }
+    head.changedAt = now
+    if (isMoved) head.salt = saltOf(workflow, id, head, shards)
     const entry = {
       type: 'set',
       map: INDEX,
       key: indexKey(workflow, id, head),
       value: indexValue(head, this.#writer),
     } as const
-    effects.push(hasEnded(head) ? { ...entry, ttl: head.keep } : entry)
-    return head
+    effects.push(hasEnded(head) ? Object.assign(entry, { ttl: head.keep }) : entry)
   }
 }
 
@@ -160,14 +160,14 @@ export function endOf({ state, tail }: Head): End {
 }
 
 /** Appends the new records. The last record of a run stays in its head, where those who wait for the result read it. */
-function paged(head: Head, { records }: Draft, effects: TransactionEffect[], writer: ByteWriter): Head {
-  if (records.length === 0) return head
+function append(head: OpenHead, { records }: Draft, effects: TransactionEffect[], writer: ByteWriter): void {
+  if (records.length === 0) return
   const chunks = chunksOf(head.tail, records, writer)
   const isKept = hasEnded(head) || (chunks.at(-1)?.length ?? 0) < PAGE_BYTES
-  const tail = (isKept ? chunks.pop() : undefined) ?? NO_BYTES
-  for (const [at, chunk] of chunks.entries())
-    effects.push({ type: 'set', map: PAGES, key: pageKey(head.nonce, head.pages + at), value: pageOf(chunk) })
-  return { ...head, steps: head.steps + records.filter(isCounted).length, tail, pages: head.pages + chunks.length }
+  head.tail = (isKept ? chunks.pop() : undefined) ?? NO_BYTES
+  head.steps += records.filter(isCounted).length
+  for (const chunk of chunks)
+    effects.push({ type: 'set', map: PAGES, key: pageKey(head.nonce, head.pages++), value: pageOf(chunk) })
 }
 
 /** Encodes records behind `tail`, in parts that each fit into one value. The last part is a view of the writer. */

@@ -58,7 +58,7 @@ export class Resident {
       if (command.type === 'wake' && command.alarm === 0) this.#isRetried = true
       return change.plan(draft)
     }
-    return this.log.write({ ...change, plan, caller })
+    return this.log.write({ plan, reads: change.reads, isAlone: change.isAlone === true, caller })
   }
 
   /** Continues a run that was running or paused when this program took over its shard. */

@@ -70,9 +70,10 @@ export class Attempt {
   async run(): Promise<boolean> {
     const { parts } = this.#ports
     const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.clock.wallTime()) }
+    const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
-      await this.#commit({ ...base, type: 'done', value: this.#value }, effects)
+      await this.#commit(done(), effects)
       isCommitted = true
     }
     try {
@@ -83,7 +84,7 @@ export class Attempt {
       await this.#ports.record({ ...base, ...(await this.#failureOf(error)) })
       return true
     }
-    if (!isCommitted) await this.#ports.record({ ...base, type: 'done', value: this.#value })
+    if (!isCommitted) await this.#ports.record(done())
     return true
   }
 
