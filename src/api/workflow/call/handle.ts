@@ -20,7 +20,7 @@ import { checkLabel, checkRunId, RUN_VALUE_LIMIT_BYTES } from '../definition/lim
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { Order, SentSignal } from '../history/mail.ts'
 import { fingerprintOf } from '../history/values.ts'
-import { validInput, validSignal } from './checked.ts'
+import { validInput, validSignal } from '../run/checked.ts'
 import type { Commander } from './commander.ts'
 import { fork } from './fork.ts'
 import { eventsOf, readRun, statusOf } from './inspect.ts'

@@ -4,7 +4,7 @@ import { validate } from '../../data/schema.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { Command, SentSignal } from '../history/mail.ts'
 import type { RunValues } from '../history/values.ts'
-import { checkSignalName } from '../run/access.ts'
+import { checkSignalName } from './access.ts'
 
 /** Returns the input as the schema makes it; a promise only if the schema is asynchronous. */
 export function validInput({ name, options }: WorkflowDefinition, input: unknown): unknown {

@@ -8,14 +8,14 @@ import { NO_OPTIONS } from '../../data/call.ts'
 import { QueueHandle } from '../../message/queue/queue-handle.ts'
 import type { QueueMessage } from '../../message/queue.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
-import type { Commander } from '../call/commander.ts'
 import { isRefusal } from '../definition/define.ts'
 import { checkRunId } from '../definition/limits.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import { alarmDelay, type Command, type Mail, mailOf } from '../history/mail.ts'
+import { Gate, stalledGates } from '../owner/gate.ts'
 import { STARTED_KEEP_MS } from '../run/execution.ts'
 import type { WorkflowParts } from '../run/host.ts'
-import { Gate, stalledGates } from './gate.ts'
+import type { Commander } from './commander.ts'
 
 const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
 const AGAIN_MS: Millis = 5000
