@@ -63,6 +63,8 @@ export type Spare = Pick<SpareSlabs, 'size' | 'isRoomy' | 'returnableBytes'>
  */
 export class SpareSlabs {
   readonly #slabs: ArrayBufferLike[] = []
+  /** Emptied slabs of `takeFleeting`. They are few, and count as used memory. */
+  readonly #fleeting: ArrayBufferLike[] = []
   /** Whether the process has so much room that new slabs need not reuse the memory of freed ones. */
   isRoomy = false
   /** The size of all emptied slabs so far whose memory the next garbage collection returns to the operating system. */
@@ -81,6 +83,8 @@ export class SpareSlabs {
 
   /** Like `take`, for values that expire. */
   takeFleeting(): Uint8Array {
+    const buffer = this.#fleeting.pop()
+    if (buffer !== undefined) return new Uint8Array(buffer, 0, SLAB_BYTES)
     return this.isRoomy ? returnableBuffer(SLAB_BYTES) : this.take()
   }
 
@@ -92,7 +96,9 @@ export class SpareSlabs {
 
   /** Like `keep`, for few slabs. A queue that fills and empties again and again then allocates nothing. */
   keepEmptied(slab: Uint8Array): void {
-    if (isReturnable(slab.buffer)) this.returnableBytes += SLAB_BYTES
-    else if (this.#slabs.length < MOST_EMPTIED) this.keep(slab)
+    if (!isReturnable(slab.buffer)) {
+      if (this.#slabs.length < MOST_EMPTIED) this.keep(slab)
+    } else if (this.#fleeting.length < MOST_EMPTIED) this.#fleeting.push(slab.buffer)
+    else this.returnableBytes += SLAB_BYTES
   }
 }

@@ -8,7 +8,7 @@ import type { Evict } from '../../group/eviction.ts'
 export interface MemoryUse {
   /** Resident memory, as the operating system counts it. */
   readonly resident: number
-  /** Buffers, which hold nearly all of the engine's data. Spare slabs are among them. */
+  /** Buffers, which hold nearly all of the engine's data. Spare slabs are among them, but under Node no growable ones. */
   readonly buffers: number
   /** The heap of JavaScript objects. It has pages of its own, so it never takes the memory of freed buffers. */
   readonly heap?: number
@@ -106,6 +106,10 @@ export class MemoryBudget {
   /** Updates the memory use from the resident memory alone. This is exact enough below half of the limit. */
   glance(resident: number): void {
     this.#hasOutgrown = false
+    // No buffer can reuse the memory that the system has got back. The pages of expiring values may take its place.
+    const returned = Math.max(0, this.#peak - resident)
+    this.#peak -= returned
+    this.#room = Math.max(0, this.#room - returned)
     this.#judge(resident - this.spare.size)
   }
 

@@ -124,13 +124,13 @@ test('commands with wrong operands are malformed, and change nothing', () => {
 function ignore(): void {}
 
 test.for([
-  { node: 'with much room', isRoomy: true, least: 500_000, most: 1_200_000 },
+  { node: 'with much room', isRoomy: true, least: 1_000_000, most: 2_500_000 },
   { node: 'near its limit', isRoomy: false, least: 0, most: 0 },
-])('a node $node can return up to $most bytes of 1 MB of expired values to the system', ({ isRoomy, least, most }) => {
+])('a node $node can return up to $most bytes of 6 MB of expired values to the system', ({ isRoomy, least, most }) => {
   const cold = new MemoryCold()
   cold.spare.isRoomy = isRoomy
   const shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
-  const puts = Array.from({ length: 500 }, (_, at) => put(`k${at}`, 1000, { length: 2000 }))
+  const puts = Array.from({ length: 1500 }, (_, at) => put(`k${at}`, 1000, { length: 4000 }))
   run(shard, SECOND, puts)
   const copy = copyOf(shard)
   shard.evict(100_000)
@@ -138,4 +138,16 @@ test.for([
   while (shard.dueAt < ALL) run(shard, 2 * SECOND)
   expect(cold.spare.returnableBytes).toBeGreaterThanOrEqual(least)
   expect(cold.spare.returnableBytes).toBeLessThanOrEqual(most)
+})
+
+test('new values reuse the pages of those that have just expired, and leave no garbage', () => {
+  const cold = new MemoryCold()
+  cold.spare.isRoomy = true
+  const shard = new Shard(SHARD_LIMITS, undefined, undefined, cold)
+  const puts = Array.from({ length: 250 }, (_, at) => put(`k${at}`, 1000, { length: 4000 }))
+  for (let round = 0; round < 8; round++) {
+    run(shard, (2 * round + 1) * SECOND, puts)
+    while (shard.dueAt < ALL) run(shard, (2 * round + 2) * SECOND)
+  }
+  expect(cold.spare.returnableBytes).toBe(0)
 })

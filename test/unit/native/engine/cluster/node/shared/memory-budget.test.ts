@@ -62,6 +62,16 @@ test('a measurement without the sizes of heap and buffers does not make a node c
   expect(memory.isFull).toBe(false)
 })
 
+test('a node does not expect new buffers to reuse the memory that the system has got back', () => {
+  const memory = new MemoryBudget(1000 * MB)
+  memory.look(use(740, 700))
+  memory.glance(50 * MB)
+  // Values that expire have filled 450 MB of mapped pages, which do not count among the buffers.
+  memory.glance(499 * MB)
+  memory.look(use(900, 400))
+  expect(memory.isFull).toBe(true)
+})
+
 test('spare slabs count as used only once new data has taken them, and then only once', () => {
   const memory = new MemoryBudget(1000 * MB)
   memory.spare = { ...memory.spare, size: 30 * MB }
