@@ -2,6 +2,7 @@
 
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { findNameProblems } from '../../src/api/data/map/namesakes.ts'
+import type { Convertible } from '../../src/api/runtime/conversion/convert.ts'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { defineEntity, defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/index.ts'
 import type { LogEvent } from '../../src/telemetry/log/event.ts'
@@ -13,6 +14,7 @@ import { Scene } from './scene.ts'
 const plain = defineMap<number>('counts')
 const placed = defineMap<number>('counts', { placement: 'shop' })
 const ranged = defineMap<number>('counts', { sharding: 'range' })
+const eventual = defineMap<number>('counts', { consistency: 'eventual', merge: 'last-writer-wins' })
 const KEYS = Array.from({ length: 40 }, (_, at) => `t${at % 4}/${at}`)
 let scene: Scene
 let troupe: Troupe
@@ -51,12 +53,12 @@ async function printed(line: string): Promise<string> {
 }
 
 /** Converts, and stops as a killed program would, when a phase reports for this time. */
-async function interrupt(to: MapDefinition<number>, phase: string): Promise<void> {
+async function interrupt(to: Convertible, phase: string, stopped = false): Promise<void> {
   const stop = new AbortController()
   const onProgress = (progress: { readonly phase: string }): void => void (progress.phase === phase && stop.abort())
-  await expect(scene.settled(troupe.cluster.convert(plain, to, { signal: stop.signal, onProgress }))).rejects.toThrow(
-    'abort',
-  )
+  await expect(
+    scene.settled(troupe.cluster.convert(plain, to, { signal: stop.signal, onProgress, stopped })),
+  ).rejects.toThrow('abort')
 }
 
 test('a program that only reads under a changed definition is warned once, and is a problem while it runs', async () => {
@@ -280,6 +282,46 @@ test.each([1, 2, 3, 4])(
     expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ name: map.name, keys: 40 }])
   },
 )
+
+test.each([
+  { kind: 'eventual', to: eventual },
+  { kind: 'paxos', to: defineMap('counts', { consensus: 'paxos' }) },
+])('a cancellation deletes the copies in a map of the kind $kind', { tags: 'long' }, async ({ to }) => {
+  await fill(plain)
+  await interrupt(to, 'copying', true)
+  await printed('map convert counts --cancel --stopped')
+  await scene.settled(troupe.map(plain).delete('t0/0'))
+  await scene.pass(3000)
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'counts', kind: 'strong', keys: 39 }])
+})
+
+test('a slow cancellation deletes no eventual keys after another run has finished the conversion', {
+  tags: 'long',
+}, async () => {
+  await fill(plain)
+  await interrupt(eventual, 'copying', true)
+  const computer = new Computer(scene.cluster.queue, 'slow')
+  const driver = scene.cluster.connect(computer, scene.cluster.nodes)
+  const { eventualMaps } = driver
+  const scan = eventualMaps.scan.bind(eventualMaps)
+  let resume = (): void => {}
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve
+  })
+  vi.spyOn(eventualMaps, 'scan').mockImplementation(async function* (...given) {
+    await resumed
+    yield* scan(...given)
+  })
+  const slow = createTroupe({ driver, clock: computer, scheduler: computer, random: scene.cluster.fork() })
+  const cancelled = slow.cluster.convert(plain, eventual, { stopped: true, cancel: true })
+  await scene.pass(500)
+  await scene.settled(troupe.cluster.convert(plain, eventual, { stopped: true }))
+  resume()
+  const [outcome] = await scene.settled(Promise.allSettled([cancelled]))
+  await scene.pass(3000)
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'counts', kind: 'eventual', keys: 40 }])
+  expect(outcome).toMatchObject({ reason: { code: 'FENCED' } })
+})
 
 test('a conversion that has mixed its copies with other keys cannot be cancelled', async () => {
   await fill(plain)

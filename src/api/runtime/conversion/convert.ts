@@ -186,7 +186,7 @@ class Conversion {
   async #finish({ entry, revision }: Run): Promise<Converted> {
     const { opener, call, from, to } = this.#subject
     // The source stops answering reads before the target takes its first write.
-    await this.#copy.source.mark({ state: 'converted', step: Number(revision) })
+    await this.#copy.source.mark({ state: 'converted', step: Number(revision) }, () => this.#confirm(revision))
     await this.#copy.target.mark({ state: 'open', step: Number(revision) })
     await catalogueOf(opener).update(entryKey('defined', to.name), (maps = []) => renamed(maps, from, to), call)
     await this.#unacceptSource()
@@ -205,9 +205,13 @@ class Conversion {
 
   /** @param state the new state of the target. It comes first, so that no copy outlasts a change of its key. */
   async #undo({ revision }: Run, state: 'open' | 'converted'): Promise<void> {
-    await this.#copy.target.mark({ state, step: Number(revision) }).catch(ignoreUnmarked)
+    await this.#copy.target.mark({ state, step: Number(revision) }, () => this.#confirm(revision)).catch(ignoreUnmarked)
     await this.#copy.source.mark({ state: 'open', step: Number(revision) }).catch(ignoreUnmarked)
     await this.#catalogue.delete(this.#key, { ...this.#subject.call, ifRevision: revision })
+  }
+
+  async #confirm(revision: Revision): Promise<void> {
+    if ((await this.#catalogue.get(this.#key, this.#subject.call))?.revision !== revision) throw takenOver()
   }
 
   async #advance({ entry: former, revision: ifRevision }: Run, change: Partial<Converting>): Promise<Run> {
@@ -219,8 +223,11 @@ class Conversion {
 }
 
 function overtaken(error: unknown): never {
-  if (!isTroupeError(error, 'CONFLICT')) throw error
-  throw new TroupeError('FENCED', 'another run has taken this conversion over: let that one finish')
+  throw isTroupeError(error, 'CONFLICT') ? takenOver() : error
+}
+
+function takenOver(): TroupeError {
+  return new TroupeError('FENCED', 'another run has taken this conversion over: let that one finish')
 }
 
 /** A cluster that cannot take a mark has not taken the earlier one either. */

@@ -19,8 +19,12 @@ export interface Side {
   read(key: string): Promise<Stored | undefined>
   /** Writes a key of the target. Rejects with `CONFLICT` unless the key has this revision, or is absent for `0n`. */
   write(entry: ScannedEntry, ifRevision: Revision, step: number): Promise<unknown>
-  /** Only a strong map bars calls. The others only delete their keys once they are `converted`. */
-  mark(mark: MapMark): Promise<void>
+  /**
+   * Only a strong map bars calls. The others only delete their keys once they are `converted`.
+   *
+   * @param confirm rejects if another run has taken over. It precedes each batch of these deletions, which no step fences.
+   */
+  mark(mark: MapMark, confirm?: () => Promise<void>): Promise<void>
 }
 
 export interface SidePorts {
@@ -97,8 +101,17 @@ function leaderlessSide({ parts: { codec }, opener, call }: SidePorts, identity:
       return found && stored(found)
     },
     write: ({ key, value, ttl }) => map.set(key, codec.decode(value), { ...call, ...defined({ ttl }) }),
-    mark: async ({ state }) => {
-      if (state === 'converted') await forEachEntry(scan(), ({ key }) => map.delete(key, call))
+    mark: async ({ state }, confirm) => {
+      if (state !== 'converted') return
+      let confirmed: Promise<void> | undefined
+      const remove = async ({ key }: ScannedEntry): Promise<void> => {
+        confirmed ??= confirm?.()
+        await confirmed
+        await map.delete(key, call)
+      }
+      await forEachEntry(scan(), remove, () => {
+        confirmed = undefined
+      })
     },
   }
 }
