@@ -166,7 +166,7 @@ test('a workflow can be its own child if its result or its definition is annotat
   expectTypeOf<ResultOf<typeof one | typeof two>>().toEqualTypeOf<number>()
 })
 
-test('`continueAsNew` takes the input of the code, and is no part of the result', () => {
+test('`continueAsNew` takes the input of a start, and is no part of the result', () => {
   const plain = defineWorkflow('a', async (run, { item }: Order) => {
     // @ts-expect-error the order lacks its kind
     if (item === '') return run.continueAsNew({ item })
@@ -175,9 +175,9 @@ test('`continueAsNew` takes the input of the code, and is no part of the result'
   const signalled = defineWorkflow('b', async (run: WorkflowRun<Signals, Order>, { item }: Order) =>
     item === 'tea' ? run.continueAsNew({ item, kind: 'gift' }) : item,
   )
-  // @ts-expect-error the next input is not checked by the schema, so it is a number
-  defineWorkflow('c', async (run, n) => (n > 0 ? n : run.continueAsNew('1')), { input: Digits })
-  const endless = defineWorkflow('d', async (run, n) => run.continueAsNew(n + 1), { input: Digits })
+  // @ts-expect-error the schema gets the next input, so it is a string
+  defineWorkflow('c', async (run, n) => (n > 0 ? n : run.continueAsNew(1)), { input: Digits })
+  const endless = defineWorkflow('d', async (run, n) => run.continueAsNew(String(n + 1)), { input: Digits })
   const silent = defineWorkflow('e', async (run) => (run.random() < 0.5 ? run.continueAsNew() : undefined))
   expectTypeOf<ResultOf<typeof plain | typeof signalled>>().toEqualTypeOf<string>()
   expectTypeOf<ResultOf<typeof endless>>().toBeNever()

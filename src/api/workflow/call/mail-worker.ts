@@ -70,7 +70,7 @@ export class MailWorker {
   async #take(key: string, mail: Mail, context: HandlerContext): Promise<void> {
     if (mail.type === 'expire') return this.#commander.store.expirePages(mail, mail.ttl)
     if (mail.type === 'enter' || mail.type === 'leave' || mail.type === 'tick')
-      return new Gate(this.#definition, this.#parts, key, context).take(mail)
+      return new Gate(this.#definition, this.#commander.store, key, context).take(mail)
     if (mail.type === 'wake' && mail.alarm > this.#parts.clock.wallTime() + EARLY_MS)
       return this.#postpone(key, mail.alarm, context)
     const hasApplied = await this.#commander.tellOwner(key, mail, NO_OPTIONS).catch((error: unknown) => {

@@ -58,13 +58,13 @@ const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate'])
  */
 export function defineWorkflow<Schema extends StandardSchema, Result, const Schemas extends SignalSchemas>(
   name: string,
-  code: (run: WorkflowRun<ReceivedSignals<Schemas>, OutputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
+  code: (run: WorkflowRun<ReceivedSignals<Schemas>, InputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
   options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema; readonly signals: Schemas },
 ): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, SentSignals<Schemas>>
 /** Defines a workflow with a schema for its input. */
 export function defineWorkflow<Schema extends StandardSchema, Result, Signals = AnySignals>(
   name: string,
-  code: (run: WorkflowRun<Signals, OutputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
+  code: (run: WorkflowRun<Signals, InputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
   options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema },
 ): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, Signals>
 /** Defines a workflow with schemas for its signals. */

@@ -182,7 +182,7 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
   uuid(this: void): string
   /**
    * Return the result of this call to begin the run again with a fresh history and the present version. It keeps its id
-   * and its unread signals. Earlier steps are not undone any more.
+   * and its unread signals. Earlier steps are not undone any more. The schema gets `input`, as it gets that of a start.
    *
    * @example
    * if (round === 1000) return run.continueAsNew({ ...input, total })

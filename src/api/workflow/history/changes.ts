@@ -10,7 +10,7 @@ import { DEFAULT_KEEP_MS } from '../definition/limits.ts'
 import type { Draft } from './draft.ts'
 import { type Head, hasEnded } from './head.ts'
 import { CANCELS, KILLS, RUN_TICKET } from './history.ts'
-import type { Ticket } from './mail.ts'
+import { alarmDelay, type Ticket } from './mail.ts'
 import type { HistoryRecord } from './record.ts'
 import type { RunValues } from './values.ts'
 
@@ -53,6 +53,12 @@ export function cancelledError(name: string, verb: 'cancelled' | 'killed'): Trou
   return new TroupeError('CANCELLED', `${name} was ${verb}`, { details: { state: verb } })
 }
 
+/** Sends the message that wakes the run at this time. */
+export function setAlarm(draft: Draft, alarm: WallMillis): void {
+  draft.change({ alarm })
+  if (draft.head !== undefined) draft.post(draft.id, { type: 'wake', alarm }, alarmDelay(draft.head, draft.now))
+}
+
 /** Asks the first of these gates for a place. A step may ask several times, so its tickets have numbers. */
 export function ask(draft: Draft, name: string, gates: readonly string[], values: RunValues): void {
   const position = draft.history.records.length + draft.records.length
@@ -93,9 +99,13 @@ export function halt(draft: Draft, state: 'paused' | 'stuck', cause: unknown, va
   if (head.state !== state || !equalBytes(head.error, error)) draft.change({ state, error, waitsFor: [] })
 }
 
-function releaseSteps(draft: Draft, values: RunValues): boolean {
-  for (const name of draft.history.tickets.keys())
-    if (!draft.isFull && name !== RUN_TICKET) release(draft, name, values)
+/** Returns false if that needs a further commit. */
+export function releaseSteps(
+  draft: Draft,
+  values: RunValues,
+  names: Iterable<string> = draft.history.tickets.keys(),
+): boolean {
+  for (const name of names) if (!draft.isFull && name !== RUN_TICKET) release(draft, name, values)
   draft.isPartial = draft.isFull
   return !draft.isPartial
 }

@@ -39,11 +39,8 @@ function apply(command: Command, draft: Draft, store: RunStore): boolean {
   switch (command.type) {
     case 'signal':
       return signal(command.signal, draft, store)
-    case 'outcome': {
-      const { parent, isDone, value } = command
-      if (hasEnded(head) || head.nonce !== parent.nonce) return false
-      return draft.add({ type: isDone ? 'done' : 'failed', subject: parent.call, value })
-    }
+    case 'outcome':
+      return !hasEnded(head) && head.nonce === command.parent.nonce && outcome(command, draft, store)
     case 'permit':
       return !hasEnded(head) && permit(command.ticket, draft, store)
     case 'wake':
@@ -95,6 +92,18 @@ function signal({ name, value, number }: SentSignal, draft: Draft, store: RunSto
   return draft.add(record)
 }
 
+/** A full history takes no results, because thousands of children may still send theirs. */
+function outcome(
+  { parent, isDone, value }: Extract<Command, { type: 'outcome' }>,
+  draft: Draft,
+  store: RunStore,
+): boolean {
+  const subject = parent.call
+  if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value })
+  const error = new TroupeError('TOO_LARGE', 'the child has ended, but the history of its parent is full')
+  return draft.add({ type: 'failed', subject, value: store.values.encodeError(error) })
+}
+
 function permit({ id, name }: Ticket, draft: Draft, store: RunStore): boolean {
   const asked = draft.history.tickets.get(name)
   if (asked === undefined || (store.values.decode(asked.value) as Ticket).id !== id) return false
@@ -105,7 +114,8 @@ function permit({ id, name }: Ticket, draft: Draft, store: RunStore): boolean {
 function order({ type, number, by }: Order, head: Head, draft: Draft, store: RunStore): boolean {
   if (by !== undefined && by !== head.parent?.nonce) return false
   if (type === 'cancel') {
-    if (!hasEnded(head)) draft.add({ type })
+    // The next owner of the shard would not look at a stuck run.
+    if (!hasEnded(head) && draft.add({ type }) && head.state === 'stuck') draft.change({ state: 'waiting' })
     return draft.has({ type })
   }
   if (type === 'kill') {

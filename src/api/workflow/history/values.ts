@@ -2,7 +2,7 @@
 
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import { RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
@@ -38,12 +38,13 @@ export class RunValues {
   /** Encodes anything that was thrown. Of an error that cannot be stored as a whole, the fields that can be stay. */
   encodeError(thrown: unknown): Uint8Array {
     const { name, message, code, stack } = failureRecord(thrown)
-    const encode = (error: unknown): Uint8Array =>
-      this.#errors.encode([error, classNamesOf(thrown), stack], ERROR_LIMIT_BYTES)
+    const classes = tried(() => classNamesOf(thrown)) ?? []
+    const encode = (error: unknown): Uint8Array => this.#errors.encode([error, classes, stack], ERROR_LIMIT_BYTES)
     try {
       return encode(thrown)
     } catch {
-      return encode(Object.assign(new Error(message), plainFields(thrown), { name }, code && { code }))
+      const fields = tried(() => plainFields(thrown))
+      return encode(Object.assign(new Error(message), fields, { name }, code && { code }))
     }
   }
 
@@ -58,6 +59,20 @@ export class RunValues {
   /** Turns an encoded error into the short form that the status of a run has. */
   summaryOf(bytes: Uint8Array): Uint8Array {
     return encodeFailure(this.decodeError(bytes))
+  }
+}
+
+/** Whether the application has thrown a `TroupeError` with one of these codes. */
+export function hasCode(thrown: unknown, ...codes: ErrorCode[]): boolean {
+  return tried(() => isTroupeError(thrown, ...codes)) === true
+}
+
+/** Looks at a value whose getters or traps may throw. */
+function tried<Result>(look: () => Result): Result | undefined {
+  try {
+    return look()
+  } catch {
+    return undefined
   }
 }
 

@@ -8,7 +8,9 @@ import { defineMap } from '../../data/map/map.ts'
 import { rateLimit } from '../../data/rate-limit.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
 import type { WorkflowDefinition, WorkflowLimit } from '../definition/workflow.ts'
+import { hasEnded } from '../history/head.ts'
 import { type GateMail, mailOf, PLACEMENT, type Ticket } from '../history/mail.ts'
+import type { RunStore } from '../history/store.ts'
 import type { WorkflowParts } from '../run/host.ts'
 
 interface GateState {
@@ -45,15 +47,15 @@ function limitOf({ options }: WorkflowDefinition, gate: string): WorkflowLimit {
 
 export class Gate {
   readonly #definition: WorkflowDefinition
-  readonly #parts: WorkflowParts
+  readonly #store: RunStore
   readonly #name: string
   readonly #key: string
   readonly #context: HandlerContext
 
   /** @param name `runs` or `steps`, with a key after a space if the gate is for one key */
-  constructor(definition: WorkflowDefinition, parts: WorkflowParts, name: string, context: HandlerContext) {
+  constructor(definition: WorkflowDefinition, store: RunStore, name: string, context: HandlerContext) {
     this.#definition = definition
-    this.#parts = parts
+    this.#store = store
     this.#name = name
     this.#key = `${definition.name} ${name}`
     this.#context = context
@@ -86,18 +88,28 @@ export class Gate {
   async #admit(state: GateState, ticketOf: () => Promise<Ticket | undefined>): Promise<boolean> {
     const { concurrency = Number.POSITIVE_INFINITY, rate } = limitOf(this.#definition, this.#name)
     if (state.isTicking || state.holders.length >= concurrency) return false
-    const verdict = rate && (await rateLimit(this.#parts.driver, 'troupe/workflow', rate).take(this.#key))
+    const ticket = await ticketOf()
+    if (ticket === undefined) return true
+    const queue = mailOf(this.#definition.name)
+    if (rate !== undefined && state.first < state.next && (await this.#hasEnded(ticket.run))) {
+      // The run refuses this permit, which frees its places at the gates before this one.
+      this.#context.emit(queue, { type: 'permit', ticket }, { key: ticket.run })
+      return true
+    }
+    const verdict = rate && (await rateLimit(this.#store.parts.driver, 'troupe/workflow', rate).take(this.#key))
     if (verdict?.allowed === false) {
       this.#tick(state, verdict.retryAfter)
       return false
     }
-    const ticket = await ticketOf()
-    if (ticket === undefined) return true
     if (concurrency < Number.POSITIVE_INFINITY) state.holders.push(ticket.id)
     const next = ticket.gates[ticket.gates.indexOf(this.#name) + 1]
-    const queue = mailOf(this.#definition.name)
     this.#context.emit(queue, { type: next === undefined ? 'permit' : 'enter', ticket }, { key: next ?? ticket.run })
     return true
+  }
+
+  async #hasEnded(id: string): Promise<boolean> {
+    const { head } = await this.#store.readHead(id, {})
+    return head === undefined || hasEnded(head)
   }
 
   #tick(state: GateState, delay: number): void {
@@ -107,7 +119,7 @@ export class Gate {
   }
 
   async #read<Value>(map: string, key: string): Promise<Value | undefined> {
-    const { value } = await this.#parts.driver.maps.get(map, key, {})
-    return value && (this.#parts.codec.decode(value) as Value)
+    const { value } = await this.#store.parts.driver.maps.get(map, key, {})
+    return value && (this.#store.parts.codec.decode(value) as Value)
   }
 }

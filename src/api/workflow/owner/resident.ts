@@ -83,7 +83,6 @@ export class Resident {
 
   #activate(draft: Draft): void {
     if (draft.head?.state === 'queued' || draft.head?.state === 'waiting') this.#woken = draft.head.nonce
-    this.#state ??= 'queued'
     activate(draft, this.#home.definition, this.#home.store.values)
   }
 
@@ -100,20 +99,15 @@ export class Resident {
     this.#home.changed(this)
   }
 
-  #needsCode({ state, version }: Head): boolean {
-    // A run in line needs its code only to end when its time is over.
-    const isTimed = state === 'queued' && this.#home.definition.options.timeout !== undefined
-    return (
-      version > 0 && (state === 'running' || isTimed || (this.#isRetried && (state === 'paused' || state === 'stuck')))
-    )
+  #needsCode({ state }: Head): boolean {
+    return state === 'running' || (this.#isRetried && (state === 'paused' || state === 'stuck'))
   }
 
   #execute(head: Head): void {
     const home = this.#home
     const { version = 1 } = home.definition.options
     const isRecovery =
-      head.state !== 'queued' &&
-      (this.#execution === undefined ? this.#woken !== head.nonce : this.#execution.history === this.log.history)
+      this.#execution === undefined ? this.#woken !== head.nonce : this.#execution.history === this.log.history
     this.#isRetried = false
     if (head.version <= version) {
       this.#execution = new Execution(home, this.log, head, {

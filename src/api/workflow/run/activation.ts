@@ -1,14 +1,15 @@
 /** The changes with which a program that has the code takes a run, and begins it again with a fresh history. */
 
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkLabel, DEFAULT_KEEP_MS } from '../definition/limits.ts'
-import type { WorkflowDefinition, WorkflowLimit } from '../definition/workflow.ts'
-import { ask, tidy } from '../history/changes.ts'
+import type { WorkflowDefinition, WorkflowLimit, WorkflowLimits } from '../definition/workflow.ts'
+import { ask, setAlarm, tidy } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
-import { type History, RUN_TICKET } from '../history/history.ts'
-import type { HistoryRecord } from '../history/record.ts'
+import { RUN_TICKET } from '../history/history.ts'
+import type { HistoryRecord, NewRecord } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
 
 const RUN_ASK = { type: 'ask', subject: RUN_TICKET } as const
@@ -27,13 +28,17 @@ export function gatesOf({ options }: WorkflowDefinition, kind: 'runs' | 'steps',
   return [`${kind} ${key}`, ...gates]
 }
 
+export function hasLimits(limits: WorkflowLimits | undefined): boolean {
+  return isLimit(limits) || isLimit(limits?.perKey)
+}
+
 function isLimit(limit: WorkflowLimit | undefined): boolean {
   return limit?.concurrency !== undefined || limit?.rate !== undefined
 }
 
 /**
  * Marks a run as running, so that the next owner of its shard continues it. The first time, this also fixes its version,
- * and lets it ask for its place.
+ * and lets it ask for its place. It needs no code until it has the place, or its time is over.
  */
 export function activate(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
   const { head } = draft
@@ -43,12 +48,28 @@ export function activate(draft: Draft, definition: WorkflowDefinition, values: R
     draft.change({ version, keep: Math.max(keep, head.keep) })
   }
   if (head.state === 'queued' && !draft.has(RUN_ASK)) joinLine(draft, definition, values)
+  if (isInLine(draft)) {
+    const { timeout = Number.POSITIVE_INFINITY } = definition.options
+    const end = head.startedAt + timeout
+    if (end <= draft.now) draft.add(lateRecord(draft, timeout, values))
+    else if (end < Number.POSITIVE_INFINITY && end !== head.alarm) setAlarm(draft, end)
+  }
   if (!isInLine(draft)) draft.change({ state: 'running', waitsFor: [] })
 }
 
+/** The cancellation of a run whose `timeout` has passed. */
+export function lateRecord(
+  { workflow, id }: Pick<Draft, 'workflow' | 'id'>,
+  timeout: Millis,
+  values: RunValues,
+): NewRecord {
+  const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${timeout} ms`
+  return { type: 'cancel', value: values.encodeError(new TroupeError('TIMEOUT', message)) }
+}
+
 /** Whether a run waits for its place. */
-export function isInLine(history: Pick<History, 'has'>): boolean {
-  return history.has(RUN_ASK) && !history.has(RUN_PERMIT) && !history.has({ type: 'cancel' })
+function isInLine(draft: Draft): boolean {
+  return draft.has(RUN_ASK) && !draft.has(RUN_PERMIT) && !draft.has({ type: 'cancel' })
 }
 
 /** A run whose `key` throws fails with that error. */

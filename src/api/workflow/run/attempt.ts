@@ -1,7 +1,7 @@
 /** One attempt of a step: runs its function as a transaction, whose commit is the step's record. */
 
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
@@ -12,7 +12,7 @@ import type { Transaction, TransactionParts } from '../../message/transaction-ru
 import { STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
 import type { StepContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
-import { fingerprintOf, type RunValues } from '../history/values.ts'
+import { fingerprintOf, hasCode, type RunValues } from '../history/values.ts'
 import type { Call, Work } from './call.ts'
 
 const FULL_PAUSE_MS: Millis = 500
@@ -80,7 +80,11 @@ export class Attempt {
       await transactWith(parts, (transaction) => this.#use(transaction), commit)
     } catch (error) {
       this.failure = { error }
-      if (this.#ports.isLeaving() || isTroupeError(error, 'NO_QUORUM', 'OVERLOADED')) return false
+      if (this.#ports.isLeaving()) return false
+      if (hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
+        this.#ports.warn(`${callTitle(this.call.key)} begins again: ${messageOf(error)}`)
+        return false
+      }
       await this.#ports.record({ ...base, ...(await this.#failureOf(error)) })
       return true
     }

@@ -1,9 +1,11 @@
 /** Checks inputs and signals against the schemas of their workflow. */
 
+import { TroupeError } from '../../../base/error.ts'
 import { validate } from '../../data/schema.ts'
+import { failureRecord } from '../../message/failure-record.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { Command, SentSignal } from '../history/mail.ts'
-import type { RunValues } from '../history/values.ts'
+import { hasCode, type RunValues } from '../history/values.ts'
 import { checkSignalName } from './access.ts'
 
 /** Returns the input as the schema makes it; a promise only if the schema is asynchronous. */
@@ -19,15 +21,30 @@ export function validSignal(definition: WorkflowDefinition, name: string, value:
 
 /** Checks a command whose sender does not know the schemas. */
 export async function checked(definition: WorkflowDefinition, command: Command, values: RunValues): Promise<Command> {
-  const again = async (bytes: Uint8Array, valid: (value: unknown) => unknown): Promise<Uint8Array> =>
-    values.encode(await valid(values.decode(bytes)), 'the output of a schema')
   const signalOf = async (signal: SentSignal): Promise<SentSignal> => ({
     ...signal,
-    value: await again(signal.value, (value) => validSignal(definition, signal.name, value)),
+    value: await again(signal.value, values, (value) => validSignal(definition, signal.name, value)),
   })
   if (command.type === 'signal') return { ...command, signal: await signalOf(command.signal) }
   if (command.type !== 'start') return command
-  const isFree = definition.options.input === undefined
-  const input = isFree ? command.input : await again(command.input, (value) => validInput(definition, value))
+  const input = await checkedInput(definition, command.input, values)
   return { ...command, input, signal: command.signal && (await signalOf(command.signal)) }
+}
+
+export async function checkedInput(
+  definition: WorkflowDefinition,
+  input: Uint8Array,
+  values: RunValues,
+): Promise<Uint8Array> {
+  return definition.options.input === undefined ? input : again(input, values, (value) => validInput(definition, value))
+}
+
+/** A schema that throws has refused its value. Otherwise the message with the value would come again for ever. */
+async function again(bytes: Uint8Array, values: RunValues, valid: (value: unknown) => unknown): Promise<Uint8Array> {
+  try {
+    return values.encode(await valid(values.decode(bytes)), 'the output of a schema')
+  } catch (cause) {
+    if (hasCode(cause)) throw cause
+    throw new TroupeError('VALIDATION', `the schema has thrown for this value: ${failureRecord(cause).message}`)
+  }
 }

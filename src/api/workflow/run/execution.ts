@@ -7,17 +7,17 @@ import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { RunState } from '../definition/handle.ts'
 import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
-import { ask, type End, finish, release, stopChild } from '../history/changes.ts'
+import { ask, type End, finish, release, releaseSteps, setAlarm, stopChild } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import { CANCELS, type History } from '../history/history.ts'
-import { alarmDelay } from '../history/mail.ts'
+import { CANCELS, type History, RUN_TICKET } from '../history/history.ts'
 import { callTitle, type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { NextInput } from './access.ts'
-import { activate, gatesOf, isInLine, renew } from './activation.ts'
+import { activate, gatesOf, hasLimits, lateRecord, renew } from './activation.ts'
 import { Attempt, type AttemptPorts } from './attempt.ts'
 import type { Call, ChildStart, Work } from './call.ts'
+import { checkedInput } from './checked.ts'
 import { enter, type RunHost, settled } from './host.ts'
 import { Replay } from './replay.ts'
 
@@ -145,8 +145,8 @@ export class Execution {
     else if (obstacle !== undefined) this.#halt('stuck', obstacle)
     else {
       const survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
-      if (this.#isLate(survey)) return
-      if (!isInLine(this.history)) for (const call of this.#replay.open.values()) this.#serve(call, survey)
+      if (this.#isLate(survey) || this.#hasStaleTickets()) return
+      for (const call of this.#replay.open.values()) this.#serve(call, survey)
       this.#arm(survey)
       this.#report(survey)
     }
@@ -205,19 +205,24 @@ export class Execution {
     if (isStopped && cancellation !== undefined) this.#attempts.get(call)?.abort(values.decodeError(cancellation))
   }
 
+  /** Releases the places of unfinished steps that a deploy has renamed or removed. Returns whether there are any. */
+  #hasStaleTickets(): boolean {
+    const { open, values } = this.#replay
+    const { tickets } = this.history
+    const stale = tickets.size === 0 ? [] : [...tickets.keys()].filter((name) => name !== RUN_TICKET && !open.has(name))
+    if (stale.length > 0) this.#conclude((draft) => releaseSteps(draft, values, stale), true)
+    return stale.length > 0
+  }
+
   #hasPlace(call: Call): boolean {
     const asked = this.history.tickets.get(call.key)
     if (asked !== undefined) return this.history.has({ ...asked, type: 'permit' })
-    return this.#host.definition.options.steps === undefined || this.#stepGates().length === 0
-  }
-
-  #stepGates(): readonly string[] {
-    return gatesOf(this.#host.definition, 'steps', () => this.#replay.input)
+    return !hasLimits(this.#host.definition.options.steps)
   }
 
   #askForPlace(call: Call): void {
     if (this.history.tickets.has(call.key)) return
-    const gates = this.#stepGates()
+    const gates = gatesOf(this.#host.definition, 'steps', () => this.#replay.input)
     this.#prepare(call, (draft) => ask(draft, call.key, gates, this.#replay.values))
   }
 
@@ -331,11 +336,19 @@ export class Execution {
     const detached = open.size === 0 ? [] : [...open.values()].filter(({ child }) => child?.isDetached === true)
     for (const call of detached) this.#serveChild(call, call.child as ChildStart)
     if (detached.length > 0) return
-    if (ending instanceof NextInput) this.#continue(ending)
+    if (ending instanceof NextInput) this.#check(ending)
     else this.#endHistory((draft) => finish(draft, ending, values))
   }
 
-  #continue({ input }: NextInput): void {
+  /** A next input that does not fit is a fault of the code, so the run is paused until a deploy corrects that. */
+  #check({ input }: NextInput): void {
+    this.#isConcluding = true
+    checkedInput(this.#host.definition, input, this.#replay.values)
+      .then((valid) => this.#continue(valid))
+      .catch((error: unknown) => this.#halt('paused', error))
+  }
+
+  #continue(input: Uint8Array): void {
     const { inbox, values } = this.#replay
     const { definition, parts } = this.#host
     const unread = (): HistoryRecord[] => [
@@ -358,12 +371,7 @@ export class Execution {
     if (timeout === undefined || this.#isStopping) return false
     const end = this.#head.startedAt + timeout
     if (end > survey.now) survey.wakeAt = end
-    else {
-      const message = `${this.#host.store.nameOf(this.#log.id)} did not end within its \`timeout\` of ${timeout} ms`
-      const late = new TroupeError('TIMEOUT', message)
-      const value = this.#replay.values.encodeError(late)
-      this.#record({ type: 'cancel', value }).catch((error: unknown) => this.#broke(error))
-    }
+    else this.#record(lateRecord(this.#log, timeout, this.#replay.values)).catch((error: unknown) => this.#broke(error))
     return end <= survey.now
   }
 
@@ -392,16 +400,13 @@ export class Execution {
       if (state !== 'running' && this.history.records.length + draft.records.length > position) return
       draft.change({ state, error, progress, waitsFor })
       // The former alarm may have rung since the look at the calls.
-      if (!needsAlarm(draft.head ?? head)) return
-      draft.change({ alarm: wakeAt })
-      draft.post(draft.id, { type: 'wake', alarm: wakeAt }, alarmDelay({ alarm: wakeAt, keep: head.keep }, draft.now))
+      if (needsAlarm(draft.head ?? head)) setAlarm(draft, wakeAt)
     }, false)
   }
 
   #stateOf(isActive: boolean): RunState {
     if (isActive) return 'running'
-    if (this.#replay.resume !== undefined) return 'stuck'
-    return isInLine(this.history) ? 'queued' : 'waiting'
+    return this.#replay.resume === undefined ? 'waiting' : 'stuck'
   }
 
   #error(): Uint8Array {
@@ -411,6 +416,7 @@ export class Execution {
   }
 
   #halt(state: 'paused' | 'stuck', cause: unknown): void {
+    if (this.isOver) return
     this.stop(cause)
     this.#halted(state, cause)
   }

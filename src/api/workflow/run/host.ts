@@ -1,6 +1,5 @@
 /** The surroundings in which runs execute. */
 
-import { isTroupeError } from '../../../base/error.ts'
 import type { TimePorts } from '../../../base/time.ts'
 import type { EntityParts } from '../../entity/call/entities.ts'
 import { failureRecord } from '../../message/failure-record.ts'
@@ -8,6 +7,7 @@ import type { TransactionParts } from '../../message/transaction-run.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
+import { hasCode } from '../history/values.ts'
 import type { RunObserver } from './observer.ts'
 
 export type WorkflowParts = EntityParts & TransactionParts
@@ -36,7 +36,7 @@ export function settled({ scheduler }: TimePorts): Promise<void> {
 export function enter<Result>(host: RunHost, id: string, work: () => Result): Result {
   return host.parts.contexts.run(undefined, work, (reason) => {
     // The losers of races reject when their time is over, or when the run is cancelled.
-    if (isTroupeError(reason, 'CANCELLED', 'TIMEOUT')) return
+    if (hasCode(reason, 'CANCELLED', 'TIMEOUT')) return
     const error = host.parts.log?.describe(reason) ?? failureRecord(reason).message
     host.observer.warn(id, 'PROMISE_FORGOTTEN', `a promise that nobody awaits was rejected: ${error}`)
   })
