@@ -319,7 +319,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
   'docs/guide/start/testing-workflows.md': {
     end: CLOSE,
     prints: [
-      expect.stringMatching(/^after a kill before step 'announce' .* calls `Math.random\(\)` outside a step/),
+      expect.stringMatching(/^after a kill after the commit of the start .* calls `Math.random\(\)` outside a step/),
       expect.stringMatching(/^run 'order-7' .*: the history has step 'charge', but the code asks for step 'screen'/),
     ],
   },

@@ -41,8 +41,23 @@ test('jest runs a node, the memory driver and the simulation with its default se
       expect(Object.keys(require('troupe/' + name))).not.toEqual([])
     })`,
   )
+  project.write(
+    'workflow.test.js',
+    `jest.useFakeTimers()
+    const { defineWorkflow, memoryDriver, open } = require('troupe')
+    const { replayRuns } = require('troupe/simulation')
+    const nap = defineWorkflow('nap', (run) => run.sleep(86400000).then(() => run.step('wake', () => 'awake')))
+    test('a day passes under fake timers that are older than the import', async () => {
+      const troupe = await open({ driver: memoryDriver(), workflows: [nap] })
+      const run = await troupe.workflow(nap).start()
+      await jest.advanceTimersByTimeAsync(86400000)
+      expect(await run.result()).toBe('awake')
+      expect(await replayRuns(troupe, [nap])).toMatchObject({ ok: true })
+      await troupe.close()
+    })`,
+  )
   const { stderr } = await project.run('jest --watchman=false --testTimeout 600000')
-  expect(stderr).toMatch(/Tests: +7 passed, 7 total/)
+  expect(stderr).toMatch(/Tests: +8 passed, 8 total/)
   expect(stderr).not.toMatch(/did not exit|failed to exit|Warning/)
 })
 

@@ -26,7 +26,7 @@ const ONE_LINE = {
 
 const PORTS: TestPorts = {
   contexts: ASYNC_CONTEXTS,
-  settled: () => new Promise(afterPromises),
+  settled: () => new Promise((resolve) => afterPromises(resolve)),
   within: (duration, promise) =>
     new Promise((resolve) => {
       const timer = REAL.setTimeout(resolve, duration, false)
