@@ -23,6 +23,7 @@ import { Commander } from './commander.ts'
 import { WorkflowHandle } from './handle.ts'
 import { countRuns, listRuns, watchRuns, workflowNames } from './list.ts'
 import { MailWorker } from './mail-worker.ts'
+import { countStarts, workflowsWithQueues } from './waiting-starts.ts'
 
 /** The name under which the programs join each other. */
 const ROOM = 'workflows'
@@ -93,9 +94,17 @@ export function workflowCalls(parts: WorkflowParts, workflows: () => Workflows):
     const summaryOf = async (workflow: string): Promise<WorkflowSummary> => {
       const commander = workflows().commanderOf(workflow)
       const [runs] = await Promise.all([countRuns(parts, workflow, { ...options, limit }), commander.met(options)])
-      return { workflow, programs: commander.programs, runs }
+      const { programs } = commander
+      if (programs === 0 && runs.queued < limit)
+        runs.queued = Math.min(limit, runs.queued + (await countStarts(parts, workflow, options)))
+      return { workflow, programs, runs }
     }
-    return Promise.all((only === undefined ? await workflowNames(parts, options) : [only]).map(summaryOf))
+    if (only !== undefined) return [await summaryOf(only)]
+    const [listed, queued] = await Promise.all([workflowNames(parts, options), workflowsWithQueues(parts, options)])
+    const names = new Set(listed)
+    for (const name of new Set(queued))
+      if (!names.has(name) && (await countStarts(parts, name, options)) > 0) names.add(name)
+    return Promise.all([...names].sort().map(summaryOf))
   }
   return {
     list: (options = NO_OPTIONS) => ({ [Symbol.asyncIterator]: () => listRuns(parts, options) }),

@@ -109,7 +109,7 @@ export function checkWorkflowName(name: string): void {
 }
 
 /** A start that is refused becomes a dead letter. Any other failure passes. */
-function startsOf(name: string): QueueDefinition<unknown> {
+export function startsOf(name: string): QueueDefinition<unknown> {
   return defineQueue(`troupe/workflow/start/${name}`, {
     order: 'none',
     maxAttempts: Number.POSITIVE_INFINITY,

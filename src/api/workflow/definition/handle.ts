@@ -200,7 +200,10 @@ export interface WorkflowSummary {
   readonly workflow: string
   /** How many running programs execute the workflow, as far as this one knows. */
   readonly programs: number
-  /** How many runs are in each state. Counting stops at `limit`. */
+  /**
+   * How many runs are in each state. Counting stops at `limit`. Without a program, `queued` also counts the children and
+   * messages that wait to become runs.
+   */
   readonly runs: Readonly<Record<RunState, number>>
 }
 

@@ -75,7 +75,7 @@ export function queueProblems(queues: readonly NamedQueueStats[]): readonly Foun
 
 /** Waiting timers and commands are no problem by themselves: the runs that they belong to tell whether it is one. */
 function workflowQueueProblems(queue: NamedQueueStats): readonly Found[] {
-  const { name, isPaused, waiting, oldestWaitingMs, consumers, dead } = queue
+  const { name, isPaused, dead } = queue
   const { workflow, hasStarts } = workflowOfQueue(name) ?? {}
   if (workflow === undefined) return []
   const found: Found[] = []
@@ -85,10 +85,6 @@ function workflowQueueProblems(queue: NamedQueueStats): readonly Found[] {
   const held = hasStarts ? 'starts from messages' : 'timers, children and limits'
   if (isPaused)
     warn('WORKFLOW_QUEUE_PAUSED', `has a paused queue, so its ${held} wait. Run \`troupe queue resume ${name}\`.`)
-  else if (hasStarts && waiting > 0 && oldestWaitingMs > WAITING_MS && consumers.length === 0) {
-    const remedy = 'Start one that lists it in the option `workflows`.'
-    warn('NO_PROGRAM', `has ${counted(waiting, 'waiting start')}, and no running program executes it. ${remedy}`)
-  }
   if (hasStarts && dead > 0) {
     const remedy = `See why with \`troupe queue peek ${name} --state dead\`, then redrive or purge them.`
     warn('STARTS_REFUSED', `has ${counted(dead, 'refused start')} among its dead letters. ${remedy}`)

@@ -14,6 +14,7 @@ export async function findRunProblems(workflows: TroupeWorkflows, options: CallO
     (programs === 0 ? [NO_PROGRAM, ...HALTED] : HALTED).map(async ({ code, state, adjective, remedy }) => {
       let count = 0
       for await (const _ of workflows.list({ ...options, workflow, state, limit: MOST_COUNTED })) count++
+      if (count === 0 && code === NO_PROGRAM.code) return findWaitingStarts(workflows, workflow, options)
       const runs = `${count === MOST_COUNTED ? 'at least ' : ''}${counted(count, `${adjective} run`)}`
       const list = `\`troupe workflow runs ${workflow} --state ${state.join()}\``
       const message = `the workflow '${workflow}' has ${runs}${remedy} List them with ${list}.`
@@ -21,6 +22,15 @@ export async function findRunProblems(workflows: TroupeWorkflows, options: CallO
     }),
   )
   return (await Promise.all(checks)).flat()
+}
+
+/** Children and messages are in no list until a program makes runs of them. */
+async function findWaitingStarts(workflows: TroupeWorkflows, workflow: string, options: CallOptions): Promise<Found[]> {
+  const [summary] = await workflows.summary({ ...options, workflow, limit: MOST_COUNTED })
+  const count = summary?.runs.queued ?? 0
+  const starts = `${count === MOST_COUNTED ? 'at least ' : ''}${counted(count, 'waiting start')}`
+  const message = `the workflow '${workflow}' has ${starts}, and no running program executes it. Start one that lists it in the option \`workflows\`.`
+  return count === 0 ? [] : [{ code: NO_PROGRAM.code, severity: 'warning', message }]
 }
 
 interface Check {

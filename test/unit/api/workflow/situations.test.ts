@@ -36,6 +36,19 @@ test('1: a run that no program can take is listed, counted and warned about', as
   expect(await stage.tell(tool.workflows.summary())).toMatchObject([{ programs: 0, runs: { paused: 1 } }])
 })
 
+test('1: children and messages that no program takes are counted as queued runs', async () => {
+  const child = defineWorkflow('child', async () => {})
+  const parent = defineWorkflow('w', (run) => run.child(child))
+  const troupe = stage.open(parent)
+  await stage.start(troupe, parent)
+  await stage.tell(troupe.queue(child.queue).send(undefined))
+  const summary = async () => (await stage.tell(troupe.workflows.summary()))[0]
+  expect(await summary()).toMatchObject({ workflow: 'child', programs: 0, runs: { queued: 2 } })
+  stage.open(child)
+  await stage.world.pass(1000)
+  expect(await summary()).toMatchObject({ workflow: 'child', programs: 1, runs: { queued: 0, completed: 2 } })
+})
+
 test('2: code that asks for another step pauses the run with both names, and a fix continues it', async () => {
   const named = (name: string) =>
     defineWorkflow('w', async (run) => [await run.step(name, stage.effect(name)), await run.sleep(1000)][0])
