@@ -141,3 +141,31 @@ test('runs that execute, sleep or stand in line go on after a restore', async ()
   expect(await countsOf(next, ...ids)).toEqual([1, 1, 1])
   next.close()
 })
+
+test('nodes of version 0.2.0 refuse a start, and say what to do', async () => {
+  const scene = await Scene.begin({ level: 3 })
+  const { runs } = startProgram(scene, 'first', twoSteps)
+  await expect(scene.settled(runs.start(undefined, { id: 'a' }))).rejects.toMatchObject({
+    code: 'UNSUPPORTED',
+    message: expect.stringMatching(/^workflow 'w' can run only .* upgrade/),
+  })
+  expect(await scene.settled(runs.run('a').status())).toBeUndefined()
+  scene.close()
+})
+
+test.for([1000, 5000, 30_000])(
+  'runs with a limit commit each step once if their only program stands still for %i ms',
+  { tags: 'long' },
+  async (duration) => {
+    const scene = await Scene.begin()
+    const { runs, computer } = startProgram(scene, 'only', twoSteps)
+    const started = await scene.settled(Promise.all(['a', 'b', 'c'].map((id) => runs.start(undefined, { id }))))
+    await scene.pass(1500)
+    computer.pause()
+    await scene.pass(duration)
+    computer.resume()
+    await scene.settled(Promise.all(started.map((run) => run.result())))
+    expect(await countsOf(scene, 'a', 'b')).toEqual([3, 3])
+    scene.close()
+  },
+)

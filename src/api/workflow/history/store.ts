@@ -1,7 +1,7 @@
 /** Reads the runs of a workflow from their maps, and turns the changes of a run into the effects of a commit. */
 
 import { ByteWriter, equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis } from '../../../base/time.ts'
 import { Once } from '../../../call/once.ts'
@@ -24,6 +24,8 @@ const CHUNK_BYTES = 16_384
 const PAGES_AT_ONCE = 32
 /** How long the pages of a replaced history stay for those who are reading them. */
 const READING_MS: Millis = 60_000
+/** How long the first change waits for the check of the nodes' version. */
+const CHECK_MS: Millis = 1000
 const PAGES = `troupe/workflow/page@${PLACEMENT}`
 
 export type StoreParts = Pick<MessageParts, 'driver' | 'codec' | 'clock' | 'scheduler' | 'random'>
@@ -69,7 +71,19 @@ export class RunStore {
   }
 
   learnShards(): Promise<Shards> {
-    return this.#shards.ensure('', () => this.parts.driver.transactions.shards(this.map, {}))
+    return this.#shards.ensure('', async () => {
+      const [shards] = await Promise.all([this.parts.driver.transactions.shards(this.map, {}), this.#checkExpiry()])
+      return shards
+    })
+  }
+
+  /** No run could end on nodes that cannot let a key expire, so none may begin there. No page has this key. */
+  async #checkExpiry(): Promise<void> {
+    await this.parts.driver.expiry.touch(PAGES, 'none', 1, { timeout: CHECK_MS }).catch((cause: unknown) => {
+      if (!isTroupeError(cause, 'UNSUPPORTED')) return
+      const message = `workflow '${this.workflow}' can run only once all nodes run version 0.3.0 or later: upgrade them, and start those that are down`
+      throw new TroupeError('UNSUPPORTED', message, { cause })
+    })
   }
 
   async readHead(id: string, options: CallOptions): Promise<StoredHead> {

@@ -81,7 +81,7 @@ export class Attempt {
     } catch (error) {
       this.failure = { error }
       if (this.#ports.isLeaving()) return false
-      if (hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
+      if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
         this.#ports.warn(`${callTitle(this.call.key)} begins again: ${messageOf(error)}`)
         return false
       }

@@ -61,6 +61,14 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     return derived.watch(this.#races, (isAwaited) => this.#count(isAwaited ? 1 : -1))
   }
 
+  /** The language's own method would pass resolving functions to `then`, which would look like a race. */
+  override finally(onEnd?: (() => unknown) | null): Promise<Value> {
+    return this.then(
+      (value) => Promise.resolve(value).finally(onEnd),
+      (error: unknown) => Promise.reject(error).finally(onEnd),
+    )
+  }
+
   /** The first call of a resolving function decides its race, and so releases all members. */
   #joined<Input, Output>(resolve: (input: Input) => Output, release: () => void): (input: Input) => Output {
     const members = this.#races?.get(resolve) ?? []

@@ -89,6 +89,27 @@ test('a repeated start does not report the state of its run again', async () => 
   expect(stage.warnings).toMatchObject([{ code: 'RUN_PAUSED' }])
 })
 
+test('a run can be cancelled while its step meets an overload in each attempt', async () => {
+  const overloaded = (): Promise<never> => Promise.reject(new TroupeError('OVERLOADED', 'too many calls'))
+  const run = await stage.run(defineWorkflow('w', (run) => run.step('call', overloaded)))
+  await stage.tell(run.cancel())
+  await stage.world.pass(1000)
+  expect(await statesOf(run)).toEqual(['cancelled'])
+  expect(stage.warnings).toMatchObject([{ message: expect.stringContaining("step 'call' begins again: too many") }])
+})
+
+test('a wait that has lost a race through `finally` takes no signal', async () => {
+  const racing = defineWorkflow('w', async (run) => {
+    await Promise.race([run.signal('answer').finally(() => {}), run.sleep(10)])
+    await run.sleep(100)
+    return run.signal('answer', { timeout: 10 }).finally(() => stage.done.push('end'))
+  })
+  const run = await stage.run(racing)
+  await stage.world.pass(50)
+  await stage.tell(run.signal('answer', 'yes'))
+  expect([await stage.result(run), stage.done]).toEqual(['yes', ['end']])
+})
+
 const UNREADABLE: [string, () => unknown][] = [
   ['a proxy whose traps throw', () => new Proxy({}, new Proxy({}, { get: () => failing('a trap') }))],
   ['an error without a class', () => Object.create(Object.create(Error.prototype, { constructor: { value: null } }))],
