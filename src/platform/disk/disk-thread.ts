@@ -111,7 +111,8 @@ function runSyncThread(): void {
   const { control, port } = workerData as ThreadData
   const request = new Int32Array(control)
   for (let seen = 0; ; seen++) {
-    Atomics.wait(request, 0, seen)
+    // The notification of the former sync may come only now, so the counter decides.
+    while (Atomics.load(request, 0) === seen) Atomics.wait(request, 0, seen)
     try {
       fdatasyncSync(request[1] ?? -1)
       port.postMessage(undefined)

@@ -5,10 +5,10 @@ import { readTraceparent } from '../../../telemetry/span.ts'
 import type { SpanAttributes } from '../../../telemetry/trace/attribute.ts'
 import type { Span } from '../../../telemetry/trace/span.ts'
 import { decodeFailure } from '../../message/failure-record.ts'
+import type { MessageParts } from '../../message/parts.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { RunStore } from '../history/store.ts'
 import type { Attempt } from './attempt.ts'
-import type { WorkflowParts } from './host.ts'
 
 /** A deploy may pause all runs at once. So each kind of warning comes once in this time, and lists show the others. */
 const QUIET_MS: Millis = 10_000
@@ -17,10 +17,10 @@ export type RunWarning = 'RUN_LONG' | 'RUN_PAUSED' | 'RUN_STUCK' | 'RUN_INTERRUP
 
 export class RunObserver {
   readonly #store: RunStore
-  readonly #parts: WorkflowParts
+  readonly #parts: MessageParts
   readonly #warnedAt = new Map<RunWarning, Millis>()
 
-  constructor(store: RunStore, parts: WorkflowParts) {
+  constructor(store: RunStore, parts: MessageParts) {
     this.#store = store
     this.#parts = parts
   }

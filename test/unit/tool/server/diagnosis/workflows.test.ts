@@ -48,7 +48,7 @@ test('paused and stuck runs are problems until they are killed', async () => {
   const refund = refunding(() => true)
   const first = world.open(order, refund)
   const runs = await world.until(
-    Promise.all([first.workflow(order).start(1), first.workflow(refund).start(1), first.workflow(refund).start(2)]),
+    Promise.all([first.workflow(order).start(1), first.workflow(refund).start(), first.workflow(refund).start()]),
   )
   await world.pass(100)
   await first.close()
