@@ -22,10 +22,10 @@ test('a thread that is woken after it has done its sync reports no second one', 
   const sync = (descriptor: number) => new Promise((resolve) => threads.sync(descriptor, resolve))
 
   expect(await sync(file)).toBeUndefined()
-  // The notification of a caller that has lost its processor comes as late as this one.
-  while (Atomics.notify(notify.mock.calls[0]?.[0] as Int32Array, 0) === 0) await new Promise(setImmediate)
-  for (let round = 0; round < 20; round++) {
-    expect(await sync(NO_FILE)).toBeInstanceOf(Error)
-    expect(await sync(file)).toBeUndefined()
-  }
+  // The notification of a caller that has lost its processor comes as late as these. The second one shows that the
+  // thread sleeps again.
+  const control = notify.mock.calls[0]?.[0] as Int32Array
+  for (let woken = 0; woken < 2; woken += Atomics.notify(control, 0)) await new Promise(setImmediate)
+  expect(await sync(NO_FILE)).toBeInstanceOf(Error)
+  expect(await sync(file)).toBeUndefined()
 })
