@@ -45,7 +45,7 @@ const HOT_PART = 0.5
 const LEAST_REDRIVES = 3
 const MOST_DAMAGES = 10
 /** The lock of a shard of entities or workflows. A second program waits for it on purpose, to take over. */
-const SHARD_LOCK = /^entity\/.+@.+#/s
+const SHARD_LOCK = /^(?:~[\w.-]+~)?entity\/.+@.+#/s
 
 /** Lists the causes of slow and stuck parts: the worst first. */
 export function diagnose(observation: Observation): readonly Found[] {

@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { findNameProblems } from '../../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
+import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
 import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.ts'
 import { findRunProblems } from '../../../server/diagnosis/workflows.ts'
 import { CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
@@ -44,8 +45,15 @@ executes. Each problem comes with a remedy.`,
     const text = async (): Promise<readonly string[]> =>
       findings(observation, problems, await loadLayout(terminal.width))
     const exitCode = problems.length === 0 ? EXIT.done : EXIT.failed
-    return { json: { problems, nodes: observation.nodes }, text, exitCode }
+    const note = uncheckedRuns(observation, clientOptions(line, terminal).namespace)
+    return { json: { problems, nodes: observation.nodes }, text, note, exitCode }
   }),
+}
+
+function uncheckedRuns({ runs }: Observation, namespace: string | undefined): string | undefined {
+  if (runs === undefined) return `troupe: the runs of workflows were not checked: try 'troupe workflows'`
+  if (namespace !== ALL_NAMESPACES) return undefined
+  return 'troupe: the runs of workflows in a namespace were not checked: give its name to --namespace'
 }
 
 type Dial = (address: string) => Promise<Client>

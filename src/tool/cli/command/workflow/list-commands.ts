@@ -3,8 +3,16 @@
 import type { RunFilter, RunSummary } from '../../../../api/workflow/definition/handle.ts'
 import { RUN_STATES } from '../../../../api/workflow/history/head.ts'
 import { defined, nearestName } from '../../../../base/argument.ts'
-import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS, withClient } from '../../client/client-command.ts'
-import type { Client, Command } from '../../line/command.ts'
+import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
+import {
+  CLIENT_FLAGS,
+  callOptions,
+  clientOptions,
+  onCluster,
+  UNTIMED_FLAGS,
+  withClient,
+} from '../../client/client-command.ts'
+import type { Client, Command, Terminal } from '../../line/command.ts'
 import { type CommandLine, type Flags, splitList } from '../../line/command-line.ts'
 import { listing } from '../../line/result.ts'
 import { row } from '../../terminal/text.ts'
@@ -27,7 +35,8 @@ the limit.`,
     `A queued run has not begun. A waiting one waits for a time, a signal or a child. The code of a paused run does not fit
 its history. A stuck run needs a person, for example because an undo step has failed for good.`,
   ],
-  run: onCluster(async (client, line) => {
+  run: onCluster(async (client, line, terminal) => {
+    checkOneNamespace(line, terminal)
     const limit = line.count('limit', 1) ?? MOST_COUNTED
     const found = await client.workflows.summary({ ...callOptions(line), limit })
     const rows = found.map(({ workflow, programs, runs }) => [
@@ -59,6 +68,7 @@ const runs: Command = {
   ],
   notes: ['The list is no snapshot: it may lack or repeat a run whose state changes meanwhile.'],
   run: (line, terminal) => {
+    checkOneNamespace(line, terminal)
     const times = defined({ from: line.time('from'), until: line.time('until') })
     const wanted = { ...callOptions(line), ...filterOf(line), ...times }
     const limit = line.count('limit', 1) ?? (line.has('json') ? Number.POSITIVE_INFINITY : SHOWN_RUNS)
@@ -87,6 +97,7 @@ const watch: Command = {
   ],
   notes: [`The columns are those of 'troupe workflow runs'.`],
   run: (line, terminal) => {
+    checkOneNamespace(line, terminal)
     const filter = filterOf(line)
     let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY
     return withClient(line, terminal, async function* (client) {
@@ -104,6 +115,12 @@ const watch: Command = {
 }
 
 export const WORKFLOW_COMMANDS: readonly Command[] = [workflows, runs, watch]
+
+/** Each namespace has its own index of runs, so a list for all of them would lack their runs. */
+function checkOneNamespace(line: CommandLine, terminal: Terminal): void {
+  if (clientOptions(line, terminal).namespace === ALL_NAMESPACES)
+    throw line.wrong(`runs are listed for one namespace at a time: give its name to --namespace, not '*'`)
+}
 
 function filterOf(line: CommandLine): RunFilter {
   const states = line.texts('state').flatMap(splitList)

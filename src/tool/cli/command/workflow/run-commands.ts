@@ -171,8 +171,8 @@ const fork: Command = {
   flags: { count: { value: 'N', help: 'which use of the name STEP it is; default 1' }, ...ID_FLAG, ...CLIENT_FLAGS },
   examples: [['troupe workflow fork order order-7 charge --id order-7b', 'execute charge and all later steps again']],
   notes: [
-    `Prints the id of the new run. The first run stays as it is. The new one takes the earlier steps for done, even if the
-first has undone them: fork a failed saga from its first undone step.`,
+    `Prints the id of the new run. The first run stays as it is. The new one takes the earlier steps for done, so fork a
+failed saga from its first undone step: a later one is refused.`,
   ],
   run: onRun(async (named) => {
     const { workflow, run, line } = named

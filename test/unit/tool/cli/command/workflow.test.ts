@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { defineWorkflow, TroupeError } from '../../../../../src/index.ts'
@@ -213,4 +213,18 @@ describe('the data of workflows', () => {
     expect(await troupe(`import queue ${order.queue.name}`)).toEqual([0, '1 imported'])
     expect(await program.workflow(order).run('b').status()).toMatchObject({ state: 'waiting' })
   })
+})
+
+test.each(['workflows', 'workflow runs', 'workflow watch'])('%s refuses to list all namespaces', async (command) => {
+  expect(await troupe(`${command} --namespace *`)).toEqual([2, having('one namespace at a time')])
+})
+
+test('doctor says so if it has not checked some runs', { tags: 'long' }, async () => {
+  const real = new FakeTerminal()
+  real.replaced = { nodes: async () => [], locks: () => Promise.reject(new Error('no answer')) }
+  const notes = (line: string) => real.run(`${line} --timeout 1m`).then(() => real.errors)
+  expect(await notes('doctor')).toEqual([])
+  expect(await notes('doctor --namespace *')).toEqual([having('in a namespace were not checked')])
+  vi.spyOn(real.troupe.workflows, 'summary').mockRejectedValue(new Error('no answer'))
+  expect(await notes('doctor')).toEqual([having('the runs of workflows were not checked')])
 })

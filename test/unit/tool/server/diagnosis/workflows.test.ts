@@ -44,6 +44,20 @@ test('waiting runs, and programs that stand by for their shards, are no problem'
   expect((await tool.cluster.locks()).some(({ waiting }) => waiting > 0)).toBe(true)
 })
 
+test('the queues and locks of a workflow are recognised by their full names too', async () => {
+  world.open(order)
+  await world.until(world.open(order).workflow(order).start(1))
+  await world.until(tool.queue(order.queue).pause())
+  await world.pass(11_000)
+  const { cluster } = tool
+  const [status, own, held] = await world.until(Promise.all([cluster.status(), cluster.queueStats(), cluster.locks()]))
+  const queues = own.map((queue) => ({ ...queue, name: `shop~${queue.name}` }))
+  const locks = held.map((lock) => ({ ...lock, name: `~shop~${lock.name}` }))
+  expect(diagnose({ status, nodes: [], reachable: new Set(), queues, locks: [locks, locks], events: [] })).toEqual([
+    expect.objectContaining({ code: 'WORKFLOW_QUEUE_PAUSED', message: expect.stringContaining("'shop~order'") }),
+  ])
+})
+
 test('paused and stuck runs are problems until they are killed', async () => {
   const refund = refunding(() => true)
   const first = world.open(order, refund)
