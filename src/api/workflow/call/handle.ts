@@ -34,10 +34,17 @@ export class WorkflowHandle implements TroupeWorkflow {
   readonly commander: Commander
   /** Undefined for a tool, which knows only the name. */
   readonly definition: WorkflowDefinition | undefined
+  readonly #trace: string | undefined
 
-  constructor(commander: Commander, definition: WorkflowDefinition | undefined) {
+  constructor(commander: Commander, definition: WorkflowDefinition | undefined, trace?: string) {
     this.commander = commander
     this.definition = definition
+    this.#trace = trace
+  }
+
+  /** Returns a handle whose runs belong to this W3C `traceparent`. It serves the HTTP API, whose client has no tracer. */
+  inTrace(traceparent: string): WorkflowHandle {
+    return new WorkflowHandle(this.commander, this.definition, traceparent)
   }
 
   async start(input: unknown, options: StartOptions = NO_OPTIONS): Promise<RunHandle> {
@@ -97,7 +104,7 @@ export class WorkflowHandle implements TroupeWorkflow {
       )
     await commander.start(
       id,
-      { type: 'start', input, signal, ...(definition === undefined && UNCHECKED) },
+      { type: 'start', input, signal, trace: this.#trace, ...(definition === undefined && UNCHECKED) },
       callOf(options),
     )
     return new Run(this, id)

@@ -1,7 +1,9 @@
 /** Routes that start, read and operate one run of a workflow. */
 
-import type { RunHandle, RunSignalOptions } from '../../../api/workflow/definition/handle.ts'
+import type { WorkflowHandle } from '../../../api/workflow/call/handle.ts'
+import type { RunHandle, RunSignalOptions, TroupeWorkflow } from '../../../api/workflow/definition/handle.ts'
 import { defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { readTraceparent, writeTraceparent } from '../../../telemetry/span.ts'
 import type { Changed, JsonValue, RunEventItem } from '../schema/answer.ts'
 import type { SignalBody } from '../schema/body.ts'
 import { choice, integer, optionalInteger, optionalText, text, type ValuesOf } from '../schema/field.ts'
@@ -29,8 +31,8 @@ export const RUN_ROUTES: Routes = {
     },
     body: members<'POST /api/runs'>('input', 'signal'),
     isAction: true,
-    answer: async ({ troupe }, { query: { workflow: name, id }, body: { input, signal }, options }) => {
-      const workflow = troupe.workflow(name)
+    answer: async ({ troupe }, { query: { workflow: name, id }, body: { input, signal }, options, header }) => {
+      const workflow = inTrace(troupe.workflow(name), header('traceparent'))
       if (signal === undefined)
         return { id: (await workflow.start(given(input), { ...options, ...defined({ id }) })).id }
       if (id === undefined) throw invalidArgument('a start with `signal` needs the query parameter `id`')
@@ -133,6 +135,11 @@ function orderRoute(order: 'cancel' | 'kill' | 'resume', summary: string): Route
 
 function runOf({ troupe }: Services, { workflow, id }: ValuesOf<typeof RUN>): RunHandle {
   return troupe.workflow(workflow).run(id)
+}
+
+function inTrace(workflow: TroupeWorkflow, traceparent: string | undefined): TroupeWorkflow {
+  const context = readTraceparent(traceparent)
+  return context?.isSampled === true ? (workflow as WorkflowHandle).inTrace(writeTraceparent(context)) : workflow
 }
 
 function given(json: JsonValue | undefined): unknown {

@@ -54,6 +54,19 @@ describe('one run', () => {
     expect((await ask(`GET /api/run?workflow=order&id=${id}`)).status).toBe(200)
   })
 
+  test('a run belongs to the trace of the request that starts it, if that is valid and sampled', async () => {
+    const traceId = '0af7651916cd43dd8448eb211c80319c'
+    const traceOf = async (id: string, end: string, body = {}) => {
+      const headers = { traceparent: `00-${traceId}-b7ad6b7169203331-${end}` }
+      await ask(`POST /api/runs?workflow=order&id=${id}`, { headers, body })
+      return (await get('GET /api/run', `?workflow=order&id=${id}`)).traceId
+    }
+    expect(await traceOf('a', '01')).toBe(traceId)
+    expect(await traceOf('b', '01', { signal: { name: 'confirmed' } })).toBe(traceId)
+    expect(await traceOf('c', '00')).toBeUndefined()
+    expect(await traceOf('d', 'wrong')).toBeUndefined()
+  })
+
   test('no answer shows values or errors of the application without payloads', async () => {
     await start('order', 'a', 'a secret')
     await get('POST /api/run/signal', RUN, { name: 'confirmed', value: 'a secret' })
