@@ -50,6 +50,7 @@ export class Entities implements Working {
   readonly #cronTimes = new CronTimes()
   readonly #routers = new Map<string, EntityRouter>()
   readonly #network: EntityNetwork
+  #hasJoined = false
 
   /** @param definitions the entities that this program runs */
   constructor(parts: EntityParts, definitions: readonly EntityDefinition[], kind: ResidentKind = ENTITIES) {
@@ -102,6 +103,16 @@ export class Entities implements Working {
     this.#network.withdraw(name)
   }
 
+  /** Joins the other programs, unless this one has done so. */
+  join(): EntityNetwork {
+    if (!this.#hasJoined) {
+      this.#network.join()
+      this.#parts.workers.add(this)
+    }
+    this.#hasJoined = true
+    return this.#network
+  }
+
   routerOf(definition: EntityDefinition): EntityRouter {
     const present = this.#routers.get(definition.name)
     if (present !== undefined) {
@@ -120,10 +131,7 @@ export class Entities implements Working {
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
     }
     const router = new EntityRouter(definition, parts, this.#network)
-    if (this.#routers.size === 0) {
-      this.#network.join()
-      this.#parts.workers.add(this)
-    }
+    this.join()
     this.#routers.set(definition.name, router)
     this.#parts.definitions?.use({ name: definition.map, consistency: 'strong' })
     return router

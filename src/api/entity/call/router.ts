@@ -58,9 +58,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     this.definition = definition
     this.#deadlines = new Deadlines(parts, (call) => call.late())
     this.#noInput = new Input([], parts.codec)
-    if (parts.driver.lacks?.includes('maps.entities') === true) unsupported(parts.driver.name, 'maps.entities')
-    // Read these facets, because that throws if the driver lacks one of them.
-    void [parts.driver.transactions, parts.driver.locks]
+    checkOwnership(parts.driver)
     this.#shards = this.#learnShards()
     this.#shards.catch((error: unknown) => {
       this.#failure = { error }
@@ -238,6 +236,13 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       if (ownedShards.length > 0) this.#scheduleSweep()
     })
   }
+}
+
+/** Throws `UNSUPPORTED` unless programs can own the shards of this driver. */
+export function checkOwnership(driver: MessageParts['driver']): void {
+  if (driver.lacks?.includes('maps.entities') === true) unsupported(driver.name, 'maps.entities')
+  // Read these facets, because that throws if the driver lacks one of them.
+  void [driver.transactions, driver.locks]
 }
 
 /**

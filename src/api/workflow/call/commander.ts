@@ -10,6 +10,7 @@ import { writeTraceparent } from '../../../telemetry/span.ts'
 import { traceWork } from '../../../telemetry/trace/traced-work.ts'
 import { AGAIN_MS, endOfCall, isTransient, within } from '../../data/waiting.ts'
 import type { EntityRouter } from '../../entity/call/router.ts'
+import type { EntityNetwork } from '../../entity/peer/network.ts'
 import type { End } from '../history/changes.ts'
 import { changeFor, notFound } from '../history/commands.ts'
 import { hasEnded } from '../history/head.ts'
@@ -26,23 +27,31 @@ const WAIT_MS: Millis = 30_000
 /** The pause between such reads while no program executes the workflow. */
 const POLL_MS: Millis = 500
 
+/** The way to the owners of a workflow's shards. */
+export interface Owners {
+  readonly network: EntityNetwork
+  /** The name under which programs offer the workflow. */
+  readonly entity: string
+  call: EntityRouter['call']
+}
+
 export class Commander {
   readonly store: RunStore
-  readonly #router: EntityRouter
+  readonly #owners: Owners
   readonly #parts: WorkflowParts
   /** Whether this program executes the workflow. */
   readonly #isRunner: boolean
 
-  constructor(store: RunStore, router: EntityRouter, parts: WorkflowParts, isRunner: boolean) {
+  constructor(store: RunStore, owners: Owners, parts: WorkflowParts, isRunner: boolean) {
     this.store = store
-    this.#router = router
+    this.#owners = owners
     this.#parts = parts
     this.#isRunner = isRunner
   }
 
   /** How many programs execute the workflow, as far as this one knows. */
   get programs(): number {
-    const { network, entity } = this.#router
+    const { network, entity } = this.#owners
     let count = this.#isRunner ? 1 : 0
     for (const { offers } of network.programs) if (offers.has(entity)) count++
     return count
@@ -51,7 +60,7 @@ export class Commander {
   /** Resolves when this program has met the others, so that `programs` is right. */
   async met(options: CallOptions): Promise<void> {
     await within(
-      this.#router.network.ready,
+      this.#owners.network.ready,
       'the search for other programs',
       endOfCall(this.#parts, options),
       this.#parts,
@@ -152,7 +161,7 @@ export class Commander {
 
   /** The router names an entity in its errors. Those of a run name the run themselves. */
   #call(id: string, handler: string, input: readonly unknown[], options: CallOptions): Promise<unknown> {
-    return this.#router.call({ id, handler, input }, options, undefined).catch((error: unknown) => {
+    return this.#owners.call({ id, handler, input }, options, undefined).catch((error: unknown) => {
       if (!isTroupeError(error) || error === options.signal?.reason) throw error
       const { code, message, cause, outcome } = error
       const { entity, id: _id, ...details } = error.details

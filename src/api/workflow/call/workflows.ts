@@ -8,6 +8,7 @@ import type { Millis } from '../../../base/time.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { Entities } from '../../entity/call/entities.ts'
+import { checkOwnership, type EntityRouter } from '../../entity/call/router.ts'
 import { defineEntity } from '../../entity/definition/define.ts'
 import type { EntityDefinition } from '../../entity/definition/entity.ts'
 import { checkWorkflowName } from '../definition/define.ts'
@@ -19,7 +20,7 @@ import type { Resident } from '../owner/resident.ts'
 import { AWAIT_END, COMMAND, type ShardPorts, ShardRuns } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import { RunObserver } from '../run/observer.ts'
-import { Commander } from './commander.ts'
+import { Commander, type Owners } from './commander.ts'
 import { WorkflowHandle } from './handle.ts'
 import { countRuns, listRuns, watchRuns, workflowNames } from './list.ts'
 import { MailWorker } from './mail-worker.ts'
@@ -36,10 +37,13 @@ export class Workflows {
   readonly #parts: WorkflowParts
   readonly #entities: Entities
   readonly #commanders = new Map<string, Commander>()
+  /** The routers of the workflows that other programs execute. */
+  readonly #routers = new Map<string, EntityRouter>()
 
   /** @param definitions the workflows that this program executes */
   constructor(parts: WorkflowParts, definitions: readonly WorkflowDefinition[]) {
     this.#parts = parts
+    checkOwnership(parts.driver)
     // Read this facet, because that throws if the driver lacks it.
     void parts.driver.expiry
     const executed = new Map<EntityDefinition, ShardPorts>()
@@ -70,16 +74,30 @@ export class Workflows {
   handle(workflow: WorkflowDefinition | string): TroupeWorkflow {
     if (typeof workflow === 'string') return new WorkflowHandle(this.commanderOf(workflow), undefined)
     checkDefinition('definition', workflow, 'workflow')
-    return new WorkflowHandle(this.commanderOf(workflow.name), workflow)
+    const commander = this.commanderOf(workflow.name)
+    this.#commanders.set(workflow.name, commander)
+    return new WorkflowHandle(commander, workflow)
   }
 
+  /** Tools ask for any names, so this program remembers a name only with its definition, or once it has called an owner. */
   commanderOf(name: string): Commander {
     const known = this.#commanders.get(name)
     if (known !== undefined) return known
     checkWorkflowName(name)
     const store = new RunStore(name, this.#parts)
-    const commander = new Commander(store, this.#entities.routerOf(carrierOf(store)), this.#parts, false)
-    this.#commanders.set(name, commander)
+    const carrier = carrierOf(store)
+    const call: Owners['call'] = (...asked) => {
+      const router = this.#routers.get(name) ?? this.#entities.routerOf(carrier)
+      if (!this.#routers.has(name)) this.#commanders.set(name, commander)
+      this.#routers.set(name, router)
+      return router.call(...asked)
+    }
+    const commander = new Commander(
+      store,
+      { network: this.#entities.join(), entity: carrier.name, call },
+      this.#parts,
+      false,
+    )
     return commander
   }
 }

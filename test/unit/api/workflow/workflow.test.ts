@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { defineMap, defineQueue, defineWorkflow, fixedDelay, type WorkflowRun } from '../../../../src/index.ts'
-import { type EntityWorld, openWorld } from '../entity/world.ts'
+import { type EntityWorld, openWorld, replacing } from '../entity/world.ts'
 
 let world: EntityWorld
 let done: string[]
@@ -160,4 +160,16 @@ test('code that awaits something other than the run is paused', async () => {
   const run = await world.until(world.open(stray).workflow(stray).start())
   await world.pass(100)
   expect(await run.status()).toMatchObject({ state: 'paused', error: { code: 'DIVERGED' } })
+})
+
+test('a tool that reads runs of unknown workflows sets up nothing for their names', async () => {
+  let asked = 0
+  const tool = openWorld(({ transactions }) => {
+    const shards: typeof transactions.shards = (...given) => {
+      asked++
+      return transactions.shards(...given)
+    }
+    return { transactions: replacing(transactions, { shards }) }
+  }).open()
+  expect([await tool.workflow('unknown').run('a').status(), asked]).toEqual([undefined, 0])
 })
