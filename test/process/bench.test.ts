@@ -59,8 +59,8 @@ test('the embedded bench compares a node in the process with what the disk can d
 
 test('the bench measures workflows on one node and on three, and prints no ratio without a peer', async () => {
   const words = ['--json', '--workflows', '--system', 'one-node,three-nodes', '--inflight', '4', '--seconds', '0.2']
-  const { code, rows } = await bench([...words, '--rounds', '1'])
-  expect(code).toBe(0)
+  const { code, rows, stderr } = await bench([...words, '--rounds', '1'])
+  if (code !== 0) throw new Error(`the bench has failed: ${stderr}`)
   expect(rows).toMatchObject(
     ['one-node', 'three-nodes'].map((system) => ({ system, workload: 'workflow', inflight: 4 })),
   )

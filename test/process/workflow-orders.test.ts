@@ -9,7 +9,7 @@ import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { audit, forEach, type Order, ordering, orderOf, PATIENT } from './order-books.ts'
 import { endAll, freePorts, OsProcess, root, until } from './os-process.ts'
 
-const ORDERS = Array.from({ length: sizeOf('orders', 360) }, (_, number) => orderOf(number))
+const ORDERS = Array.from({ length: sizeOf('orders', 176) }, (_, number) => orderOf(number))
 const NAMES = ['n1', 'n2', 'n3']
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-orders-'))

@@ -7,6 +7,9 @@ export const name = 'one-node'
 export { missing } from '../embedded.mjs'
 export { workloads } from './three-steps.mjs'
 
+/** On a busy machine, the first runs wait long for their cluster. */
+const PATIENCE_MS = 120_000
+
 /** @typedef {{ dataDir: string, node?: string, listen?: string, join?: string[] }} Place */
 
 /**
@@ -27,5 +30,5 @@ export async function connect(place) {
     return count
   })
   const workflow = (await open({ ...place, workflows: [counting] })).workflow(counting)
-  return clientOf(async (id) => (await workflow.start(0, { id })).result())
+  return clientOf(async (id) => (await workflow.start(0, { id, timeout: PATIENCE_MS })).result())
 }
