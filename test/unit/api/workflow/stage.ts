@@ -7,7 +7,7 @@ import type { LogEvent } from '../../../../src/telemetry/log/event.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import { type EntityWorld, openWorld, replacing } from '../entity/world.ts'
 
-const HOUR = 3_600_000
+export const HOUR = 3_600_000
 export const DAY: number = 24 * HOUR
 
 type Commit = ReturnType<Transactions['commit']>
