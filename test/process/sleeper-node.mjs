@@ -3,6 +3,7 @@
  * says when all of them sleep.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { defineWorkflow, open } from 'troupe'
 
 const [dataDir = '', listen = '', count = ''] = process.argv.slice(2)
@@ -22,6 +23,7 @@ const work = async () => {
 }
 await Promise.all(Array.from({ length: 256 }, work))
 for (let isBusy = true; isBusy; ) {
+  await sleep(500)
   isBusy = false
   for await (const _ of troupe.workflows.list({ state: ['queued', 'running'], limit: 1, ...PATIENT })) isBusy = true
 }
