@@ -353,7 +353,7 @@ export const API_READER = `
   import type { Driver, EntitySelf, EventualMap, PaxosMap, ProcessSelf, QueueDefinition, Troupe, TroupeMap, TroupeQueue, TroupeTopic, WorkflowRun } from 'troupe'
   import { crdt, defineActor, defineAgent, defineDynamicSupervisor, defineEntity, defineMachine, defineMap, defineQueue, defineRegistry, defineSupervisor, defineTask, defineTopic, defineWorkflow, exponentialDelay, fixedDelay, handleSignals, isTroupeError, linearDelay, memoryDriver, open, readSequencer } from 'troupe'
   import { keyValueConformance } from 'troupe/driver'
-  import { checkLinearizable, History, simulate, simulateApplication, simulateWorkload } from 'troupe/simulation'
+  import { checkLinearizable, History, replayRuns, saveRuns, simulate, simulateApplication, simulateWorkflow, simulateWorkload } from 'troupe/simulation'
   declare const troupe: Troupe, driver: Driver, signal: AbortSignal, error: unknown, request: IncomingMessage, response: ServerResponse
   declare const map: TroupeMap<any>, queue: TroupeQueue<any>, topic: TroupeTopic<any>
   declare const renders: QueueDefinition<number>
