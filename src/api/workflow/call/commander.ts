@@ -1,6 +1,7 @@
 /** Brings commands to the runs of a workflow: through the owner of their shard, or else straight to their logs. */
 
 import { LONGEST_MS } from '../../../base/argument.ts'
+import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
@@ -20,8 +21,11 @@ import { endOf, type RunStore } from '../history/store.ts'
 import { AWAIT_END, COMMAND } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
 
-/** How long a command waits for the owner of its run, and how long it then tries without one. */
-const PATIENCE_MS: Millis = 2000
+/**
+ * How long a command waits for the owner of its run, and how long it then tries without one. Both times double, because
+ * in a slow cluster no short try succeeds.
+ */
+const PATIENCE: Pauses = { firstMs: 2000, longestMs: 32_000 }
 /** How long a wait for the end of a run stays with the owner before it reads the run itself. */
 const WAIT_MS: Millis = 30_000
 /** The pause between such reads while no program executes the workflow. */
@@ -90,7 +94,8 @@ export class Commander {
     signal?.throwIfAborted()
     this.#parts.closed.throwIfAborted()
     for (let round = 0; ; round++) {
-      const call = { timeout: Math.max(1, Math.min(PATIENCE_MS, deadline - clock.now())), ...(signal && { signal }) }
+      const patience = pauseLength(PATIENCE, Math.floor(round / 2))
+      const call = { timeout: Math.max(1, Math.min(patience, deadline - clock.now())), ...(signal && { signal }) }
       const isDirect = !isForOwner && (round % 2 === 1 || this.programs === 0)
       try {
         return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call))

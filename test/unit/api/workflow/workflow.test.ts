@@ -1,7 +1,14 @@
 /** The main paths of workflows, on the memory driver. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineWorkflow, fixedDelay, type WorkflowRun } from '../../../../src/index.ts'
+import {
+  defineMap,
+  defineQueue,
+  defineWorkflow,
+  fixedDelay,
+  TroupeError,
+  type WorkflowRun,
+} from '../../../../src/index.ts'
 import { type EntityWorld, openWorld, replacing } from '../entity/world.ts'
 
 let world: EntityWorld
@@ -172,4 +179,18 @@ test('a tool that reads runs of unknown workflows sets up nothing for their name
     return { transactions: replacing(transactions, { shards }) }
   }).open()
   expect([await tool.workflow('unknown').run('a').status(), asked]).toEqual([undefined, 0])
+})
+
+test('a start succeeds within its timeout, although each commit takes five seconds', async () => {
+  const slow: EntityWorld = openWorld(({ transactions }) => {
+    const commit: typeof transactions.commit = async (place, effects, options) => {
+      const { timeout = 10_000 } = options
+      await slow.sleep(Math.min(timeout, 5000))
+      if (timeout < 5000) throw new TroupeError('TIMEOUT', 'the engine is slow')
+      return transactions.commit(place, effects, options)
+    }
+    return { transactions: replacing(transactions, { commit }) }
+  })
+  const run = await slow.until(slow.open().workflow(order).start(7, { timeout: 60_000 }))
+  expect(await run.status()).toMatchObject({ state: 'queued' })
 })
