@@ -178,7 +178,8 @@ export class Commander {
     })
   }
 
-  #gaveUp(id: string, { type }: Command, cause: unknown, mayHaveApplied: boolean): unknown {
+  #gaveUp(id: string, command: Command, cause: unknown, mayHaveApplied: boolean): unknown {
+    const { type } = command
     const name = this.store.nameOf(id)
     if (mayHaveApplied)
       return new TroupeError(
@@ -189,7 +190,7 @@ export class Commander {
           details: { operationId: UNKNOWABLE_OPERATION, id },
         },
       )
-    if (this.programs > 0 || !isTroupeError(cause, 'TIMEOUT')) return cause
+    if (this.programs > 0 || !('isUnchecked' in command) || !isTroupeError(cause, 'TIMEOUT')) return cause
     const message = `no running program lists workflow '${this.store.workflow}' in the option \`workflows\` of open, so none can check the ${type}: start one`
     return new TroupeError('UNREACHABLE', message, { cause, details: { workflow: this.store.workflow } })
   }
