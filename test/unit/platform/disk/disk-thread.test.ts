@@ -24,7 +24,7 @@ test('a thread that is woken after it has done its sync reports no second one', 
   expect(await sync(file)).toBeUndefined()
   // The notification of a caller that has lost its processor comes as late as these. The second one shows that the
   // thread sleeps again.
-  const control = notify.mock.calls[0]?.[0] as Int32Array
+  const control = notify.mock.calls[0]?.[0] as unknown as Int32Array
   for (let woken = 0; woken < 2; woken += Atomics.notify(control, 0)) await new Promise(setImmediate)
   expect(await sync(NO_FILE)).toBeInstanceOf(Error)
   expect(await sync(file)).toBeUndefined()
