@@ -20,8 +20,11 @@ export const CORRECTED_LEVEL: Level = 3
 /** The level of version 0.3.0. Entries of lower levels keep the results of version 0.2.0. */
 export const LOSSLESS_LEVEL: Level = 4
 
+/** The level of version 0.4.0. Entries of lower levels keep the results of version 0.3.0. */
+export const STRICT_LEVEL: Level = 5
+
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = 4
+export const LEVEL: Level = STRICT_LEVEL
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {
