@@ -6,8 +6,9 @@ import { defineQueue } from '../../src/api/message/queue.ts'
 import { fixedDelay } from '../../src/api/message/retry.ts'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
-import type { FacetDriver, FacetName, Feature } from '../../src/contract/contract.ts'
+import type { FacetDriver } from '../../src/contract/contract.ts'
 import { open } from '../../src/platform/open.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { conformance } from '../../src/testing/conformance/suite.ts'
 import { until } from '../process/os-process.ts'
 import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
@@ -21,19 +22,19 @@ export interface ConformingEngine {
   /** The driver that all cases share. */
   readonly driver: () => FacetDriver
   readonly connect: () => FacetDriver
-  /** The facets and features that the engine lacks, beside the `lacks` of its driver. */
-  readonly lacked: readonly (FacetName | Feature)[]
+  /** The facets, features and optional methods that the engine lacks, beside the `lacks` of its driver. */
+  readonly lacked: readonly Lack[]
   /** How long a new worker may take to get a message; default 300 ms, the patience of the cases. */
   readonly patienceMs?: number
 }
 
 /**
- * Makes a test of each case: the driver keeps the promise, or its engine is known to lack what the case needs. Several
- * cases run at a time, because they mostly wait.
+ * Makes a test of each case: the driver keeps the promise, or the test is skipped, because its engine is known to lack
+ * what the case needs. Several cases run at a time, because they mostly wait.
  */
 export function conform({ driver, connect, lacked, patienceMs = 300 }: ConformingEngine): void {
   for (const [at, { name, run }] of conformance.entries()) {
-    test(name, { concurrent: !BULKY.test(name) }, async ({ annotate }) => {
+    test(name, { concurrent: !BULKY.test(name) }, async ({ skip }) => {
       const shared = driver()
       const missing = await run({
         driver: shared,
@@ -42,9 +43,8 @@ export function conform({ driver, connect, lacked, patienceMs = 300 }: Conformin
         sleep: (duration) => sleep(duration === 300 ? patienceMs : duration, undefined, { ref: false }),
         slack: SLACK_MS,
       })
-      if (missing === undefined) return
-      expect([...lacked, ...(shared.lacks ?? [])]).toContain(missing)
-      await annotate(`${shared.name} has no ${missing}`)
+      expect([undefined, ...lacked, ...(shared.lacks ?? [])]).toContain(missing)
+      skip(missing !== undefined, `${shared.name} has no ${missing}`)
     })
   }
   if (lacked.includes('queues')) return

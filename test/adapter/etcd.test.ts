@@ -12,8 +12,8 @@ import { EtcdKeys } from '../../src/adapter/etcd/names.ts'
 import type { Fields } from '../../src/adapter/etcd/protobuf.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { TroupeError } from '../../src/base/error.ts'
-import type { FacetName } from '../../src/contract/contract.ts'
 import { open } from '../../src/platform/open.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
@@ -24,10 +24,11 @@ import { WeakLine } from './weak-line.ts'
 
 const notes = defineMap<string>('notes')
 /** The facets of a driver that etcd does not support. */
-const LACKED: readonly FacetName[] = [
+const LACKED: readonly Lack[] = [
   ...(['expiry', 'atomics'] as const),
   ...(['queues', 'queueAdmin', 'messages', 'flows', 'schedules'] as const),
   ...(['topics', 'topicAdmin', 'peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
+  ...(['maps.clear', 'maps.changedKeys'] as const),
 ]
 
 /** Loses the answer to its second transaction, which is the one that takes a free lock. */

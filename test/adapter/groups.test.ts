@@ -1,4 +1,4 @@
-import { afterAll, describe, expect, test } from 'vitest'
+import { afterAll, assert, describe, expect, test } from 'vitest'
 import { defineTopic } from '../../src/api/message/topic.ts'
 import { open } from '../../src/platform/open.ts'
 import { endAll, until } from '../process/os-process.ts'
@@ -16,7 +16,7 @@ describe('consumer groups whose members keep their state in the engine', () => {
       `a consumer group in ${name} reads every record, although the engine is killed and a member leaves`,
       { concurrent: true },
       async () => {
-        if (engine === undefined) return
+        assert(engine)
         const server = await engine.start()
         const [writer, ...readers] = await Promise.all(
           Array.from({ length: 3 }, () => open({ driver: engine.connect(server.address) })),

@@ -8,8 +8,9 @@ import { defineQueue } from '../../src/api/message/queue.ts'
 import { fixedDelay } from '../../src/api/message/retry.ts'
 import { defineTopic, type TopicDefinition } from '../../src/api/message/topic.ts'
 import { isTroupeError } from '../../src/base/error.ts'
-import type { FacetName, Feature, NamedTopic, RecordBatch, SubscribeOptions } from '../../src/contract/contract.ts'
+import type { NamedTopic, RecordBatch, SubscribeOptions } from '../../src/contract/contract.ts'
 import { open } from '../../src/platform/open.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { conform } from './conform.ts'
 import { outlasting } from './denial.ts'
@@ -20,7 +21,7 @@ import { outputOfPage } from './page.ts'
 const hasZstd = 'zstdDecompressSync' in zlib
 
 /** The facets of a driver that Kafka does not support. */
-const LACKED: readonly (FacetName | Feature)[] = [
+const LACKED: readonly Lack[] = [
   ...(['expiry', 'atomics'] as const),
   ...([
     'maps',

@@ -1,16 +1,17 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type NatsDriver, nats } from '../../src/adapter/nats/nats.ts'
-import type { FacetName, Feature } from '../../src/contract/contract.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
 import { conform, skippedOn } from './conform.ts'
 import { hasNats, NatsServer } from './nats-server.ts'
 
 /** The facets of a driver that NATS does not support. */
-const LACKED: readonly (FacetName | Feature)[] = [
+const LACKED: readonly Lack[] = [
   ...(['expiry', 'atomics'] as const),
   ...(['maps', 'watches', 'messages', 'flows', 'schedules', 'locks', 'elections', 'leases'] as const),
   ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
+  ...(['queueAdmin.overview', 'topicAdmin.read'] as const),
 ]
 
 afterAll(endAll)

@@ -4,8 +4,8 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { compileExample } from '../../scripts/examples/compile.mjs'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
-import type { FacetName } from '../../src/contract/contract.ts'
 import { defineQueue, open, type TroupeError } from '../../src/index.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { OUTPUT } from '../examples/output.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
@@ -14,7 +14,7 @@ import { outputOfPage } from './page.ts'
 import { Pgbouncer } from './pgbouncer.ts'
 
 /** Facets that the driver does not have. */
-const LACKED: readonly FacetName[] = ['eventualMaps', 'registers', 'nodes']
+const LACKED: readonly Lack[] = ['eventualMaps', 'registers', 'nodes', 'maps.changedKeys', 'flows.outcomes']
 const isHere = Postgres.programs() !== undefined
 
 afterAll(endAll)

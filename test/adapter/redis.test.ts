@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type RedisDriver, redis } from '../../src/adapter/redis/redis.ts'
-import type { FacetName, Feature } from '../../src/contract/contract.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { blocks } from '../guide/blocks.ts'
 import { endAll } from '../process/os-process.ts'
 import { conform, skippedOn } from './conform.ts'
@@ -8,9 +8,19 @@ import { outputOfPage } from './page.ts'
 import { hasRedis, RedisServer } from './redis-server.ts'
 
 /** Facets that the driver for Redis lacks. */
-const LACKED: readonly (FacetName | Feature)[] = [
+const LACKED: readonly Lack[] = [
   ...(['flows', 'schedules', 'locks', 'elections', 'leases'] as const),
   ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
+  ...([
+    'maps.clear',
+    'maps.list',
+    'maps.changedKeys',
+    'expiry.trim',
+    'queueAdmin.overview',
+    'messages.held',
+    'messages.find',
+    'messages.forget',
+  ] as const),
 ]
 
 afterAll(endAll)

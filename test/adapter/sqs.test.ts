@@ -1,17 +1,18 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type SqsDriver, sqs } from '../../src/adapter/sqs/sqs.ts'
-import type { FacetName, Feature } from '../../src/contract/contract.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { endAll } from '../process/os-process.ts'
 import { conform } from './conform.ts'
 import { outputOfPage } from './page.ts'
 import { localSqs, SqsServer } from './sqs-server.ts'
 
 /** The facets and features of a driver that SQS does not support. */
-const LACKED: readonly (FacetName | Feature)[] = [
+const LACKED: readonly Lack[] = [
   ...(['expiry', 'atomics'] as const),
   ...(['maps', 'watches', 'messages', 'flows', 'schedules', 'topics', 'topicAdmin'] as const),
   'queues.delay',
   ...(['locks', 'elections', 'leases', 'peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
+  'queueAdmin.overview',
 ]
 
 afterAll(endAll)

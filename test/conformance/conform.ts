@@ -3,6 +3,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { FacetDriver } from '../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../src/contract/middleware/complete.ts'
+import { caseContext } from '../../src/testing/conformance/case.ts'
 import { REGISTER_CASES } from '../../src/testing/conformance/map-case.ts'
 import { MAP_CASES } from '../../src/testing/conformance/suite.ts'
 
@@ -19,7 +20,9 @@ export function conform(name: string, open: () => Promise<FacetDriver>): void {
 
     for (const [at, promise] of [...MAP_CASES, ...REGISTER_CASES].entries()) {
       test(`${promise.name}`, async () => {
-        await expect(promise.run({ driver, name: `conformance-${at}`, connect, sleep })).resolves.toBeUndefined()
+        await expect(
+          promise.run(caseContext({ driver, name: `conformance-${at}`, connect, sleep })),
+        ).resolves.toBeUndefined()
       })
     }
   })

@@ -4,7 +4,7 @@ import type { Driver } from '../../src/contract/contract.ts'
 import { facetDriver } from '../../src/contract/first-contract.ts'
 import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { namespacedDriver } from '../../src/contract/middleware/namespaced.ts'
-import type { Case } from '../../src/testing/conformance/case.ts'
+import { type Case, caseContext } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
 import {
@@ -13,6 +13,7 @@ import {
   type TimedConformanceCase,
   topicConformance,
 } from '../../src/testing/conformance/first.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
 import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
 import { NAMESPACE_CASES } from '../../src/testing/conformance/namespace-case.ts'
 import { PEER_CASES } from '../../src/testing/conformance/peer-case.ts'
@@ -30,10 +31,12 @@ function whole(cases: readonly Case[], namespace?: string): readonly TimedConfor
       : namespacedDriver(completeDriver(facetDriver(driver)), namespace)
   return cases.map(({ name, run }) => ({
     name,
-    run: ({ driver, connect, ...rest }) =>
-      run({ ...rest, driver: wrap(driver), connect: async () => wrap(await connect()) }),
+    run: ({ driver, connect, skip, ...rest }) =>
+      run(caseContext({ ...rest, driver: wrap(driver), connect: async () => wrap(await connect()) }, skip)),
   }))
 }
+
+const LACKED: readonly Lack[] = ['connections']
 
 const suites = {
   'expiry facet': whole(EXPIRY_CASES),
@@ -62,18 +65,26 @@ const suites = {
 
 for (const [subject, cases] of Object.entries(suites)) {
   describe(`the memory driver's ${subject}`, () => {
-    for (const promise of cases) test(promise.name, async () => expect(await runInVirtualTime(promise)).toBeUndefined())
+    for (const promise of cases) {
+      test(promise.name, async ({ skip }) => {
+        const lacks: Lack[] = []
+        const error = await runInVirtualTime(promise, (lack) => void lacks.push(lack))
+        for (const lack of lacks) expect(LACKED).toContain(lack)
+        skip(lacks.length > 0, `the memory driver has no ${lacks}`)
+        expect(error).toBeUndefined()
+      })
+    }
   })
 }
 
 /** Runs a case, and advances the clock when the case waits for time only. Returns the error, if there is one. */
-async function runInVirtualTime(promise: TimedConformanceCase): Promise<unknown> {
+async function runInVirtualTime(promise: TimedConformanceCase, skip: (lack: Lack) => void): Promise<unknown> {
   const time = new EventQueue()
   const connect = async (): Promise<Driver> =>
     asFirstContract(memoryDriver({}, { clock: time, scheduler: time, planCron }))
   const sleep = (duration: number): Promise<void> =>
     new Promise((resolve) => void time.at(time.now() + duration, resolve))
-  const ended = promise.run({ driver: await connect(), name: 'name', connect, sleep }).then(
+  const ended = promise.run({ driver: await connect(), name: 'name', connect, sleep, skip }).then(
     () => ({ error: undefined }),
     (error: unknown) => ({ error }),
   )

@@ -3,7 +3,7 @@ import type { Millis } from '../../src/base/time.ts'
 import { nodeAnswers } from '../../src/platform/engine/node-answers.ts'
 import { Log } from '../../src/telemetry/log/log.ts'
 import { LogStore } from '../../src/telemetry/log/store.ts'
-import type { Case } from '../../src/testing/conformance/case.ts'
+import { type Case, caseContext } from '../../src/testing/conformance/case.ts'
 import { EVENTUAL_CASES } from '../../src/testing/conformance/eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from '../../src/testing/conformance/expiry-case.ts'
 import { LOCK_CASES } from '../../src/testing/conformance/lease-case.ts'
@@ -63,7 +63,7 @@ async function runInVirtualTime(promise: Case, isDirect: boolean): Promise<unkno
     new Promise((resolve) => void time.at(time.now() + duration, resolve))
   const connect = async () => cluster.application(isDirect)
   let end: { readonly error: unknown } | undefined
-  promise.run({ driver: await connect(), name: 'name', connect, sleep }).then(
+  promise.run(caseContext({ driver: await connect(), name: 'name', connect, sleep })).then(
     () => {
       end = { error: undefined }
     },

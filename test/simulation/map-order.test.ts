@@ -1,6 +1,6 @@
 /** Checks for all kinds of maps that writes keep their order, and that new nodes and cursors tell the truth. */
 
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, assert, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import { crdt, defineMap, type TroupeMap } from '../../src/index.ts'
 import { Router } from '../../src/native/client/route/router.ts'
@@ -53,7 +53,7 @@ test('a write does not overtake an earlier one that waits for the changes of ano
   scene = await Scene.begin()
   scene.split(['n3'])
   const [far, near] = ['n1', 'n3'].map((node) => scene.application([node as NodeId]).troupe.map(online))
-  if (far === undefined || near === undefined) return
+  assert(far && near)
   const { token } = await scene.settled(far.set('b', 0))
   await scene.settled(near.set('a', 0))
   const calls = Promise.all([near.set('a', 1, { after: token }), near.set('a', 2)])

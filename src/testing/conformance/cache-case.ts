@@ -1,4 +1,4 @@
-/** Conformance cases of the question by which caches learn of changes. A driver without it passes them. */
+/** Conformance cases of the question by which caches learn of changes. */
 
 import type { ChangedKeys } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual } from './case.ts'
@@ -9,7 +9,6 @@ export const CACHE_CASES: readonly Case[] = casesOf({
   async 'the changed keys of a map come with their newest revisions, and are unknown at the first call'(context) {
     const { driver, name } = context
     const ask = await askerOf(context, 'a')
-    if (ask === undefined) return
     const first = await ask(undefined)
     check(first.changes === undefined, 'the first answer must not name changes')
     await driver.maps.set(name, 'a', bytes('1'), {})
@@ -20,16 +19,17 @@ export const CACHE_CASES: readonly Case[] = casesOf({
     checkChanges(await ask(first.position), [{ key: 'a', revision }])
     checkChanges(await ask(written.position), [])
     await driver.maps.delete(name, 'a', {})
-    checkChanges(await ask(written.position, 1000), [{ key: 'a', revision: 0n }])
+    const deleted = await ask(written.position, 1000)
+    checkChanges(deleted, [{ key: 'a', revision: 0n }])
+    // An engine that never names a key has shown nothing.
+    context.needs('maps.changedKeys', (written.changes ?? deleted.changes) !== undefined)
   },
 })
 
-/** Returns the function that asks the shard of this key; undefined if the driver cannot do so. */
-async function askerOf({ driver: { maps }, name }: CaseContext, key: string): Promise<Ask | undefined> {
-  const changedKeys = maps.changedKeys?.bind(maps)
-  if (changedKeys === undefined) return undefined
+/** Returns the function that asks the shard of this key. */
+async function askerOf({ driver: { maps }, name }: CaseContext, key: string): Promise<Ask> {
   const { receipt } = await maps.get(name, key, {})
-  return (since, wait = 0) => changedKeys(name, receipt.shard, { since, wait })
+  return (since, wait = 0) => maps.changedKeys(name, receipt.shard, { since, wait })
 }
 
 /** An engine may always say that any key has changed, such as after an election. */

@@ -2,25 +2,49 @@
 
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Change, Feature, KeyRange, ScanOptions } from '../../contract/contract.ts'
+import type { Change, KeyRange, ScanOptions } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { has, type Lack, type WholeDriver, wholeDriver } from './lack.ts'
 
 /** The arguments of each conformance case. */
 export interface CaseContext {
   /** The driver under test. All cases share it, and none closes it. */
-  readonly driver: CompleteDriver
+  readonly driver: WholeDriver
   /** A name that no other case uses. */
   readonly name: string
   /** Opens another connection, which the case may close. */
-  readonly connect: () => Promise<CompleteDriver>
+  readonly connect: () => Promise<WholeDriver>
   /** Waits for `duration` milliseconds of the driver's clock. */
   readonly sleep: (duration: Millis) => Promise<void>
   /** See `FacetContext.slack`. */
   readonly slack?: Millis | undefined
   /**
-   * Ends the case if the driver lacks this feature. A case uses this function only for features that no call asks for.
+   * Ends the case, as one that did not run, if the driver lacks this. A call that needs it does so too, so a case asks
+   * only if its earlier steps would fail without it. A case never returns early.
+   *
+   * @param isThere the answer, where only the case can tell
    */
-  readonly needs?: ((feature: Feature) => void) | undefined
+  readonly needs: (needed: Lack, isThere?: boolean) => void
+}
+
+/** The arguments from which `caseContext` makes those of a case. */
+interface GivenContext extends Pick<CaseContext, 'name' | 'sleep' | 'slack'> {
+  readonly driver: CompleteDriver
+  readonly connect: () => Promise<CompleteDriver>
+}
+
+/** @param onLack learns what the driver lacks, before the case fails for that reason */
+export function caseContext(given: GivenContext, onLack: (lack: Lack) => void = () => {}): CaseContext {
+  const refuse = (lack: Lack): never => {
+    onLack(lack)
+    throw new ConformanceError(`the driver lacks \`${lack}\``)
+  }
+  return {
+    ...given,
+    driver: wholeDriver(given.driver, refuse),
+    connect: async () => wholeDriver(await given.connect(), refuse),
+    needs: (needed, isThere = has(given.driver, needed)) => void (isThere || refuse(needed)),
+  }
 }
 
 /** A conformance case: one promise of the driver contract, as a sentence. `run` rejects when the driver breaks it. */

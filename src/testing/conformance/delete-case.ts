@@ -81,7 +81,6 @@ export const QUEUE_DELETES: readonly Case[] = queueCases({
 export const MAP_DELETES: readonly Case[] = casesOf({
   async 'clearing a map deletes all its keys and no others, and a new map of that name has later revisions'(context) {
     const { maps } = context.driver
-    if (maps.clear === undefined) return
     const others = named(context, `${context.name}-other`)
     const keys = Array.from({ length: 50 }, (_, at) => `k${at}`)
     const written = await Promise.all(keys.map((key) => maps.set(context.name, key, bytes('1'), {})))
@@ -96,7 +95,7 @@ export const MAP_DELETES: readonly Case[] = casesOf({
   },
   async 'a watch sees the deletion of each key of a cleared map, and later writes'(context) {
     const { driver, name } = context
-    if (driver.maps.clear === undefined) return
+    context.needs('maps.clear')
     const keys = ['a', 'b', 'c', 'd']
     for (const key of keys) await driver.maps.set(name, key, bytes('1'), {})
     const { changes, first } = await standing((onStanding) => driver.watches.watch(name, WHOLE, { onStanding }))
@@ -116,8 +115,8 @@ export const MAP_DELETES: readonly Case[] = casesOf({
 })
 
 export const LEASE_DELETES: readonly Case[] = casesOf({
-  async 'a key of a cleared map no longer belongs to its lease'({ driver, name }) {
-    if (driver.maps.clear === undefined) return
+  async 'a key of a cleared map no longer belongs to its lease'({ driver, name, needs }) {
+    needs('maps.clear')
     const lease = await driver.leases.lease({ ttl: 60_000 })
     await lease.set(name, 'k', bytes('1'), {})
     await driver.maps.clear(name, {})
@@ -130,7 +129,7 @@ export const LEASE_DELETES: readonly Case[] = casesOf({
 export const GROUP_DELETES: readonly Case[] = topicCases({
   async 'a consumer group is deleted with its offsets, and its name begins a new group'(scene) {
     const { topicAdmin } = scene.driver
-    if (topicAdmin.deleteGroup === undefined) return
+    scene.needs('topicAdmin.deleteGroup')
     await scene.publishAll('a', 'b')
     for (const group of ['g', 'other']) {
       const reader = scene.subscribe({ group })
@@ -152,7 +151,7 @@ export const GROUP_DELETES: readonly Case[] = topicCases({
   },
   async 'a consumer group with members is deleted only by force, and its readers end with CLOSED'(scene) {
     const { topicAdmin } = scene.driver
-    if (topicAdmin.deleteGroup === undefined) return
+    scene.needs('topicAdmin.deleteGroup')
     await scene.publishAll('a')
     const reader = scene.subscribe({ group: 'g' })
     const batch = await scene.next(reader)

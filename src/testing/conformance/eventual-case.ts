@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../base/time.ts'
 import { standing } from '../../call/standing.ts'
-import type { EventualItem, EventualStep, EventualWritten } from '../../contract/contract.ts'
+import type { EventualItem, EventualKeyChange, EventualStep, EventualWritten } from '../../contract/contract.ts'
 import {
   bytes,
   type Case,
@@ -19,6 +19,7 @@ import {
 const NEWEST = { isNewest: true }
 const ALL = { isNewest: false }
 const SCAN = { ...ALL, limit: Number.POSITIVE_INFINITY, isContested: false }
+const ONE: EventualStep = { type: 'newest', value: bytes('one') }
 const HOUR: Millis = 3_600_000
 const SHORT: Millis = 1000
 
@@ -60,10 +61,10 @@ export const EVENTUAL_CASES: readonly Case[] = casesOf({
   },
   async 'an eventually consistent key tells its remaining time, until a write without one ends it'(context) {
     const { driver, name } = context
-    if (driver.eventualMaps.writeTimed === undefined) return
+    context.needs('eventualMaps.writeTimed')
     const ttlOf = async (): Promise<Millis | undefined> => (await driver.eventualMaps.read(name, 'k', ALL)).ttl
     const isNear = (ttl = 0): boolean => ttl <= HOUR && ttl > HOUR / 2
-    checkEqual((await writeTimed(context, [], HOUR))?.hasFound, false, 'a touch of an absent key')
+    checkEqual((await writeTimed(context, [], HOUR)).hasFound, false, 'a touch of an absent key')
     await writeTimed(context, [{ type: 'newest', value: bytes('one') }], HOUR, true)
     await writeTimed(context, [{ type: 'newest', value: bytes('two') }], 3 * HOUR, true)
     const [entry] = await gather(driver.eventualMaps.scan(name, WHOLE, SCAN))
@@ -71,49 +72,61 @@ export const EVENTUAL_CASES: readonly Case[] = casesOf({
     checkEqual(valuesOf(entry?.items ?? []), [bytes('two')], 'the items of the scan')
     await write(context, { type: 'newest', value: bytes('three') })
     checkEqual(await ttlOf(), undefined, 'the time after a plain write')
-    checkEqual((await writeTimed(context, [], HOUR))?.hasFound, true, 'a touch of a present key')
+    checkEqual((await writeTimed(context, [], HOUR)).hasFound, true, 'a touch of a present key')
     check(isNear(await ttlOf()), 'a touch must give the key its time')
   },
   async 'an expired eventually consistent key is absent, and its counter begins again at 0'(context) {
     const { driver, name } = context
-    if (driver.eventualMaps.writeTimed === undefined) return
+    context.needs('eventualMaps.writeTimed')
     await write(context, { type: 'count', path: '', by: 5 })
     await writeTimed(context, [{ type: 'count', path: '', by: 1 }], SHORT)
     await context.sleep(relaxed(context, 2 * SHORT))
     checkEqual(await read(context, false), [], 'a read')
     checkEqual(await gather(driver.eventualMaps.scan(name, WHOLE, SCAN)), [], 'a scan')
-    checkEqual((await writeTimed(context, [], HOUR))?.hasFound, false, 'a touch')
+    checkEqual((await writeTimed(context, [], HOUR)).hasFound, false, 'a touch')
     await write(context, { type: 'count', path: '', by: 2 })
     const sums = (await read(context, false)).map(({ count }) => count?.sum)
     checkEqual(sums, [2], 'the parts of the counter')
   },
-  async 'a watch of an eventually consistent map yields each change of its keys, and how a key has ended'(context) {
+  async 'a watch of an eventually consistent map yields each change of its keys'(context) {
     const { driver, name } = context
-    const watch = driver.eventualMaps.watch?.bind(driver.eventualMaps)
-    if (watch === undefined) return
-    const range = { from: 'k', until: 'l' }
-    const { changes, first } = await standing((onStanding) => watch(name, range, { ...NEWEST, onStanding }))
-    const one: EventualStep = { type: 'newest', value: bytes('one') }
-    await driver.eventualMaps.write(name, 'other', { steps: [one], context: [] }, {})
-    for (const value of [bytes('one'), undefined, undefined]) await write(context, { type: 'newest', value })
-    const isTimed = (await writeTimed(context, [one], relaxed(context, SHORT))) !== undefined
-    const wanted = [[bytes('one')], 'delete', ...(isTimed ? [[bytes('one')], 'expired'] : [])]
-    const found = [(await first).value]
-    while (found.length < wanted.length) found.push((await changes.next()).value)
-    await changes.return?.()
-    const shown = found.map((change) => (change.type === 'set' ? valuesOf(change.items) : change.type))
-    checkEqual(shown, wanted, 'the changes')
+    const shown = await watched(context, 2, async () => {
+      await driver.eventualMaps.write(name, 'other', { steps: [ONE], context: [] }, {})
+      for (const value of [bytes('one'), undefined]) await write(context, { type: 'newest', value })
+    })
+    checkEqual(shown, [[bytes('one')], 'delete'], 'the changes')
+  },
+  async 'a watch of an eventually consistent map tells whether a key was deleted or has expired'(context) {
+    context.needs('eventualMaps.writeTimed')
+    const shown = await watched(context, 4, async () => {
+      for (const value of [bytes('one'), undefined, undefined]) await write(context, { type: 'newest', value })
+      await writeTimed(context, [ONE], relaxed(context, SHORT))
+    })
+    checkEqual(shown, [[bytes('one')], 'delete', [bytes('one')], 'expired'], 'the changes')
   },
 })
 
-/** Returns undefined if the driver's keys cannot expire. */
+/** Returns the first changes of the key `k` that `act` causes: the values of each write, or the way in which the key ended. */
+async function watched(context: CaseContext, count: number, act: () => Promise<void>): Promise<readonly unknown[]> {
+  const { driver, name } = context
+  context.needs('eventualMaps.watch')
+  const { changes, first } = await standing((onStanding) =>
+    driver.eventualMaps.watch(name, { from: 'k', until: 'l' }, { ...NEWEST, onStanding }),
+  )
+  await act()
+  const found: EventualKeyChange[] = [(await first).value]
+  while (found.length < count) found.push((await changes.next()).value)
+  await changes.return?.()
+  return found.map((change) => (change.type === 'set' ? valuesOf(change.items) : change.type))
+}
+
 function writeTimed(
   { driver, name }: CaseContext,
   steps: readonly EventualStep[],
   ttl: Millis,
   keepTtl = false,
-): Promise<EventualWritten> | undefined {
-  return driver.eventualMaps.writeTimed?.(name, 'k', { steps, context: [], ttl, keepTtl }, {})
+): Promise<EventualWritten> {
+  return driver.eventualMaps.writeTimed(name, 'k', { steps, context: [], ttl, keepTtl }, {})
 }
 
 function write({ driver, name }: CaseContext, step: EventualStep): ReturnType<typeof driver.eventualMaps.write> {

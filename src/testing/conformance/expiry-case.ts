@@ -8,6 +8,7 @@ import {
   bytes,
   type Case,
   type CaseContext,
+  casesIn,
   casesOf,
   check,
   checkEqual,
@@ -106,8 +107,7 @@ export const EXPIRY_CASES: readonly Case[] = expiring({
   },
   async 'trimming a map removes the keys that were used longest ago'(context) {
     const { driver, name: map } = context
-    if (driver.expiry.trim === undefined) return
-    const trim = async (limit: object): Promise<number> => (await driver.expiry.trim?.(map, limit, {})) ?? 0
+    const trim = (limit: object): Promise<number> => driver.expiry.trim(map, limit, {})
     checkEqual(await trim({ keys: 3 }), 0, 'the keys removed from an empty map')
     for (const key of ['a', 'b', 'c', 'd', 'e', 'a', 'b']) {
       if ((await driver.maps.get(map, key, {})).value === undefined) await driver.maps.set(map, key, VALUE, {})
@@ -224,7 +224,10 @@ export const ATOMIC_CASES: readonly Case[] = casesOf({
 
 /** Makes cases that end at once on a driver without expiry, which would ignore `ttl`. */
 function expiring(runs: Parameters<typeof casesOf>[0]): readonly Case[] {
-  return casesOf(runs).map(({ name, run }) => ({ name, run: async (context) => context.driver.expiry && run(context) }))
+  return casesIn((context) => {
+    context.needs('expiry')
+    return context
+  }, runs)
 }
 
 async function ttlOf({ driver, name }: CaseContext, key: string): Promise<Millis | undefined> {

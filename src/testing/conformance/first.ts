@@ -4,7 +4,8 @@ import type { Millis } from '../../base/time.ts'
 import type { Driver } from '../../contract/contract.ts'
 import { facetDriver } from '../../contract/first-contract.ts'
 import { completeDriver } from '../../contract/middleware/complete.ts'
-import type { Case, CaseContext } from './case.ts'
+import { type Case, caseContext } from './case.ts'
+import type { Lack } from './lack.ts'
 import { LOCK_CASES } from './lease-case.ts'
 import { MAP_CASES, QUEUE_CASES } from './suite.ts'
 import { TOPIC_CASES } from './topic-case.ts'
@@ -17,6 +18,11 @@ export interface ConformanceContext {
   readonly map: string
   /** Opens another connection, which the case may close. */
   readonly connect: () => Promise<Driver>
+  /**
+   * Is called when the case did not run, because the driver lacks an optional method or a feature. The case then
+   * resolves, so give it the `skip` of your test runner.
+   */
+  readonly skip?: ((lack: Lack) => void) | undefined
 }
 
 /**
@@ -40,6 +46,8 @@ export interface TimedConformanceContext {
   readonly connect: () => Promise<Driver>
   /** Waits for `duration` milliseconds of the driver's clock, which may be virtual. */
   readonly sleep: (duration: Millis) => Promise<void>
+  /** See {@link ConformanceContext.skip}. */
+  readonly skip?: ConformanceContext['skip']
 }
 
 /**
@@ -61,7 +69,7 @@ export interface TimedConformanceCase {
  */
 export const keyValueConformance: readonly ConformanceCase[] = MAP_CASES.map(({ name, run }) => ({
   name,
-  run: ({ map, ...context }) => run({ ...completed(context), name: map, sleep: () => Promise.resolve() }),
+  run: ({ map, ...context }) => runOrSkip(run, { ...context, name: map, sleep: () => Promise.resolve() }),
 }))
 
 /** Cases for every promise of `QueueFacet`. On the real clock each takes some seconds. */
@@ -74,15 +82,20 @@ export const topicConformance: readonly TimedConformanceCase[] = TOPIC_CASES.map
 export const leaseConformance: readonly TimedConformanceCase[] = LOCK_CASES.map(timed)
 
 function timed({ name, run }: Case): TimedConformanceCase {
-  return { name, run: (context) => run({ ...context, ...completed(context) }) }
+  return { name, run: (context) => runOrSkip(run, context) }
 }
 
-function completed({
-  driver,
-  connect,
-}: Pick<ConformanceContext, 'driver' | 'connect'>): Pick<CaseContext, 'driver' | 'connect'> {
-  return {
+async function runOrSkip(run: Case['run'], { driver, connect, skip, ...rest }: TimedConformanceContext): Promise<void> {
+  let missing: Lack | undefined
+  const given = {
+    ...rest,
     driver: completeDriver(facetDriver(driver)),
     connect: async () => completeDriver(facetDriver(await connect())),
   }
+  try {
+    await run(caseContext(given, (lack) => (missing ??= lack)))
+  } catch (error) {
+    if (missing === undefined) throw error
+  }
+  if (missing !== undefined) skip?.(missing)
 }

@@ -147,7 +147,7 @@ export const REGISTER_CASES: readonly Case[] = [...RECORD_CASES, ...CONDITION_CA
     name: `a register keeps the promise of maps that ${name}`,
     run: async (context) => {
       const { registers } = context.driver
-      const driver: CompleteDriver = Object.create(context.driver, { maps: { value: registers } })
+      const driver: CaseContext['driver'] = Object.create(context.driver, { maps: { value: registers } })
       await run({ ...named(context, context.name), driver })
     },
   }))
@@ -180,9 +180,8 @@ const ORDERED = [
 export const SCAN_CASES: readonly Case[] = casesOf({
   async 'an engine that lists maps names those that have keys, with their number'(context) {
     const { driver, name } = context
-    if (driver.maps.list === undefined) return
     const sizeOf = async (): Promise<number | undefined> =>
-      (await driver.maps.list?.({}))?.find((map) => map.name === name)?.keys
+      (await driver.maps.list({})).find((map) => map.name === name)?.keys
     checkEqual(await sizeOf(), undefined, 'the size of a map without keys')
     await fill(context, ['a', 'b', 'c'])
     checkEqual(await sizeOf(), 3, 'the size')

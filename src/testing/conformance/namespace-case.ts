@@ -1,9 +1,9 @@
 /** Conformance cases of namespaces, which give several applications the same names on one engine. */
 
 import type { Effect } from '../../contract/contract.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { namespacedDriver } from '../../contract/middleware/namespaced.ts'
 import { bytes, type Case, type CaseContext, casesOf, check, checkEqual, checkRejects, scanKeys } from './case.ts'
+import type { WholeDriver } from './lack.ts'
 import { commit, MESSAGE, only, QueueScene, TopicScene, texts } from './scene.ts'
 
 const MUTEX = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: false, value: bytes('') }
@@ -34,13 +34,12 @@ export const NAMESPACE_CASES: readonly Case[] = casesOf({
       checkEqual([topic, records[0]?.topic, texts(records)], [name, name, [`record ${at}`]], 'records')
       await reader.return?.()
       const everything = await Promise.all([
-        driver.maps.list?.({}) ?? [{ name }],
         driver.queueAdmin.queues({}),
         driver.topicAdmin.topics({}),
         driver.locks.locks({}),
       ])
       const found = everything.map((list) => list.filter((item) => item.name.includes(name)).map((item) => item.name))
-      checkEqual(found, [[name], [name], [name], [name]], 'names in lists')
+      checkEqual(found, [[name], [name], [name]], 'names in lists')
       const schedules = (await driver.schedules.schedules({})).filter(({ queue }) => queue === name)
       checkEqual(
         schedules.map(({ id }) => id),
@@ -51,9 +50,16 @@ export const NAMESPACE_CASES: readonly Case[] = casesOf({
       await new QueueScene(application).checkDrained([`message ${at}`], 'messages')
     }
   },
+  async 'the list of maps names only those of its namespace'(context) {
+    const applications = ['', 'shop', 'shop.eu'].map((namespace) => inNamespace(context, namespace))
+    for (const { driver, name } of applications) await driver.maps.set(name, 'k', bytes(''), {})
+    for (const { driver, name } of applications) {
+      const found = (await driver.maps.list({})).map((map) => map.name).filter((each) => each.endsWith(name))
+      checkEqual(found, [name], 'names in the list')
+    }
+  },
   async 'a pattern matches only topics of its namespace'(context) {
-    const [plain, shop] = ['', 'shop'].map((namespace) => inNamespace(context, namespace))
-    if (plain === undefined || shop === undefined) return
+    const [plain, shop] = [inNamespace(context, ''), inNamespace(context, 'shop')]
     for (const application of [plain, shop]) {
       const topic = new TopicScene({ ...application, name: `${context.name}.new` })
       await topic.publish(application === shop ? 'of the shop' : 'of nobody')
@@ -107,6 +113,6 @@ export const NAMESPACE_CASES: readonly Case[] = casesOf({
   },
 })
 
-function inNamespace(context: CaseContext, namespace: string): CaseContext & { readonly driver: CompleteDriver } {
-  return { ...context, driver: namespacedDriver(context.driver, namespace) }
+function inNamespace(context: CaseContext, namespace: string): CaseContext {
+  return { ...context, driver: namespacedDriver(context.driver, namespace) as WholeDriver }
 }

@@ -1,10 +1,10 @@
 /** Fits a conformance case to a real engine on a machine that may stall. */
 
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { invoke, wrapDriver } from '../../contract/middleware/wrap.ts'
 import type { Operation } from '../../contract/operations.ts'
 import { type Case, type CaseContext, limitOf } from './case.ts'
+import type { WholeDriver } from './lack.ts'
 
 /** The results whose methods are calls, too. */
 const HANDLES: readonly Operation['result'][] = ['hold', 'lease', 'deliveries', 'batches']
@@ -37,7 +37,7 @@ class PatientCalls {
     this.#timeout = timeout
   }
 
-  driver(driver: CompleteDriver): CompleteDriver {
+  driver(driver: WholeDriver): WholeDriver {
     return wrapDriver(
       driver,
       () => true,
@@ -47,7 +47,7 @@ class PatientCalls {
           const result = invoke(operation, facet, this.#timed(args, at))
           return this.#result(result, HANDLES.includes(operation.result))
         },
-    )
+    ) as WholeDriver
   }
 
   /** Returns a promise that settles like `call`, but only while the case runs. */

@@ -57,13 +57,13 @@ export const DELIVERY_CASES: readonly Case[] = queueCases({
     check((await third).done !== true, 'settling a message must free one credit')
   },
   async 'a message is delivered although the connection that sent it has closed'(context) {
+    context.needs('connections', context.driver.name !== 'memory')
     const { send } = await senderOf(context)
     await send('from one that is gone')
-    const scene = new QueueScene(context)
-    if (context.driver.name !== 'memory') await scene.checkDrained(['from one that is gone'], 'messages', 1000)
+    await new QueueScene(context).checkDrained(['from one that is gone'], 'messages', 1000)
   },
   async 'ending a consumer releases its unsettled messages: they are delivered again as the same attempt'(scene) {
-    scene.needs?.('queues.attempts')
+    scene.needs('queues.attempts')
     await scene.send('a')
     const consumer = scene.consume()
     const first = only(await scene.take(consumer, 1))
@@ -238,7 +238,7 @@ function revocationCase({ how, act, next }: Revocation): Case {
   return {
     name: `when a message is ${how}, its delivery is revoked at once, although its lease lasts for another hour`,
     async run(context) {
-      if (how === 'purged') context.needs?.('queues.revoke')
+      if (how === 'purged') context.needs('queues.revoke')
       const dropping = how === 'dropped' ? { limit: 2, overflow: 'drop-oldest' as const } : {}
       const scene = new QueueScene(context, { leaseMs: 3_600_000, ...dropping })
       const id = await scene.send('first', {
@@ -304,7 +304,7 @@ const LEASES: readonly Case[] = queueCases({
     await checkRejects(message.release({}), 'FENCED')
   },
   async 'a released message is delivered again without counting an attempt'(scene) {
-    scene.needs?.('queues.attempts')
+    scene.needs('queues.attempts')
     await scene.send('a')
     const consumer = scene.consume()
     await only(await scene.take(consumer, 1)).release({})
@@ -428,8 +428,7 @@ export const DEDUPLICATION_CASES: readonly Case[] = queueCases({
   },
   async 'an engine that finds messages by their deduplication ids finds a live one, then its dead letter'(scene) {
     const { messages } = scene.driver
-    if (messages.find === undefined) return
-    const find = (id = 'd'): Promise<unknown> => messages.find?.(scene.name, id, {}) ?? Promise.resolve()
+    const find = (id = 'd'): Promise<unknown> => messages.find(scene.name, id, {})
     checkEqual(await find(), undefined, 'before any message')
     const id = await scene.send('1', deduplicated('drop', 300))
     checkEqual([await find(), await find('other')], [id, undefined], 'a waiting message')

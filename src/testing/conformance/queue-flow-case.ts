@@ -15,13 +15,10 @@ function flowOf(scene: QueueScene, children: readonly string[]): OutgoingFlow {
   }
 }
 
-/**
- * How the children of the flow have ended, without their ids. Empty for an engine whose flows always wait for dead
- * letters.
- */
+/** How the children of the flow have ended, without their ids. */
 async function endsOf(scene: QueueScene, id: string): Promise<readonly unknown[]> {
   const { flows } = scene.driver
-  const ends = (await flows.outcomes?.(scene.name, id, {})) ?? []
+  const ends = await flows.outcomes(scene.name, id, {})
   return ends.map((end: EndOfChild | undefined) => (end?.state === 'dead' ? { ...end, id: '' } : end))
 }
 
@@ -95,7 +92,7 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     await scene.checkDrained(['whole'], 'the flow', 1000)
   },
   async "with `ifDead: 'continue'`, a flow runs without a dead child, and sees which one it was"(scene) {
-    if (scene.driver.flows.outcomes === undefined) return
+    scene.needs('flows.outcomes')
     const { id, left } = await loseChild(scene, 'continue')
     await scene.checkDrained([], 'while the other child is not done', 500)
     await arrive(scene, left, 'A')
@@ -108,14 +105,14 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     checkEqual((await scene.driver.flows.children(scene.name, id, {})).length, 2, 'results')
   },
   async "with `ifDead: 'continue'`, a dead child that is redriven counts while the flow waits for others"(scene) {
-    if (scene.driver.flows.outcomes === undefined) return
+    scene.needs('flows.outcomes')
     const { id, left, consumer } = await loseChild(scene, 'continue')
     await eventually(scene, 'the flow knows of the dead child', async () => (await endsOf(scene, id))[1] !== undefined)
     const parts = `${scene.name}-part`
     checkEqual(await scene.driver.messages.redrive(parts, { limit: 9 }, {}), 1, 'redriven')
     await arrive(scene, only(await scene.take(consumer, 1)), 'B')
     await eventually(scene, 'its result counts', async () => {
-      const [, end] = (await scene.driver.flows.outcomes?.(scene.name, id, {})) ?? []
+      const [, end] = await scene.driver.flows.outcomes(scene.name, id, {})
       return end?.state === 'done'
     })
     await arrive(scene, left, 'A')
@@ -124,7 +121,7 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     checkEqual(await endsOf(scene, id), ends, 'outcomes')
   },
   async "with `ifDead: 'fail'`, a flow becomes a dead letter that names the child, and both can be redriven"(scene) {
-    if (scene.driver.flows.outcomes === undefined) return
+    scene.needs('flows.outcomes')
     const { id, left, consumer } = await loseChild(scene, 'fail')
     const inspect = () => scene.driver.messages.inspect(scene.name, id, {})
     await eventually(scene, 'the flow is dead', async () => (await inspect())?.state === 'dead')
@@ -140,7 +137,7 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     await scene.checkDrained(['whole'], 'the flow', 1000)
   },
   async "with `ifDead: 'fail'`, a flow fails at once if its child is a duplicate of a dead letter"(scene) {
-    if (scene.driver.flows.outcomes === undefined) return
+    scene.needs('flows.outcomes')
     const flow = flowOf(scene, ['a'])
     const deduplication = { id: 'same', mode: 'drop', window: 60_000 } as const
     const children = flow.children.map((child) => ({
@@ -159,8 +156,9 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     await dies('second')
   },
   async 'a flow that is a dead letter cannot be moved to another queue, where it would lose its children'(scene) {
-    const { messages, flows } = scene.driver
-    if (messages.forget === undefined || flows.outcomes === undefined) return
+    const { messages } = scene.driver
+    scene.needs('flows.outcomes')
+    scene.needs('messages.forget')
     await loseChild(scene, 'fail')
     const letters = (): Promise<InspectedMessage[]> => gather(messages.peek(scene.name, 'dead', { limit: 9 }))
     await eventually(scene, 'the flow is dead', async () => (await letters()).length === 1)
@@ -168,7 +166,7 @@ export const FLOW_CASES: readonly Case[] = queueCases({
     checkEqual(await messages.forget(scene.name, await letters(), {}), 1, 'deleted')
   },
   async 'a flow can tell a removed child from one that was done without a result'(scene) {
-    if (scene.driver.flows.outcomes === undefined) return
+    scene.needs('flows.outcomes')
     const { id } = await scene.driver.flows.sendFlow(flowOf(scene, ['a', 'b']), {})
     const children = await scene.take(partsOf(scene, 2), 2)
     const removed = children.find((child) => texts([child])[0] === 'a')
@@ -203,11 +201,12 @@ export const RESULT_CASES: readonly Case[] = queueCases({
     const ids = [await scene.send('a'), await scene.send('b')]
     const results = ids.map((id) => scene.driver.flows.result(scene.name, id, { timeout: 20_000 }))
     const [first, second] = await scene.take(scene.consume(2), 2)
+    check(first !== undefined && second !== undefined, 'two messages')
     await scene.sleep(200)
-    if (first !== undefined) await commit(scene, first, [{ type: 'result', value: bytes('42'), keep: 60_000 }])
+    await commit(scene, first, [{ type: 'result', value: bytes('42'), keep: 60_000 }])
     const soon = await Promise.race([results[0], scene.sleep(relaxed(scene, 500))])
     checkEqual(soon, bytes('42'), 'the result, soon')
-    await second?.acknowledge({})
+    await second.acknowledge({})
     checkEqual(await results[1], undefined, 'no result')
     checkEqual(await scene.driver.flows.result(scene.name, ids[0] ?? '', {}), bytes('42'), 'the result, later')
   },

@@ -133,9 +133,8 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
   },
   async 'an engine that lists the messages of consumers names the consumer, the attempt and its start'(scene) {
     const { messages } = scene.driver
-    if (messages.held === undefined) return
-    const all = messages.held.bind(messages)
-    const held = (range: PeekRange): Promise<InspectedMessage[]> => gather(all(scene.name, range))
+    scene.needs('messages.held')
+    const held = (range: PeekRange): Promise<InspectedMessage[]> => gather(messages.held(scene.name, range))
     for (const text of ['1', '2', '3']) await scene.send(text)
     const ann = scene.consume(2, 'ann')
     const [first, second] = await scene.take(ann, 2)
@@ -161,19 +160,20 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
   },
   async 'a message that waits in its consumer has no start until its handler begins'(scene) {
     const { messages, queues } = scene.driver
-    if (messages.held === undefined) return
+    scene.needs('messages.held')
     const id = await scene.send('a')
     const consumer = queues.consume(scene.queue, { consumer: 'ann', credit: 1, begins: true })[Symbol.asyncIterator]()
     const message = only(await scene.take(consumer, 1))
     const start = async (): Promise<unknown> => (await messages.inspect(scene.name, id, {}))?.holder?.startedAt
-    if (message.begin !== undefined) checkEqual(await start(), undefined, 'start')
-    await new Promise<void>((begun) => (message.begin === undefined ? begun() : message.begin(begun)))
+    scene.needs('delivery.begin', message.begin !== undefined)
+    checkEqual(await start(), undefined, 'start')
+    await new Promise<void>((begun) => message.begin?.(begun))
     await eventually(scene, 'the attempt has a start', async () => typeof (await start()) === 'number')
     await consumer.return?.()
   },
   async 'an engine that describes all queues at once says the same as for each'(scene) {
     const { queueAdmin } = scene.driver
-    if (queueAdmin.overview === undefined) return
+    scene.needs('queueAdmin.overview')
     await scene.send('1')
     await scene.send('2', { delay: 60_000 })
     await scene.take(scene.consume(), 1)
@@ -206,7 +206,7 @@ export const OPERATOR_CASES: readonly Case[] = queueCases({
     await scene.checkDrained(['b'], 'messages')
   },
   async '`purge` removes messages, returns their number, and revokes their deliveries'(scene) {
-    scene.needs?.('queues.revoke')
+    scene.needs('queues.revoke')
     for (const text of ['1', '2']) await scene.send(text)
     const held = only(await scene.take(scene.consume(), 1))
     checkEqual(await scene.driver.queueAdmin.purge(scene.name, 'all', {}), 2, 'purged')
@@ -381,7 +381,7 @@ function deadOf({ driver, name }: QueueScene): Promise<readonly InspectedMessage
 export const DEAD_LETTER_CASES: readonly Case[] = queueCases({
   async '`forget` deletes the given dead letters, but none that was redriven meanwhile'(scene) {
     const { messages } = scene.driver
-    if (messages.forget === undefined) return
+    scene.needs('messages.forget')
     const dead = await letters(scene, 'a', 'b', 'c')
     const [first, second] = dead
     checkEqual(await messages.redrive(scene.name, { ids: [first?.id ?? ''] }, {}), 1, 'redriven')
@@ -397,7 +397,7 @@ export const DEAD_LETTER_CASES: readonly Case[] = queueCases({
   },
   async '`forget` moves dead letters to another queue, each once and in their order'(scene) {
     const { messages } = scene.driver
-    if (messages.forget === undefined) return
+    scene.needs('messages.forget')
     const dead = await letters(scene, 'a', 'b', 'c')
     const to = { ...scene.queue, name: `${scene.name}-parked` }
     checkEqual(await messages.forget(scene.name, dead, { to }), 3, 'moved')

@@ -121,7 +121,7 @@ export function queueCases(runs: Runs<QueueScene>): readonly Case[] {
 
 /** Commits the effects of a transaction. An engine without the facet `transactions` need not be able to. */
 export function commit({ driver, needs }: CaseContext, message: Delivery, effects: readonly Effect[]): Promise<void> {
-  needs?.('queues.effects')
+  needs('queues.effects')
   if (message.commit === undefined) void driver.transactions
   check(message.commit !== undefined, 'an engine with `transactions` or `flows` must have `commit` of deliveries')
   return message.commit(effects, {})

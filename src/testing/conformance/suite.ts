@@ -2,15 +2,16 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Driver, FacetDriver, FacetName, Feature } from '../../contract/contract.ts'
+import type { Driver, FacetDriver, Feature } from '../../contract/contract.ts'
 import { facetDriver } from '../../contract/first-contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { lackingDriver } from '../../contract/middleware/lacking.ts'
 import { CACHE_CASES } from './cache-case.ts'
-import { type Case, ConformanceError } from './case.ts'
+import { type Case, ConformanceError, caseContext } from './case.ts'
 import { MAP_DELETES, QUEUE_DELETES } from './delete-case.ts'
 import { EVENTUAL_CASES } from './eventual-case.ts'
 import { ATOMIC_CASES, EXPIRY_CASES } from './expiry-case.ts'
+import type { Lack } from './lack.ts'
 import { LOCK_CASES } from './lease-case.ts'
 import { CALL_CASES, CONDITION_CASES, RECORD_CASES, REGISTER_CASES, SCAN_CASES } from './map-case.ts'
 import { NAMESPACE_CASES } from './namespace-case.ts'
@@ -50,9 +51,9 @@ export interface FacetCase {
   readonly name: string
   /**
    * Checks the promise. Rejects when the driver breaks it. Resolves with undefined when it keeps the promise, and with
-   * the name of a facet or feature when the promise is about one that the driver lacks.
+   * the name of a facet, a feature or an optional method if the case did not run, because the driver lacks it.
    */
-  readonly run: (context: FacetContext) => Promise<FacetName | Feature | undefined>
+  readonly run: (context: FacetContext) => Promise<Lack | undefined>
 }
 
 export const MAP_CASES: readonly Case[] = [
@@ -107,12 +108,9 @@ export const conformance: readonly FacetCase[] = [
   ...NAMESPACE_CASES,
 ].map(({ name, run }) => ({ name, run: (context) => runWithFacets(run, context) }))
 
-async function runWithFacets(
-  run: Case['run'],
-  { driver, connect, ...rest }: FacetContext,
-): Promise<FacetName | Feature | undefined> {
-  let missing: FacetName | Feature | undefined
-  const refuse = (needed: FacetName | Feature): never => {
+async function runWithFacets(run: Case['run'], { driver, connect, ...rest }: FacetContext): Promise<Lack | undefined> {
+  let missing: Lack | undefined
+  const refuse = (needed: Lack): never => {
     missing ??= needed
     throw new ConformanceError(`the driver lacks \`${needed}\``)
   }
@@ -123,12 +121,8 @@ async function runWithFacets(
       refuse,
     )
   try {
-    await runPatiently(run, {
-      ...rest,
-      driver: checked(driver),
-      connect: async () => checked(await connect()),
-      needs: (feature) => void (driver.lacks?.includes(feature) === true && refuse(feature)),
-    })
+    const given = { ...rest, driver: checked(driver), connect: async () => checked(await connect()) }
+    await runPatiently(run, caseContext(given, refuse))
   } catch (error) {
     missing ??= refusedFeature(error)
     if (missing === undefined) throw error

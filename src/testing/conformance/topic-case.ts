@@ -29,10 +29,10 @@ const RECORDS: readonly Case[] = topicCases({
   },
   async 'an engine that reads records once returns those from an offset on, and waits for no further ones'(scene) {
     const { topicAdmin } = scene.driver
-    if (topicAdmin.read === undefined) return
+    scene.needs('topicAdmin.read')
     await scene.publishAll('a', 'b', 'c')
     const read = async (from: bigint, limit: number): Promise<string[]> =>
-      texts((await topicAdmin.read?.(scene.name, { partition: 0, from, limit }, {})) ?? [])
+      texts(await topicAdmin.read(scene.name, { partition: 0, from, limit }, {}))
     checkEqual(await read(0n, 2), ['a', 'b'], 'the first two')
     checkEqual(await read(1n, 9), ['b', 'c'], 'the rest')
     checkEqual(await read(3n, 9), [], 'behind the end')
@@ -61,7 +61,7 @@ const RECORDS: readonly Case[] = topicCases({
     checkEqual(await scene.read(scene.subscribe({ from: { time } }), 1), ['c'], 'from a time')
   },
   async 'a subscription that is refused for an offset beyond the end creates no group'(context) {
-    context.needs?.('topics.offsets')
+    context.needs('topics.offsets')
     const scene = new TopicScene(context, { partitions: 2 })
     const reader = scene.subscribe({ group: 'g', from: { offsets: new Map([[0, 1n]]) } })
     await checkRejects(reader.next(), 'INVALID_ARGUMENT')

@@ -8,8 +8,8 @@ import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './scene.ts'
 const ANYWHERE: Place = { map: '', key: '' }
 
 /** A map with the case's name as placement, so that a transaction can change equal keys of several such maps. */
-function mapOf({ name }: CaseContext): string {
-  return `${name}-map@${name}`
+function mapOf({ name }: CaseContext, part = 'map'): string {
+  return `${name}-${part}@${name}`
 }
 
 function commit(
@@ -64,8 +64,7 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
   },
   async 'a transaction fails if a key that it expects was written, deleted or created meanwhile'(context) {
     const { maps } = context.driver
-    const [map, other, absent] = ['map', 'other', 'absent'].map((each) => `${context.name}-${each}@${context.name}`)
-    if (map === undefined || other === undefined || absent === undefined) return
+    const [map, other, absent] = [mapOf(context), mapOf(context, 'other'), mapOf(context, 'absent')]
     const expect = (name: string, ifRevision = 0n): TransactionEffect => ({
       type: 'expect',
       map: name,
@@ -102,13 +101,22 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
   async 'a transaction without effects is refused with INVALID_ARGUMENT'(context) {
     await checkRejects(commit(context, []), 'INVALID_ARGUMENT')
   },
-  async 'a transaction changes keys of all shards, or a driver without `read` refuses and changes none'(context) {
-    const { maps, transactions } = context.driver
+  async 'a transaction changes keys of all shards'(context) {
+    context.needs('transactions.read')
+    const places = await spread(context)
+    await commit(context, setAll(places, '1'))
+    for (const { map, key } of places)
+      checkEqual((await context.driver.maps.get(map, key, {})).value, bytes('1'), `the value of ${key}`)
+  },
+  async 'a transaction over several shards changes all its keys, or is refused with INVALID_ARGUMENT and changes none'(
+    context,
+  ) {
+    const { maps } = context.driver
     const places = await spread(context)
     const isRefused = await commit(context, setAll(places, '1')).then(
       () => false,
       (error: unknown) => {
-        if (transactions.read === undefined && isTroupeError(error, 'INVALID_ARGUMENT')) return true
+        if (isTroupeError(error, 'INVALID_ARGUMENT')) return true
         throw error
       },
     )
@@ -117,7 +125,7 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
   },
   async 'a transaction over several shards of which one condition fails changes nothing'(context) {
     const { maps, transactions } = context.driver
-    if (transactions.read === undefined) return
+    context.needs('transactions.read')
     const places = await spread(context)
     await transactions.commit(ANYWHERE, setAll(places, '1'), {})
     for (const { map, key } of places.slice(0, 3)) {
@@ -129,7 +137,6 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
       checkEqual((await maps.get(map, key, {})).value, bytes('1'), `the value of ${key}`)
   },
   async '`read` returns values, revisions and absent keys in the order of its keys'({ driver, name }) {
-    if (driver.transactions.read === undefined) return
     const { revision } = await driver.maps.set(name, 'b', bytes('1'), {})
     const found = await driver.transactions.read(
       ['c', 'b', 'a'].map((key) => ({ map: name, key })),
@@ -140,7 +147,7 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
   },
   async '`read` never sees a part of a transaction'(context) {
     const { transactions } = context.driver
-    if (transactions.read === undefined) return
+    context.needs('transactions.read')
     const places = await spread(context)
     for (const value of ['1', '2', '3']) {
       const written = transactions.commit(ANYWHERE, setAll(places, value), {})

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { CACHE_CASES } from '../../../../src/testing/conformance/cache-case.ts'
+import { caseContext } from '../../../../src/testing/conformance/case.ts'
 import { MAP_CASES } from '../../../../src/testing/conformance/suite.ts'
 import { World, type WorldOptions } from './world.ts'
 
@@ -27,7 +28,7 @@ describe.each(ways)('$name', (options) => {
   for (const [at, { name, run }] of CASES.entries()) {
     test(`the native driver keeps a promise of the driver contract: ${name}`, async () => {
       const context = { driver, name: `conformance-${at}`, connect: async () => world.driver(), sleep: async () => {} }
-      await expect(world.time.until(run(context))).resolves.toBeUndefined()
+      await expect(world.time.until(run(caseContext(context)))).resolves.toBeUndefined()
     })
   }
 })

@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest'
+import type { Driver, FacetDriver } from '../../src/contract/contract.ts'
+import { completeDriver } from '../../src/contract/middleware/complete.ts'
+import { caseContext } from '../../src/testing/conformance/case.ts'
+import { keyValueConformance } from '../../src/testing/conformance/first.ts'
+import type { Lack } from '../../src/testing/conformance/lack.ts'
+import { conformance } from '../../src/testing/conformance/suite.ts'
+import { memoryDriver } from '../../src/testing/memory/memory.ts'
+
+const sleep = async (): Promise<void> => {}
+
+/** Returns a driver whose maps have only the methods that every driver must have. */
+function plainDriver(): Driver {
+  const { maps, outcome, status, close } = memoryDriver()
+  const keyValue = {
+    get: maps.get.bind(maps),
+    set: maps.set.bind(maps),
+    delete: maps.delete.bind(maps),
+    scan: maps.scan.bind(maps),
+    watch: maps.watch.bind(maps),
+  }
+  return { name: 'plain', keyValue, outcome, status, close }
+}
+
+test.each([
+  ['clearing a map deletes all its keys', 'maps.clear'],
+  ['a watch sees the deletion of each key of a cleared map', 'maps.clear'],
+  ['an engine that lists maps', 'maps.list'],
+  ['the changed keys of a map', 'maps.changedKeys'],
+])('the case "%s" names the optional method that a driver lacks, instead of passing', async (begin, lack) => {
+  const found = conformance.find(({ name }) => name.startsWith(begin))
+  expect(await found?.run({ driver: plainDriver(), name: 'a', connect: async () => plainDriver(), sleep })).toBe(lack)
+})
+
+test('a case cannot see that a method is missing, and its call is reported even if the case catches the error', () => {
+  const lacks: Lack[] = []
+  const { keyValue: maps, close } = plainDriver()
+  const given = completeDriver({ name: 'plain', maps, close } as FacetDriver)
+  const { driver } = caseContext({ driver: given, name: 'a', connect: async () => given, sleep }, (lack) =>
+    lacks.push(lack),
+  )
+  expect(() => driver.maps.clear('a', {})).toThrow('the driver lacks `maps.clear`')
+  expect(lacks).toEqual(['maps.clear'])
+})
+
+test('a suite of the first contract resolves for a driver without optional methods, and calls `skip`', async () => {
+  const cases = keyValueConformance.filter(({ name }) => name.includes('clear'))
+  const skipped: Lack[] = []
+  for (const { run } of cases) {
+    const context = { driver: plainDriver(), map: 'a', connect: async () => plainDriver() }
+    expect(await run(context)).toBeUndefined()
+    await run({ ...context, skip: (lack) => void skipped.push(lack) })
+  }
+  expect(new Set(skipped)).toEqual(new Set(['maps.clear']))
+  expect(skipped).toHaveLength(cases.length)
+})
