@@ -65,8 +65,8 @@ export function mapsWorkload({ scenario: { nodes, faults }, elections }: Workloa
       pauseMs,
       make: (context, number, troupe) => make({ troupe, context, log, name: `${context.name}.${number}` }),
     })
-  const scanner = (at: number): Program => repeating(`scanner-${at}`, 700, (step) => scanAll(step, `scanner-${at}`))
-  const writer = (at: number): Program => repeating(`writer-${at}`, 500, burst)
+  const scanner = (at: number): Program => repeating(`scanner-${at}`, 300, (step) => scanAll(step, `scanner-${at}`))
+  const writer = (at: number): Program => repeating(`writer-${at}`, 50, burst)
   return {
     // Every second program uses one node. So each of three nodes has a scanner.
     programs: [
@@ -74,7 +74,7 @@ export function mapsWorkload({ scenario: { nodes, faults }, elections }: Workloa
       scanner(0),
       repeating('watcher', 500, resume),
       scanner(1),
-      repeating('clearer', 2500, clear),
+      repeating('clearer', 1500, clear),
       scanner(2),
       repeating('refiller', 20, refill),
       writer(1),
