@@ -24,6 +24,12 @@ export function wrongRevision(ifRevision: Revision, present: Revision): TroupeEr
   )
 }
 
+/** The error of a commit whose `RangeExpectation` does not hold. */
+export function changedRange(map: string): TroupeError {
+  const message = `a range of '${map}' has changed since the transaction scanned it: run the transaction again`
+  return new TroupeError('CONFLICT', message, { details: { revision: 0n } })
+}
+
 export function fenced({ name, token }: Fence): TroupeError {
   return new TroupeError(
     'FENCED',

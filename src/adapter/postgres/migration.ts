@@ -24,6 +24,7 @@ import { QUEUE_OPERATIONS } from './schema/queue-operations.ts'
 import { QUEUE_SETTLING } from './schema/queue-settling.ts'
 import { QUEUE_TABLES } from './schema/queue-tables.ts'
 import { QUEUE_TAKING } from './schema/queue-taking.ts'
+import { RANGE_CHECKS } from './schema/range-checks.ts'
 import { SCHEDULE_TABLES } from './schema/schedule-tables.ts'
 import { TOPIC_READING } from './schema/topic-reading.ts'
 import { TOPIC_RETENTION } from './schema/topic-retention.ts'
@@ -71,6 +72,7 @@ export const VERSIONS: readonly string[] = [
     LOAD_OPERATIONS,
     QUEUE_LIMITS,
   ].join('\n'),
+  [RANGE_CHECKS].join('\n'),
 ]
 
 /**

@@ -1,7 +1,7 @@
 /** The facet of transactions: changes of several keys, of which all happen or none. */
 
 import type { CallOptions, Fence, Revision } from './call.ts'
-import type { Absent, StoredValue, Written } from './map.ts'
+import type { Absent, KeyRange, ScannedEntry, ScanOptions, StoredValue, Written } from './map.ts'
 import type { Effect } from './queue.ts'
 
 /** A key of a map. */
@@ -37,6 +37,17 @@ export interface Expectation {
   readonly map: string
   readonly key: string
   readonly ifRevision: Revision
+}
+
+/**
+ * Fails the transaction with `CONFLICT` unless the range has exactly these keys with these revisions, before the
+ * transaction's own changes. Only a driver with `transactions.scan` gets this effect. Its range is never empty.
+ */
+export interface RangeExpectation extends KeyRange {
+  readonly type: 'expectRange'
+  readonly map: string
+  /** In the order of their keys. A key that has expired counts as absent. */
+  readonly entries: readonly Pick<ScannedEntry, 'key' | 'revision'>[]
 }
 
 /** The shards of an engine, as the keys of one placement see them. */
@@ -82,4 +93,9 @@ export interface Transactions {
    * method commits any keys together.
    */
   read?(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]>
+  /**
+   * Reads a range for a transaction, like a linearizable `maps.scan`. The entries need not be those of one moment. An
+   * engine with this method has `read` too, and its `commit` checks each {@link RangeExpectation}.
+   */
+  scan?(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry>
 }

@@ -188,6 +188,7 @@ function transactionsOf(transactions: Transactions | undefined, divert: Divert |
   if (transactions === undefined || divert === undefined) return transactions
   return {
     ...(transactions.read && { read: transactions.read.bind(transactions) }),
+    ...(transactions.scan && { scan: transactions.scan.bind(transactions) }),
     shards: (map, options) => transactions.shards(map, options),
     commit: async (place, effects, options) => transactions.commit(place, divert(effects), options),
   }

@@ -22,6 +22,7 @@ import { type Level, LOSSLESS_LEVEL } from './level.ts'
  * - `splice` replaces parts of a value: see `splice.ts`. From level 3 on.
  * - `expect` fails its transaction unless a key has a certain revision, and changes nothing. Its body is that of a
  *   `delete`. From level 3 on.
+ * - `expectRange` does the same for all keys of some ranges: see `range.ts`. From level 5 on.
  * - `clear` `[map text]` deletes all keys of a map in this shard. Number: how many. From level 3 on.
  * - `restore` restores the shard from a backup, step by step: see `restore.ts`. From level 3 on.
  * - The kinds 10 to 20 belong to migrations: see `migration.ts`.
@@ -43,6 +44,7 @@ export const COMMAND = {
   splice: 34,
   clear: 35,
   expect: 36,
+  expectRange: 63,
 } as const
 
 /**
