@@ -73,9 +73,8 @@ export class CronTimes {
  * years after them; or it is a calendar such as `every 2 weeks on friday at 09:00 from 2026-12-25`. `timeZone` is an IANA
  * name, or `''` for UTC. Throws `INVALID_ARGUMENT` if either is invalid.
  *
- * When the clocks change, a fixed time of day that is skipped fires right after the gap, and one that comes twice fires
- * the first time. An expression with wildcards, steps or lists of times follows the clock: it skips what is skipped,
- * and fires both times.
+ * When the clocks change, a time of day that is skipped fires right after the gap, and one that comes twice fires the
+ * first time. An expression with a wildcard in its time of day is an interval, as in Vixie cron: it keeps its pace.
  */
 export function planCron(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
   if (isCalendar(spec)) return planCalendar(spec, timeZone, afterMicros, count)
@@ -84,7 +83,31 @@ export function planCron(spec: string, timeZone: string, afterMicros: number, co
     throw badArgument('cron', "an expression of five fields, such as '0 3 * * *' for 3:00 each day", spec)
   }
   checkTimeZone(timeZone)
-  return planFields(spec, timeZone, afterMicros, count)
+  return (namesTimes(spec) ? planNamedTimes : planFields)(spec, timeZone, afterMicros, count)
+}
+
+/** Whether the fields for the time of day have no wildcard. */
+function namesTimes(spec: string): boolean {
+  const fields = spec.trim().split(/\s+/)
+  return fields.slice(0, fields.length === 5 ? 2 : 3).every((field) => !/[*?@]/.test(field))
+}
+
+/** Lists the times that the zone's clocks show, as if they never changed, and gives each of them one moment. */
+function planNamedTimes(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
+  const plain = new PlainCrons()
+  const times = new Set<number>()
+  let from = Math.max(0, plain.shownAt(afterMicros, timeZone))
+  while (times.size < count) {
+    const wanted = count - times.size
+    const shown = planFields(spec, 'UTC', from, wanted)
+    for (const time of shown) {
+      const moment = plain.momentOf(time, timeZone)
+      if (moment > afterMicros) times.add(moment)
+      from = time
+    }
+    if (shown.length < wanted) break
+  }
+  return [...times].filter(Number.isSafeInteger)
 }
 
 function planCalendar(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
@@ -97,18 +120,11 @@ function planCalendar(spec: string, timeZone: string, afterMicros: number, count
   for (const day of daysOf(calendar, Math.floor(afterMicros / DAY_MICROS) - 1)) {
     if (times.size >= count) break
     for (const minute of calendar.minutes) {
-      const time = plain.timeOf(day, minute, timeZone) ?? changedTimeOf(day, minute, timeZone)
-      if (time !== undefined && time > afterMicros) times.add(time)
+      const time = plain.momentOf(day * DAY_MICROS + minute * 60 * SECOND_MICROS, timeZone)
+      if (time > afterMicros) times.add(time)
     }
   }
   return [...times].filter(Number.isSafeInteger).slice(0, count)
-}
-
-/** Like `PlainCrons.timeOf`, but also for a day on which the clocks of the time zone change. */
-function changedTimeOf(day: number, minute: number, timeZone: string): number | undefined {
-  const { year, month, dayOfMonth } = civilOf(day)
-  const spec = `0 ${minute % 60} ${Math.floor(minute / 60)} ${dayOfMonth} ${month} * ${year}`
-  return planFields(spec, timeZone, (day - 2) * DAY_MICROS, 1)[0]
 }
 
 function planFields(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {

@@ -46,10 +46,10 @@ export class PlainCrons {
     const today = Math.floor(after / SECOND_MICROS / DAY_SECONDS) - 1
     for (let day = today; day < today + MOST_DAYS && times.length < most; day++) {
       if (!isDayOf(plain, day)) continue
-      if (this.timeOf(day, 0, timeZone) === undefined) break
+      if (this.#timeOf(day, 0, timeZone) === undefined) break
       for (const hour of plain.hours) {
         for (const minute of plain.minutes) {
-          const time = this.timeOf(day, hour * 60 + minute, timeZone) ?? 0
+          const time = this.#timeOf(day, hour * 60 + minute, timeZone) ?? 0
           if (time > after && times.length < most) times.push(time)
         }
       }
@@ -57,8 +57,31 @@ export class PlainCrons {
     return times
   }
 
+  /** The time that the clocks of a zone show at a moment. Both are in microseconds since 1970. */
+  shownAt(moment: number, timeZone: string): number {
+    return moment + (this.#ask(timeZone, moment / 1000) ?? 0) * SECOND_MICROS
+  }
+
+  /** The first moment at which the clocks of a zone show this time, or jump over it. Both are in microseconds. */
+  momentOf(shown: number, timeZone: string): number {
+    const second = Math.floor(shown / SECOND_MICROS)
+    const day = Math.floor(second / DAY_SECONDS)
+    const [before = 0, after = 0] = [this.#offsetOf(timeZone, day - 2), this.#offsetOf(timeZone, day + 1)]
+    const isBefore = (moment: number): boolean => this.#ask(timeZone, moment * 1000) === before
+    if (before === after || isBefore(second - before)) return (second - before) * SECOND_MICROS
+    let [low, high] = [second - after, second - before]
+    if (!isBefore(low)) return low * SECOND_MICROS
+    // The clocks skip this time. Search for the moment of their jump.
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      if (isBefore(middle)) low = middle
+      else high = middle
+    }
+    return high * SECOND_MICROS
+  }
+
   /** When the clocks of a zone show this minute of a day; undefined for a day near a change of these clocks. */
-  timeOf(day: number, minute: number, timeZone: string): number | undefined {
+  #timeOf(day: number, minute: number, timeZone: string): number | undefined {
     const offset = this.#offsetOf(timeZone, day)
     const isSteady = [day - 1, day + 1].every((other) => this.#offsetOf(timeZone, other) === offset)
     return offset === undefined || !isSteady ? undefined : (day * DAY_SECONDS + minute * 60 - offset) * SECOND_MICROS

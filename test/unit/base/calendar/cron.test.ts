@@ -44,6 +44,30 @@ describe('the next times of a cron', () => {
     ])
   })
 
+  test('each time in a list or range fires once on the days when the clocks change', () => {
+    const [spring, autumn] = ['2026-03-28T22:00:00Z', '2026-10-24T22:00:00Z']
+    const berlin = (spec: string, after: string) => next(spec, 'Europe/Berlin', after).map((time) => time.slice(8, 16))
+    expect(berlin('30 2,14 * * *', spring)).toEqual(['29T01:00', '29T12:30', '30T00:30'])
+    expect(berlin('30 2,14 * * *', autumn)).toEqual(['25T00:30', '25T13:30', '26T01:30'])
+    expect(berlin('0 30 1-3 * * *', spring)).toEqual(['29T00:30', '29T01:00', '29T01:30'])
+    expect(berlin('0 30 1-3 * * *', autumn)).toEqual(['24T23:30', '25T00:30', '25T02:30'])
+    // Times that fall on one moment fire once.
+    expect(berlin('0,30 2,3 * * *', spring)).toEqual(['29T01:00', '29T01:30', '30T00:00'])
+    // A plan that begins within the repeated hour does not repeat its times.
+    expect(berlin('15,45 2 * * *', '2026-10-25T01:05:00Z')).toEqual(['26T01:15', '26T01:45', '27T01:15'])
+  })
+
+  test('a list of times fires once where the clocks change at midnight, or by half an hour', () => {
+    expect(next('30 0,12 * * *', 'America/Santiago', '2026-09-05T20:00:00Z', 2)).toEqual([
+      '2026-09-06T04:00:00Z',
+      '2026-09-06T15:30:00Z',
+    ])
+    expect(next('45 1,2 * * *', 'Australia/Lord_Howe', '2026-04-04T10:00:00Z', 2)).toEqual([
+      '2026-04-04T14:45:00Z',
+      '2026-04-04T16:15:00Z',
+    ])
+  })
+
   test('an hourly cron expression skips the missing hour in spring, and fires twice in the repeated hour in autumn', () => {
     expect(next('30 * * * *', 'Europe/Berlin', '2026-03-29T00:15:00Z')).toEqual([
       '2026-03-29T00:30:00Z',
