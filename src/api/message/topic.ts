@@ -321,7 +321,8 @@ export interface TroupeTopic<Value, Input = Value> {
   /** Lists the partitions with the offsets, the number and the size of the records that they keep. */
   partitions(options?: CallOptions): Promise<readonly PartitionStatus[]>
   /**
-   * Moves a consumer group to another position. Fails with `CONFLICT` while the group has members.
+   * Moves a consumer group to another position. Partitions that `offsets` leaves out stay where they are. Fails with
+   * `CONFLICT` while the group has members.
    *
    * @example
    * await topic.reset('billing', { time: Date.now() - 3_600_000 })

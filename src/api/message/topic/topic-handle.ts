@@ -171,7 +171,16 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     checkCall('topic.reset', options, CALL_OPTIONS)
     this.#checkGroup(group)
     this.#checkPosition(to)
-    return this.#parts.driver.topicAdmin.reset(this.#topic, group, to, options)
+    const { topicAdmin } = this.#parts.driver
+    if (typeof to !== 'object' || !('offsets' in to) || to.offsets.size === this.#definition.rules.partitions)
+      return topicAdmin.reset(this.#topic, group, to, options)
+    // Drivers move a partition without an offset to its oldest record, so name the present offsets of the others.
+    const promised = { promised: topicAdmin.groups(this.name, options), what: `the offsets of the group '${group}'` }
+    return afterwards(promised, options, this.#parts, (groups, left) => {
+      const present = groups.find((each) => each.group === group)?.partitions ?? []
+      const kept = present.map(({ partition, committed }) => [partition, committed] as const)
+      return topicAdmin.reset(this.#topic, group, { offsets: new Map([...kept, ...to.offsets]) }, left)
+    })
   }
 
   async deleteGroup(group: string, options: DeleteGroupOptions = NO_OPTIONS): Promise<boolean> {

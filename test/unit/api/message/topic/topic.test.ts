@@ -25,6 +25,16 @@ test('three consumer groups each read every record once, and a reader without a 
   expect((await first).value?.records[0]?.value).toEqual({ id: 1 })
 })
 
+test('a reset of one partition leaves the group where it is in the other partitions', async () => {
+  const topic = openWorld().troupe.topic(orders)
+  for (let id = 0; id < 20; id++) await topic.publish({ id }, { key: `k${id}` })
+  await topic.reset('billing', 'latest')
+  await topic.reset('billing', { offsets: new Map([[0, 1n]]) })
+  const [moved, other] = (await topic.groups())[0]?.partitions ?? []
+  expect(other?.end).toBeGreaterThan(0n)
+  expect([moved?.committed, other?.committed]).toEqual([1n, other?.end])
+})
+
 test('a record that does not fit the schema is not published', async () => {
   const topic = openWorld().troupe.topic(orders)
   const bad = topic.publish({ id: 'x' } as unknown as { id: number })
