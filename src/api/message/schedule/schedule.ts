@@ -79,7 +79,7 @@ export interface ScheduleOptions<Input> extends CallOptions {
   /**
    * Which times still get a message if they pass while the schedule is paused or no leader runs. `'skip'` (the
    * default): the latest, if it passed without a leader and at most ten minutes ago. `'latest'`: the latest. `'all'`:
-   * each, at most 64, or 16 for a cron expression.
+   * each of the latest 64.
    */
   readonly missed?: 'skip' | 'latest' | 'all'
   /**

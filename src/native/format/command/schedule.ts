@@ -25,7 +25,8 @@ import type { LeaderMicros } from './batch.ts'
  *
  * When the time of a batch reaches a planned time, `advance` sends one message, with the deduplication id and header
  * `troupe-firing: id@time`. So each time fires once, whichever node leads. If several times have passed at once (there
- * was no leader, or the schedule was paused), `missed` decides which of them fire.
+ * was no leader, or the schedule was paused), `missed` decides which of them fire. From level 5 on, a cron whose
+ * planned times have all passed first waits for plans that reach the present.
  */
 export const SCHEDULE_COMMAND = {
   scheduleSet: 224,
@@ -82,7 +83,7 @@ export interface ScheduleStatus {
   readonly nextAt: LeaderMicros | undefined
   /** The last time at which the schedule fired. {@link firingId} makes the firing's id from it. */
   readonly firedAt: LeaderMicros | undefined
-  /** The number of times that the schedule missed. After a long time without a leader, only planned times count. */
+  /** The number of times that the schedule missed. Of a cron, only times count that a leader has planned. */
   readonly missedCount: number
   /** The latest missed times, ascending, at most {@link MISSED_LIMIT}. */
   readonly missedTimes: readonly LeaderMicros[]

@@ -4,8 +4,9 @@
 
 import { CronTimes } from '../../../../base/calendar/cron.ts'
 import { isTroupeError } from '../../../../base/error.ts'
+import { PLAN_LIMIT } from '../../../../contract/model/rules.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
-import { encodeSchedulePlan, SCHEDULE_COMMAND, scheduleKey } from '../../../format/command/schedule.ts'
+import { encodeSchedulePlan, MISSED_LIMIT, SCHEDULE_COMMAND, scheduleKey } from '../../../format/command/schedule.ts'
 import type { ScheduleView, UnplannedSchedule } from '../../machine/table/leader-view.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import type { LeaderTime } from './leader-time.ts'
@@ -29,12 +30,18 @@ const MOST_AT_ONCE = 256
  * rare day blocks the node for some 30 ms.
  */
 const MOST_NEW = 4
+/** How many plans a schedule may be behind before the leader skips times, which then do not count as missed. */
+const MOST_BEHIND = 32
+/** The leader skips times only if at least `fewest` later ones have passed too: all that may still fire or be listed. */
+const KEPT = { fewest: PLAN_LIMIT + MISSED_LIMIT, most: 2 * PLAN_LIMIT }
 
 export class Planner {
   readonly #ports: PlannerPorts
   /** Schedules whose plan is under way, by key, with their generation. */
   readonly #underWay = new Map<string, number>()
   readonly #times = new CronTimes()
+  /** A cache of its own for the times after a skip, which would displace those that other schedules need. */
+  readonly #laterTimes = new CronTimes()
   #version = -1
 
   constructor(ports: PlannerPorts) {
@@ -81,10 +88,20 @@ export class Planner {
    */
   #timesOf(schedule: UnplannedSchedule): readonly number[] {
     try {
-      return this.#times.next(schedule, schedule.after, TIMES)
+      const times = this.#times.next(schedule, schedule.after, TIMES)
+      return this.#skipAhead(schedule, times) ?? times
     } catch (error) {
       if (!isTroupeError(error, 'INVALID_ARGUMENT')) throw error
       return []
     }
+  }
+
+  /** Returns the times from halfway to the present on, if the schedule is far behind and needs no earlier ones. */
+  #skipAhead(schedule: UnplannedSchedule, times: readonly number[]): readonly number[] | undefined {
+    const { after } = schedule
+    const now = this.#ports.time.now()
+    if (now - after <= MOST_BEHIND * ((times.at(-1) ?? now) - after)) return undefined
+    const later = this.#laterTimes.next(schedule, Math.floor((after + now) / 2), KEPT)
+    return (later[KEPT.fewest - 1] ?? Number.POSITIVE_INFINITY) <= now ? later.slice(0, TIMES.most) : undefined
   }
 }

@@ -2,7 +2,7 @@
 
 import { ByteReader, ByteWriter, equalBytes, malformed } from '../../../../base/binary/bytes.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
-import { JUST_PASSED_MICROS, PLAN_LIMIT } from '../../../../contract/model/rules.ts'
+import { JUST_PASSED_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import {
   decodeDefinition,
@@ -22,13 +22,12 @@ import {
  * cluster.
  */
 export const OF_THE_PAST: LeaderMicros = -1
-/**
- * How many planned times may be left before the leader plans more. Without a leader, only planned times can count as
- * missed.
- */
+/** How many planned times may be left before the leader plans more. */
 const FEW_TIMES = MISSED_LIMIT
 /** How many of the times that are due at once are handled one by one: the latest ones. */
 const MOST_KNOWN = PLAN_LIMIT + MISSED_LIMIT
+/** The states of a cron's plan. It is behind while it lacks times that have passed. Encoded as position. */
+const PLAN_STATES = ['open', 'exhausted', 'behind'] as const
 /** The fields that decide when a schedule fires, except for its end. */
 const TIME_FIELDS = ['rule', 'spec', 'timeZone', 'everyMs', 'at'] as const
 
@@ -61,8 +60,7 @@ export class Schedule {
   #next: LeaderMicros = NEVER
   #planned: LeaderMicros[] = []
   #through: LeaderMicros = 0
-  /** Whether the cron expression has no further times. */
-  #isExhausted = false
+  #planState: (typeof PLAN_STATES)[number] = 'open'
 
   constructor(queue: string, id: string, definition: ScheduleDefinition) {
     this.queue = queue
@@ -83,8 +81,13 @@ export class Schedule {
   }
 
   get wantsPlan(): boolean {
-    const isGoing = !this.isPaused && this.ended === 0 && !this.#isExhausted
-    return isGoing && this.#definition.rule === 'cron' && this.#planned.length <= FEW_TIMES
+    const isGoing = !this.isPaused && this.ended === 0 && this.#planState !== 'exhausted'
+    return isGoing && this.#definition.rule === 'cron' && (this.#planned.length <= FEW_TIMES || this.isBehind)
+  }
+
+  /** Whether the schedule fires only after the leader has planned the times that have passed. */
+  get isBehind(): boolean {
+    return this.#planState === 'behind'
   }
 
   /** The time after which the next planned times must be. */
@@ -94,7 +97,7 @@ export class Schedule {
 
   /** Whether the schedule will never fire again. */
   get isOver(): boolean {
-    if (this.#definition.rule === 'cron') return this.#isExhausted && this.#planned.length === 0
+    if (this.#definition.rule === 'cron') return this.#planState === 'exhausted' && this.#planned.length === 0
     return this.#next > this.#last
   }
 
@@ -134,7 +137,7 @@ export class Schedule {
     this.generation = generation
     this.ended = 0
     this.#planned = []
-    this.#isExhausted = false
+    this.#planState = 'open'
     this.#through = time
     this.#next =
       rule === 'cron' ? NEVER : rule === 'at' ? at : at === 0 ? time + this.#interval : this.#skipTo(at, time)
@@ -159,15 +162,32 @@ export class Schedule {
   }
 
   /** Adds the next times of a cron, ascending. No times means that it never fires again. */
-  plan(times: readonly LeaderMicros[]): void {
-    if (this.#definition.rule !== 'cron' || this.#planned.length > PLAN_LIMIT) return
-    this.#isExhausted ||= times.length === 0
+  plan(times: readonly LeaderMicros[], now: LeaderMicros): void {
+    if (this.#definition.rule !== 'cron' || (this.#planned.length > PLAN_LIMIT && !this.isBehind)) return
+    if (times.length === 0) this.#planState = 'exhausted'
     for (const time of times) {
       if (time <= this.#through) continue
       this.#through = time
       if (time <= this.#last) this.#planned.push(time)
-      else this.#isExhausted = true
+      else this.#planState = 'exhausted'
     }
+    if (!this.isBehind) return
+    if (this.#through > now) {
+      this.#planState = 'open'
+      return
+    }
+    const early = this.#planned.splice(0, Math.max(0, this.#planned.length - MOST_KNOWN))
+    this.miss(early.length, early)
+  }
+
+  /** Lets a cron wait for the leader if all its planned times have passed: later ones may have passed too. */
+  fallBehind(time: LeaderMicros, patience: LeaderMicros): boolean {
+    const { rule, missed } = this.#definition
+    // A wait would lose the shorter patience of a restoration or a pause, where it decides which times fire.
+    const isDecided = patience === OF_THE_PAST || (patience === PUNCTUAL_MICROS && missed === 'skip')
+    if (rule !== 'cron' || this.#planState === 'exhausted') return false
+    this.#planState = this.#through <= time && !isDecided ? 'behind' : 'open'
+    return this.isBehind
   }
 
   /** Skips a single time that had passed long before the schedule was set. */
@@ -190,8 +210,7 @@ export class Schedule {
     const most = Math.max(mostMissed, isLate ? 0 : 1)
     const firing = latest.slice(Math.max(0, latest.length - most))
     this.miss(count - firing.length, latest.slice(0, latest.length - firing.length))
-    // Times between an old plan and now are skipped. Otherwise a long time without a leader would need many plans, one
-    // after the other.
+    // The times between an old plan and now are skipped, unless the schedule has waited for them: see `fallBehind`.
     if (isLate && this.#planned.length === 0) this.#through = Math.max(this.#through, time)
     return firing
   }
@@ -208,7 +227,7 @@ export class Schedule {
 
   /**
    * Encodes the schedule: `[queue, id, generation, paused u8, ended, firedAt, missedCount, missed times, next (0:
-   * never), through, exhausted u8, planned times]`, and the definition. `[overlap u8, skippedCount]` follows if one of
+   * never), through, state of the plan u8, planned times]`, and the definition. `[overlap u8, skippedCount]` follows if one of
    * them is not 0.
    */
   freeze(): readonly [Uint8Array, Uint8Array] {
@@ -221,7 +240,7 @@ export class Schedule {
     encodeTimes(writer, this.#missedTimes)
     writer.u53(this.#next === NEVER ? 0 : this.#next)
     writer.u53(this.#through)
-    writer.u8(this.#isExhausted ? 1 : 0)
+    writer.u8(PLAN_STATES.indexOf(this.#planState))
     encodeTimes(writer, this.#planned)
     const state = writer.take(0)
     if (!this.isExtended) return [state, this.#encoded]
@@ -243,7 +262,7 @@ export class Schedule {
     const [ended, firedAt, missedCount] = [reader.u53(), reader.u53(), reader.u53()]
     const missedTimes = decodeTimes(reader)
     const [next, through] = [reader.u53(), reader.u53()]
-    const isExhausted = reader.u8() === 1
+    const planState = PLAN_STATES[reader.u8()] ?? 'open'
     const planned = decodeTimes(reader)
     const definition = decodeDefinition(reader)
     const overlap = isExtended ? decodeOverlap(reader) : definition.overlap
@@ -258,7 +277,7 @@ export class Schedule {
     schedule.#missedTimes = missedTimes
     schedule.#next = next || NEVER
     schedule.#through = through
-    schedule.#isExhausted = isExhausted
+    schedule.#planState = planState
     schedule.#planned = planned
     return schedule
   }

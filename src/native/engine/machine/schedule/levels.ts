@@ -6,7 +6,7 @@
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { PATIENCE_MICROS, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { CORRECTED_LEVEL, type Level } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 
 export interface ScheduleBehaviour {
   /** How late a time may fire before it counts as missed. */
@@ -17,6 +17,8 @@ export interface ScheduleBehaviour {
   readonly keepsEnded: boolean
   /** Whether setting or resuming a schedule takes account of the times that have passed. */
   readonly tracksPassedTimes: boolean
+  /** Whether a cron whose plan has run out waits for the times that have passed since, instead of skipping them. */
+  readonly catchesUp: boolean
 }
 
 /** Maximum bytes that follow the schedule's id in the id of a firing. */
@@ -27,15 +29,20 @@ const VERSION_0_1: ScheduleBehaviour = {
   idLimitBytes: KEY_LIMIT_BYTES,
   keepsEnded: false,
   tracksPassedTimes: false,
+  catchesUp: false,
 }
 
-const PRESENT: ScheduleBehaviour = {
+const VERSION_0_2: ScheduleBehaviour = {
   patience: PATIENCE_MICROS,
   idLimitBytes: KEY_LIMIT_BYTES - FIRING_TIME_BYTES,
   keepsEnded: true,
   tracksPassedTimes: true,
+  catchesUp: false,
 }
 
+const PRESENT: ScheduleBehaviour = { ...VERSION_0_2, catchesUp: true }
+
 export function behaviourAt(level: Level): ScheduleBehaviour {
-  return level >= CORRECTED_LEVEL ? PRESENT : VERSION_0_1
+  if (level >= STRICT_LEVEL) return PRESENT
+  return level >= CORRECTED_LEVEL ? VERSION_0_2 : VERSION_0_1
 }

@@ -122,7 +122,8 @@ export class ScheduleTable implements Table, ScheduleView {
    */
   reopen(time: LeaderMicros, level: Level): void {
     this.#level = level
-    this.#fireAll(this.#takeDue(time), time, OF_THE_PAST)
+    const behind = [...this.#unplanned].filter(({ isBehind, queue }) => isBehind && !this.isBarred(queue))
+    this.#fireAll([...this.#takeDue(time), ...behind], time, OF_THE_PAST)
   }
 
   resume(queue: string): void {
@@ -164,6 +165,7 @@ export class ScheduleTable implements Table, ScheduleView {
   #fireAll(due: Schedule[], time: LeaderMicros, patience: LeaderMicros): void {
     const firings: Firing[] = []
     for (const schedule of due) {
+      if (this.#behaviour.catchesUp && schedule.fallBehind(time, patience)) continue
       for (const at of schedule.takeDue(time, patience)) firings.push({ time: at, schedule })
     }
     firings.sort((a, b) => a.time - b.time || compareKeys(a.schedule.key, b.schedule.key))
@@ -244,7 +246,7 @@ export class ScheduleTable implements Table, ScheduleView {
     outcome.status = isPresent ? STATUS.ok : STATUS.absent
     outcome.revision = schedule?.generation ?? 0
     if (!isPresent) return
-    schedule.plan(times)
+    schedule.plan(times, time)
     this.#place(schedule, time)
   }
 
@@ -298,7 +300,7 @@ export class ScheduleTable implements Table, ScheduleView {
 
   #await(schedule: Schedule): void {
     const { nextAt } = schedule
-    if (Number.isFinite(nextAt)) schedule.place = this.#due.add(schedule, nextAt)
+    if (Number.isFinite(nextAt) && !schedule.isBehind) schedule.place = this.#due.add(schedule, nextAt)
     if (schedule.wantsPlan) this.#unplanned.add(schedule)
   }
 
