@@ -46,3 +46,30 @@ test('a replica whose messages are a second late refuses reads with `maxStalenes
   expect((await agesOf(bounded)).filter((age) => typeof age === 'string' || isTooOld(age))).toEqual([])
   scene.close()
 })
+
+test('the age of a local read includes the time until a follower hears of a commit', async () => {
+  const scene = await Scene.begin({ seed: 402 })
+  const { troupe } = scene.application([scene.leader])
+  const writer = troupe.map(values)
+  const other = troupe.map(defineMap<number>('other', { consistency: 'eventual', merge: 'last-writer-wins' }))
+  const readers = scene.followers.map((node) => scene.application([node]).troupe.map(values))
+  await scene.settled(Promise.all(readers.map((reader) => reader.get('key', { read: 'local' }))))
+  /** For each read of a replaced value, by how much its age exceeds the time since the replacement. */
+  const margins: Millis[] = []
+  for (let value = 0; value < 30; value++) {
+    await scene.settled(writer.set('key', value))
+    const writtenAt = scene.now
+    await scene.pass(15)
+    // The followers hear from the leader's node, but not of the commit.
+    await scene.settled(other.set('key', value))
+    await scene.pass(15)
+    const replacedMs = scene.now - writtenAt
+    const reads = readers.map((reader) => reader.get('key', { read: 'local', receipt: true }))
+    for (const found of await scene.settled(Promise.all(reads)))
+      if (found.value !== value) margins.push(found.receipt.ageMs - replacedMs)
+    await scene.pass(77)
+  }
+  expect(margins.length).toBeGreaterThan(0)
+  expect(Math.min(...margins)).toBeGreaterThanOrEqual(0)
+  scene.close()
+})

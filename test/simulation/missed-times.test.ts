@@ -41,15 +41,18 @@ test.each([
   ['skip', 1],
   ['latest', 1],
   ['all', 64],
-] as const)('after a long outage, a cron with `missed: %s` fires its latest times, and counts the others', async (missed, count) => {
-  const { stop, latest, read } = await begin('* * * * *', missed)
-  await stop(300 * MINUTE)
-  expect(await read()).toEqual({
-    fired: minutesUpTo(latest(MINUTE), count),
-    missedCount: 300 - count,
-    missedTimes: minutesUpTo(latest(MINUTE) - count * MINUTE, 16),
-  })
-})
+] as const)(
+  'after a long outage, a cron with `missed: %s` fires its latest times, and counts the others',
+  async (missed, count) => {
+    const { stop, latest, read } = await begin('* * * * *', missed)
+    await stop(300 * MINUTE)
+    expect(await read()).toEqual({
+      fired: minutesUpTo(latest(MINUTE), count),
+      missedCount: 300 - count,
+      missedTimes: minutesUpTo(latest(MINUTE) - count * MINUTE, 16),
+    })
+  },
+)
 
 test('after an outage of a year, a cron fires its latest times within seconds', async () => {
   const { stop, latest, read } = await begin('* * * * *', 'all')

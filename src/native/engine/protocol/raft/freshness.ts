@@ -15,7 +15,9 @@
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { Liveness, LogIndex } from '../core.ts'
+import type { RaftTiming } from './config.ts'
 import type { Configuration, Role } from './message.ts'
+import { SPARE_MS } from './ranking.ts'
 
 /** The state of a replica that decides how fresh it is. */
 interface ReplicaState {
@@ -24,6 +26,7 @@ interface ReplicaState {
   readonly leader: NodeId | undefined
   readonly configuration: Configuration
   readonly liveness: Liveness
+  readonly timing: RaftTiming
   readonly commit: LogIndex
   /** From this index on, the replica has every write that its group had acknowledged. */
   readonly currentFrom: LogIndex
@@ -51,10 +54,13 @@ export class Freshness {
   }
 }
 
-/** The last contact of a follower with its leader, or of a leader with a majority. */
-function lastContact({ self, role, leader, configuration, liveness }: ReplicaState, now: Millis): Millis {
+/**
+ * The last contact of a follower with its leader, or of a leader with a majority. A leader announces a commit only with
+ * its next heartbeat, so a follower's contact proves nothing about the moments before it.
+ */
+function lastContact({ self, role, leader, configuration, liveness, timing }: ReplicaState, now: Millis): Millis {
   if (leader === undefined) return Number.NEGATIVE_INFINITY
-  if (role !== 'leader') return Math.min(now, lastSent(liveness, leader))
+  if (role !== 'leader') return Math.min(now, lastSent(liveness, leader)) - timing.heartbeatMs - SPARE_MS
   const heardMajority = (voters: readonly NodeId[]): Millis => {
     const heard = voters.map((voter) => (voter === self ? now : lastSent(liveness, voter))).sort((a, b) => b - a)
     return heard[Math.floor(heard.length / 2)] ?? now

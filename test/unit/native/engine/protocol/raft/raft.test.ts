@@ -13,6 +13,9 @@ import { RaftCluster } from './scenario/raft-cluster.ts'
 
 const [a, b, c] = ['a', 'b', 'c'] as unknown as [NodeId, NodeId, NodeId]
 
+/** How late a follower hears of a commit at most. */
+const COMMIT_DELAY_MS = 60
+
 function start(change: Partial<RaftStart> = {}): Raft {
   return new Raft({
     self: a,
@@ -102,15 +105,15 @@ describe('Raft', () => {
     const raft = start({ term: 1, log: [{ term: 1, size: 4 }], liveness: { lastHeard: () => 10_000 } })
     const previous = { index: 1, term: 1 }
     raft.receive(b, { type: 'append', term: 1, previous, entries: [], commit: 1 }, 10)
-    expect(raft.currentAt(1, 10_000)).toBe(10_000)
+    expect(raft.currentAt(1, 10_000)).toBe(10_000 - COMMIT_DELAY_MS)
     // The leader had committed more than the snapshot has when the follower got it.
     const position = { index: 40, term: 1 }
     const configuration = { incoming: [a, b, c], outgoing: [], learners: [] }
     raft.submit({ type: 'install-snapshot', from: b, term: 1, position, chain: 0, configuration }, 10_000)
-    expect(raft.currentAt(40, 10_000)).toBeLessThan(10_000)
+    expect(raft.currentAt(40, 10_000)).toBeLessThan(10_000 - COMMIT_DELAY_MS)
     raft.receive(b, { type: 'append', term: 1, previous: position, entries: [], commit: 50 }, 10_000)
-    expect(raft.currentAt(40, 10_000)).toBeLessThan(10_000)
-    expect(raft.currentAt(50, 10_000)).toBe(10_000)
+    expect(raft.currentAt(40, 10_000)).toBeLessThan(10_000 - COMMIT_DELAY_MS)
+    expect(raft.currentAt(50, 10_000)).toBe(10_000 - COMMIT_DELAY_MS)
   })
 
   test.each([
@@ -130,7 +133,7 @@ describe('Raft', () => {
     cluster.advance(500, () => settle(cluster))
     const follower = cluster.core('c')
     expect(follower.first).toEqual(last)
-    expect(follower.currentAt(last.index, cluster.now)).toBe(cluster.now)
+    expect(follower.currentAt(last.index, cluster.now)).toBe(cluster.now - COMMIT_DELAY_MS)
   })
 
   test('a replica that was restored from an old copy enters no term until all other voters have told it theirs', () => {
