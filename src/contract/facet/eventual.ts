@@ -13,8 +13,14 @@ export type { Stamp } from '../../base/causality/hybrid-clock.ts'
 export type { EventualCount, EventualItem, EventualKind } from '../model/eventual/item.ts'
 export type { EventualStep } from '../model/eventual/step.ts'
 
+/** Options of a tool's write to a map without a leader. */
+export interface GuardOptions extends CallOptions {
+  /** The result of {@link EventualMaps.guard}. The write rejects with `FENCED` once this guard has ended. */
+  readonly guard?: string | undefined
+}
+
 /** Options of every call on eventually consistent maps. */
-export interface EventualOptions extends CallOptions {
+export interface EventualOptions extends GuardOptions {
   /** The call waits until its node has these changes and all earlier ones of the same nodes. */
   readonly after?: readonly Dot[]
 }
@@ -113,4 +119,12 @@ export interface EventualMaps {
   scan(map: string, range: KeyRange, options: EventualScanOptions): AsyncIterable<EventualEntry>
   /** Lists the maps that have keys, in the order of their names. In large maps, keys that were just deleted count, too. */
   list(options: CallOptions): Promise<readonly MapSize[]>
+  /**
+   * Returns a guard for writes to these maps and to registers, and ends the guards of this name that have lower steps and
+   * were returned before the call. It resolves once this program sees all writes of all nodes; with undefined while the
+   * engine has no guards. Omit this method and the next one if the engine cannot convert maps.
+   */
+  guard?(name: string, step: number, options: CallOptions): Promise<string | undefined>
+  /** Ends a guard, and resolves once all nodes have the writes of this program. */
+  release?(guard: string, options: CallOptions): Promise<void>
 }

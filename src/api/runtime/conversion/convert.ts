@@ -5,7 +5,8 @@
 
 import { badArgument, checkFlag, checkFunction, defined, invalidArgument } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
-import type { CallOptions, Revision } from '../../../contract/contract.ts'
+import type { CallOptions, MapMark, Revision, TransactionEffect } from '../../../contract/contract.ts'
+import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { CALL_OPTIONS, callOf, checkCall } from '../../data/call.ts'
 import type { CachedParts } from '../../data/map/cached-handle.ts'
 import {
@@ -18,13 +19,17 @@ import {
   type MapOpener,
   mapWords,
   shortName,
+  type Topic,
 } from '../../data/map/catalogue.ts'
 import { knownMap } from '../../data/map/definitions.ts'
 import type { TroupeMap } from '../../data/map/map.ts'
 import { type AnyMapDefinition, openMap } from '../../data/map/open-map.ts'
 import { type ConversionProgress, Copy, replacedMapOf } from './copy.ts'
+import type { SidePorts, Turn } from './side.ts'
 
 const OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'onProgress', 'stopped', 'cancel'])
+/** How often a transaction is tried that conflicts with a program. */
+const MOST_COMMITS = 100
 
 /** The result of `defineMap` or `defineEntity`. */
 export type Convertible =
@@ -79,13 +84,12 @@ export async function convertMap(
   }
   const opener: MapOpener = { map: (definition) => openMap(definition, parts) }
   const call = callOf(options)
-  const conversion = new Conversion(new Copy({ parts, opener, call, onProgress }, from, to), { opener, call, from, to })
+  const ports = { parts, opener, call }
+  const conversion = new Conversion(new Copy({ ...ports, onProgress }, from, to), { ...ports, from, to })
   return cancel ? conversion.cancel() : conversion.run()
 }
 
-interface Subject {
-  readonly opener: MapOpener
-  readonly call: CallOptions
+interface Subject extends SidePorts {
   readonly from: KnownMap
   readonly to: KnownMap
 }
@@ -107,14 +111,20 @@ class Conversion {
     let run = await this.#begin()
     if (run === undefined) return { keys: 0 }
     try {
+      if (await this.#isLate(run)) throw takenOver()
       if (run.entry.phase === 'checking') run = await this.#check(run)
       if (run.entry.phase === 'copying') {
         await this.#bar(run)
-        run = await this.#advance(run, { phase: 'moved', keys: await this.#copy.run(Number(run.revision)) })
+        run = await this.#advance(run, {
+          phase: 'moved',
+          keys: await this.#guarded(run, (turn) => this.#copy.run(turn)),
+        })
       }
       if (run.entry.phase === 'moved') return await this.#finish(run)
       await this.#undo(run, 'open')
     } catch (error) {
+      // A read of the source fails so if another run has finished.
+      if (isTroupeError(error, 'CONVERTED')) await this.#turnOf(run).confirm()
       throw interrupted(error, run.entry)
     }
     const { code = 'INTERNAL', message } = run.entry.reason ?? {}
@@ -136,7 +146,8 @@ class Conversion {
       .touch(this.#key, Number.POSITIVE_INFINITY, { ...call, ifRevision: found.revision })
       .catch(overtaken)
     // The target stays barred, because a repeated cancellation would delete the writes that it has taken.
-    await this.#undo({ entry, revision }, entry.phase === 'copying' ? 'converted' : 'open')
+    const run = { entry, revision }
+    if (!(await this.#isLate(run))) await this.#undo(run, entry.phase === 'copying' ? 'converted' : 'open')
     return { keys: 0 }
   }
 
@@ -166,52 +177,122 @@ class Conversion {
     return known?.value.some((map) => isSameMap(map, to)) === true
   }
 
+  /**
+   * Whether the entry was stored after another run had ended the conversion. An absent entry has no revision that could
+   * refuse this. The entry is then deleted, before it has barred or opened anything.
+   */
+  async #isLate(run: Run): Promise<boolean> {
+    if (run.entry.phase !== 'checking' || !(await this.#copy.isSourceConverted())) return false
+    await this.#end(run)
+    return true
+  }
+
   /** Checks the keys again once they no longer change. Up to here, the conversion can be undone. */
   async #check(run: Run): Promise<Run> {
+    let wasEmpty: boolean
     try {
-      await this.#bar(run)
-      await this.#copy.check()
+      wasEmpty = await this.#guarded(run, async () => {
+        await this.#bar(run)
+        await this.#copy.check()
+        return this.#copy.isTargetEmpty()
+      })
     } catch (error) {
       if (!isTroupeError(error, 'INVALID_ARGUMENT', 'TOO_LARGE', 'UNSUPPORTED')) throw error
       return this.#advance(run, { phase: 'undoing', reason: { code: error.code, message: error.message } })
     }
-    return this.#advance(run, { phase: 'copying', wasEmpty: await this.#copy.isTargetEmpty() })
+    return this.#advance(run, { phase: 'copying', wasEmpty })
   }
 
-  async #bar({ revision }: Run): Promise<void> {
-    await this.#copy.target.mark({ state: 'filling', step: Number(revision) })
-    await this.#copy.source.mark({ state: 'frozen', step: Number(revision) })
+  async #bar(run: Run): Promise<void> {
+    await this.#mark('target', 'filling', run)
+    await this.#mark('source', 'frozen', run)
   }
 
-  async #finish({ entry, revision }: Run): Promise<Converted> {
-    const { opener, call, from, to } = this.#subject
+  async #finish(run: Run): Promise<Converted> {
+    const { from, to } = this.#subject
     // The source stops answering reads before the target takes its first write.
-    await this.#copy.source.mark({ state: 'converted', step: Number(revision) }, () => this.#confirm(revision))
-    await this.#copy.target.mark({ state: 'open', step: Number(revision) })
-    await catalogueOf(opener).update(entryKey('defined', to.name), (maps = []) => renamed(maps, from, to), call)
-    await this.#unacceptSource()
+    await this.#mark('source', 'converted', run)
+    await this.#mark('target', 'open', run)
     const replaced = await this.#copy.countReplaced()
-    await this.#catalogue.delete(this.#key, { ...call, ifRevision: revision })
-    return { keys: entry.keys ?? 0, ...(replaced > 0 && { replaced: { map: replacedMapOf(from), keys: replaced } }) }
+    await this.#turnOf(run).commit(async () => [
+      ...(await this.#rewritten('defined', (maps = []) => renamed(maps, from, to))),
+      // The name must not go on meaning the source.
+      ...(await this.#rewritten('accepted', (maps) => maps?.filter((map) => !isSameMap(map, from)))),
+    ])
+    await this.#end(run)
+    const { keys = 0 } = run.entry
+    return { keys, ...(replaced > 0 && { replaced: { map: replacedMapOf(from), keys: replaced } }) }
   }
 
-  /** The name must not go on meaning the source. */
-  async #unacceptSource(): Promise<void> {
-    const { opener, call, from } = this.#subject
-    const [catalogue, key] = [catalogueOf(opener), entryKey('accepted', from.name)]
-    const left = (await catalogue.get(key, call))?.value.filter((map) => !isSameMap(map, from))
-    if (left !== undefined) await catalogue.set(key, left, call)
+  /** Reads an entry of the catalogue, and returns the effect that changes it. */
+  async #rewritten(
+    topic: Topic,
+    change: (maps: readonly KnownMap[] | undefined) => readonly KnownMap[] | undefined,
+  ): Promise<readonly TransactionEffect[]> {
+    const { parts, opener, call, from } = this.#subject
+    const key = entryKey(topic, from.name)
+    const found = await catalogueOf(opener).get(key, call)
+    const maps = change(found?.value)
+    if (maps === undefined) return []
+    return [{ type: 'set', map: CATALOGUE, key, value: parts.codec.encode(maps), ifRevision: found?.revision ?? 0n }]
   }
 
   /** @param state the new state of the target. It comes first, so that no copy outlasts a change of its key. */
-  async #undo({ revision }: Run, state: 'open' | 'converted'): Promise<void> {
-    await this.#copy.target.mark({ state, step: Number(revision) }, () => this.#confirm(revision)).catch(ignoreUnmarked)
-    await this.#copy.source.mark({ state: 'open', step: Number(revision) }).catch(ignoreUnmarked)
-    await this.#catalogue.delete(this.#key, { ...this.#subject.call, ifRevision: revision })
+  async #undo(run: Run, state: 'open' | 'converted'): Promise<void> {
+    await this.#mark('target', state, run).catch(ignoreUnmarked)
+    await this.#mark('source', 'open', run).catch(ignoreUnmarked)
+    await this.#end(run)
   }
 
-  async #confirm(revision: Revision): Promise<void> {
-    if ((await this.#catalogue.get(this.#key, this.#subject.call))?.revision !== revision) throw takenOver()
+  #mark(side: 'source' | 'target', state: MapMark['state'], run: Run): Promise<void> {
+    const mark = (turn: Turn): Promise<void> => this.#copy[side].mark(state, turn, this.#copy.source)
+    const deletesKeys = state === 'converted' && this.#subject[side === 'source' ? 'from' : 'to'].kind !== 'strong'
+    return deletesKeys ? this.#guarded(run, mark) : mark(this.#turnOf(run))
+  }
+
+  /** Does work on a map without a leader: after the last write of each earlier run, and until a later one takes over. */
+  async #guarded<Result>(run: Run, work: (turn: Turn) => Promise<Result>): Promise<Result> {
+    const { parts, call, from, to } = this.#subject
+    const turn = this.#turnOf(run)
+    if (from.kind === 'strong' && to.kind === 'strong') return work(turn)
+    const { eventualMaps } = parts.driver
+    const guard = await eventualMaps.guard?.(shortName(from.name), turn.step, call)
+    const release = async (): Promise<unknown> => guard !== undefined && eventualMaps.release?.(guard, call)
+    // A later run has ended this guard only if it began after the guard was taken.
+    const result = await turn
+      .confirm()
+      .then(() => work({ ...turn, guard }))
+      .catch(async (error: unknown) => {
+        await release().catch(() => {})
+        throw error
+      })
+    await release()
+    return result
+  }
+
+  #turnOf({ revision }: Run): Turn {
+    const { parts, call } = this.#subject
+    const place = { map: CATALOGUE, key: this.#key }
+    const confirm = async (): Promise<void> => {
+      if ((await this.#catalogue.get(this.#key, call))?.revision !== revision) throw takenOver()
+    }
+    const commit: Turn['commit'] = async (plan) => {
+      for (let attempt = 1; ; attempt++) {
+        const effects = [{ type: 'expect', ...place, ifRevision: revision } as const, ...(await plan())]
+        try {
+          return void (await parts.driver.transactions.commit(place, effects, call))
+        } catch (error) {
+          if (!isTroupeError(error, 'CONFLICT')) throw error
+          await confirm()
+          if (attempt === MOST_COMMITS) throw error
+        }
+      }
+    }
+    return { step: Number(revision), confirm, commit }
+  }
+
+  async #end({ revision }: Run): Promise<void> {
+    await this.#catalogue.delete(this.#key, { ...this.#subject.call, ifRevision: revision }).catch(overtaken)
   }
 
   async #advance({ entry: former, revision: ifRevision }: Run, change: Partial<Converting>): Promise<Run> {
@@ -227,7 +308,7 @@ function overtaken(error: unknown): never {
 }
 
 function takenOver(): TroupeError {
-  return new TroupeError('FENCED', 'another run has taken this conversion over: let that one finish')
+  return new TroupeError('FENCED', 'another run has taken this conversion over, or has ended it: let that one finish')
 }
 
 /** A cluster that cannot take a mark has not taken the earlier one either. */

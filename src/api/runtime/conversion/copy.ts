@@ -10,7 +10,7 @@ import { checkKeyOf } from '../../data/key.ts'
 import { ENTITY_PREFIX, isSameMap, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
 import { listMaps } from '../../data/map/listing.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
-import { forEachEntry, type Side, type SidePorts, type Stored, sideOf } from './side.ts'
+import { forEachEntry, type Side, type SidePorts, type Stored, sideOf, type Turn } from './side.ts'
 
 /** The most passes that may still find keys to write. Normally the first one writes all. */
 const MOST_PASSES = 5
@@ -57,6 +57,17 @@ export class Copy {
     await this.#pass('checking', (entry) => checkEntry(this.#to, entry, this.#ports.parts.codec))
   }
 
+  /** Whether a conversion that has ended has moved the keys of the source. */
+  async isSourceConverted(): Promise<boolean> {
+    try {
+      if (this.#from.kind === 'strong') for await (const _ of this.source.scan()) break
+      return false
+    } catch (error) {
+      if (isTroupeError(error, 'CONVERTED')) return true
+      throw error
+    }
+  }
+
   /** Asks the list of maps, because the mark of the target bars its scans. */
   async isTargetEmpty(): Promise<boolean> {
     const { parts, call } = this.#ports
@@ -65,12 +76,12 @@ export class Copy {
   }
 
   /** Resolves with the number of keys, once a whole pass has found each of them in the target. */
-  async run(step: number): Promise<number> {
-    const isStrong = this.#to.kind === 'strong'
-    await this.#pass('copying', (entry) => (isStrong ? this.#create(entry, step) : this.#settle(entry, step)))
+  async run(turn: Turn): Promise<number> {
+    const hasConditions = this.#to.kind !== 'eventual'
+    await this.#pass('copying', (entry) => (hasConditions ? this.#create(entry, turn) : this.#settle(entry, turn)))
     for (let pass = 0; pass < MOST_PASSES; pass++) {
       this.#hasWritten = false
-      const keys = await this.#pass('verifying', (entry) => this.#settle(entry, step))
+      const keys = await this.#pass('verifying', (entry) => this.#settle(entry, turn))
       if (!this.#hasWritten) return keys
     }
     throw new TroupeError('CONFLICT', 'keys still change while they are copied: stop the programs that write them')
@@ -86,28 +97,28 @@ export class Copy {
   }
 
   /** Saves a read for the usual key, which the target does not have. */
-  async #create(entry: ScannedEntry, step: number): Promise<void> {
+  async #create(entry: ScannedEntry, turn: Turn): Promise<void> {
     try {
-      await this.target.write(entry, 0n, step)
+      await this.target.write(entry, 0n, turn)
     } catch (error) {
       if (!isTroupeError(error, 'CONFLICT')) throw error
-      await this.#settle(entry, step)
+      await this.#settle(entry, turn)
     }
   }
 
   /** Makes sure that the target has the key. Of two values, it gets the later one, and the other one is kept aside. */
-  async #settle(entry: ScannedEntry, step: number): Promise<void> {
+  async #settle(entry: ScannedEntry, turn: Turn): Promise<void> {
     const found = await this.target.read(entry.key)
     if (found !== undefined) {
       // Only the revisions of strong maps follow the clock.
       const isLater = this.#from.kind === this.#to.kind && entry.revision > found.revision
-      const { parts, call } = this.#ports
+      const lost = { map: replacedMapOf(this.#from), key: entry.key, value: (isLater ? found : entry).value }
       if (!isEqualSpan(spanOf(found.value), spanOf(entry.value)))
-        await parts.driver.maps.set(replacedMapOf(this.#from), entry.key, (isLater ? found : entry).value, call)
+        await turn.commit(async () => [{ type: 'set', ...lost }])
       else if (endsInTime(found, entry)) return
       if (!isLater) return
     } else if (entry.ttl !== undefined && (await this.source.read(entry.key)) === undefined) return
-    await this.target.write(entry, found?.revision ?? 0n, step)
+    await this.target.write(entry, found?.revision ?? 0n, turn)
     this.#hasWritten = true
   }
 }

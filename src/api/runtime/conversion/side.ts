@@ -3,7 +3,14 @@
 import { defined, invalidArgument, shown } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { allEnded } from '../../../call/steps.ts'
-import type { CallOptions, MapMark, Revision, ScannedEntry } from '../../../contract/contract.ts'
+import type {
+  CallOptions,
+  MapMark,
+  RegisterWriteOptions,
+  Revision,
+  ScannedEntry,
+  TransactionEffect,
+} from '../../../contract/contract.ts'
 import type { MapIdentity, MapOpener } from '../../data/map/catalogue.ts'
 import type { HandleParts } from '../../data/map/map-handle.ts'
 import { hasCrdtValue, type KindEntry, mapOfKind } from '../../data/map/map-kind.ts'
@@ -14,17 +21,28 @@ const ALL_KEYS = { from: '', until: '' }
 
 export type Stored = Pick<ScannedEntry, 'value' | 'revision' | 'ttl'>
 
+/** The right of one run to write. The engine refuses its writes once another run has taken over. */
+export interface Turn {
+  /** Numbers the marks of strong maps, and the writes to them. */
+  readonly step: number
+  /** Fences the writes to maps without a leader. Undefined until all nodes run version 0.4.0. */
+  readonly guard?: string | undefined
+  /** Rejects with `FENCED` if another run has taken over. */
+  confirm(): Promise<void>
+  /** Changes keys of other strong maps, in a transaction that depends on the turn. */
+  commit(plan: () => Promise<readonly TransactionEffect[]>): Promise<void>
+}
+
 export interface Side {
   scan(): AsyncIterable<ScannedEntry>
   read(key: string): Promise<Stored | undefined>
-  /** Writes a key of the target. Rejects with `CONFLICT` unless the key has this revision, or is absent for `0n`. */
-  write(entry: ScannedEntry, ifRevision: Revision, step: number): Promise<unknown>
   /**
-   * Only a strong map bars calls. The others only delete their keys once they are `converted`.
-   *
-   * @param confirm rejects if another run has taken over. It precedes each batch of these deletions, which no step fences.
+   * Writes a key of the target. Unless the map is eventually consistent, it rejects with `CONFLICT` if the key has
+   * another revision, or is present for `0n`.
    */
-  mark(mark: MapMark, confirm?: () => Promise<void>): Promise<void>
+  write(entry: ScannedEntry, ifRevision: Revision, turn: Turn): Promise<unknown>
+  /** Only a strong map bars calls. The others only delete the keys of `source` once they are `converted`. */
+  mark(state: MapMark['state'], turn: Turn, source: Side): Promise<void>
 }
 
 export interface SidePorts {
@@ -71,13 +89,16 @@ function strongSide({ parts: { driver }, call }: SidePorts, map: string): Side {
       const found = await peek(map, key, call)
       return found.value === undefined ? undefined : found
     },
-    write: ({ key, value, ttl }, ifRevision, step) =>
+    write: ({ key, value, ttl }, ifRevision, { step }) =>
       convey(map, key, value, { ...call, ...defined({ ttl }), ifRevision, step }),
-    mark: (given) => mark(map, given, call),
+    mark: (state, { step }) => mark(map, { state, step }, call),
   }
 }
 
-function leaderlessSide({ parts: { codec }, opener, call }: SidePorts, identity: MapIdentity): Side {
+function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
+  const { parts, opener, call } = ports
+  const { codec } = parts
+  const write = identity.kind === 'paxos' ? writeRegister : writeEventual
   const map = mapOfKind(opener, identity)
   const stored = ({ value, revision, ttl }: Omit<KindEntry, 'key'>): Stored => ({
     value: codec.encode(value),
@@ -100,18 +121,48 @@ function leaderlessSide({ parts: { codec }, opener, call }: SidePorts, identity:
       const found = await map.get(key, call)
       return found && stored(found)
     },
-    write: ({ key, value, ttl }) => map.set(key, codec.decode(value), { ...call, ...defined({ ttl }) }),
-    mark: async ({ state }, confirm) => {
+    write: (entry, ifRevision, { guard }) => write(ports, identity.name, entry, { ...call, guard, ifRevision }),
+    mark: async (state, { guard, confirm }, source) => {
       if (state !== 'converted') return
       let confirmed: Promise<void> | undefined
       const remove = async ({ key }: ScannedEntry): Promise<void> => {
-        confirmed ??= confirm?.()
+        if (guard === undefined) confirmed ??= confirm()
         await confirmed
-        await map.delete(key, call)
+        await write(ports, identity.name, { key }, { ...call, guard })
       }
-      await forEachEntry(scan(), remove, () => {
+      await forEachEntry(source.scan(), remove, () => {
         confirmed = undefined
       })
     },
   }
+}
+
+/** A key with its new value, or without one for a deletion. */
+type Change = Pick<ScannedEntry, 'key'> & Partial<Stored>
+
+function writeRegister(
+  { parts }: SidePorts,
+  map: string,
+  { key, value }: Change,
+  options: RegisterWriteOptions,
+): Promise<unknown> {
+  const { registers } = parts.driver
+  return value === undefined ? registers.delete(map, key, options) : registers.set(map, key, value, options)
+}
+
+function writeEventual(
+  { parts }: SidePorts,
+  map: string,
+  { key, value, ttl }: Change,
+  options: RegisterWriteOptions,
+): Promise<unknown> {
+  const { eventualMaps, name } = parts.driver
+  const write = { steps: [{ type: 'newest', value }], context: [] } as const
+  if (ttl === undefined) return eventualMaps.write(map, key, write, options)
+  if (eventualMaps.writeTimed === undefined)
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `the driver '${name}' cannot let the key ${shown(key)} expire: remove its \`ttl\``,
+    )
+  return eventualMaps.writeTimed(map, key, { ...write, ttl, keepTtl: false }, options)
 }

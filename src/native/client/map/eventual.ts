@@ -17,12 +17,14 @@ import type {
   EventualWatchOptions,
   EventualWrite,
   EventualWritten,
+  GuardOptions,
   KeyRange,
   Receipt,
 } from '../../../contract/contract.ts'
 import { type FoundEntry, type Page, type Selection, withTtl } from '../../../contract/model/eventual/page.ts'
 import type { Write } from '../../../contract/model/eventual/step.ts'
 import type { MapSize } from '../../../contract/model/status.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import {
   type EventualCall,
   isTimed,
@@ -39,6 +41,7 @@ import { type Asked, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
 import { EventualWatch } from './eventual-watch.ts'
+import { guarded, releaseGuard, takeGuard } from './guards.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 
@@ -126,7 +129,7 @@ export class NativeEventualMaps implements EventualMaps {
   #write(verb: Verb<WrittenAnswer>, write: Write, options: EventualOptions): Promise<EventualWritten> {
     const times = this.#times
     const request = new WriteRequest(write, options, times)
-    const operation = new Operation(verb, { map: write.map, key: write.key, request })
+    const operation = new Operation(guarded(verb, options), { map: write.map, key: write.key, request })
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
       const answered = ({ change, hasFound }: WrittenAnswer): void =>
@@ -176,12 +179,12 @@ export class NativeEventualMaps implements EventualMaps {
    *
    * @param mayExist whether an earlier call may have added the key; then the call needs all members, and takes longer
    */
-  async load(map: string, entry: EventualEntry, mayExist: boolean, options: CallOptions): Promise<boolean> {
+  async load(map: string, entry: EventualEntry, mayExist: boolean, options: GuardOptions): Promise<boolean> {
     try {
       const request = { type: 'load', map, entry, mayExist } as const
-      const verb = mayExist ? LOAD : LOAD_ONCE
-      return (await this.#submit(isTimed(request) ? timed(verb) : verb, { map, key: entry.key }, request, options))
-        .hasFound
+      const plain = mayExist ? LOAD : LOAD_ONCE
+      const verb = guarded(isTimed(request) ? timed(plain) : plain, options)
+      return (await this.#submit(verb, { map, key: entry.key }, request, options)).hasFound
     } catch (error) {
       if (mayExist || !isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
       return this.load(map, entry, true, options)
@@ -205,6 +208,15 @@ export class NativeEventualMaps implements EventualMaps {
 
   list(options: EventualOptions): Promise<readonly MapSize[]> {
     return this.#submit(LIST, {}, { type: 'list' }, options)
+  }
+
+  async guard(name: string, step: number, options: CallOptions): Promise<string | undefined> {
+    await this.#router.whenReady(options)
+    return this.#router.sessions.level < STRICT_LEVEL ? undefined : takeGuard(this, name, step, options)
+  }
+
+  release(guard: string, options: CallOptions): Promise<void> {
+    return releaseGuard(this, guard, options)
   }
 
   #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {

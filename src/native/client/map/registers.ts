@@ -34,6 +34,7 @@ import { unknownOutcome } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { revisionNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
+import { guarded } from './guards.ts'
 
 function verbOf(measured: Measured): Verb<RegisterAnswer> {
   return {
@@ -131,7 +132,8 @@ export class NativeRegisters implements Registers {
 
   async #submit(place: Place, change: Change, options: RegisterWriteOptions): Promise<RegisterAnswer> {
     const value = encodeCall({ ...place, change, waitMs: waitOf(options) })
-    const answer = await this.#router.submit(new Operation(VERBS[change.type], { ...place, value }), options)
+    const verb = guarded(VERBS[change.type], options)
+    const answer = await this.#router.submit(new Operation(verb, { ...place, value }), options)
     if (answer.status === 'conflict') throw wrongRevision(options.ifRevision ?? 0n, BigInt(answer.revision))
     return answer
   }

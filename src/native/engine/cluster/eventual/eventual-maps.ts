@@ -20,6 +20,7 @@ import {
   writePage,
   writeWritten,
 } from '../../../format/wire/eventual.ts'
+import { GUARDS } from '../../../format/wire/guard.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
 import { ExpiryTimer } from '../../protocol/eventual/expiry-timer.ts'
@@ -30,7 +31,7 @@ import { EventualReplica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { NodeMeters } from '../group/execution.ts'
-import { NODE_OUT_OF_MEMORY, refusal, refusalOf } from '../stream/refusal.ts'
+import { NODE_OUT_OF_MEMORY, refusal, refusalOf, UNGUARDED } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import { type JournalLog, LogJournal } from './log-journal.ts'
 import { WatchStreams } from './watch-streams.ts'
@@ -89,6 +90,8 @@ export interface EventualPorts extends TimePorts {
 interface Pending {
   readonly source: ReplyTarget
   readonly id: number
+  /** Tells whether the guard of a tool's write has ended. */
+  readonly isFenced?: (() => boolean) | undefined
 }
 
 interface Asked extends Pending {
@@ -176,6 +179,10 @@ export class EventualMaps {
     return this.#replica.seen.size === 0
   }
 
+  hasGuard(guard: string): boolean {
+    return readItems(this.#replica, GUARDS, guard, false).length > 0
+  }
+
   /** Whether this node has joined later or lost its log, and has not got the data of the other members yet. */
   get isLacking(): boolean {
     if (this.#home !== undefined || (this.#ports.isFounder() && !this.#ports.hasLost)) return false
@@ -236,12 +243,11 @@ export class EventualMaps {
     this.#ports.schedule()
   }
 
-  request(source: ReplyTarget, { id, bytes }: Request): void {
+  request(source: ReplyTarget, { id, bytes }: Request, isFenced?: () => boolean): void {
     const request = readEventualRequest(bytes, this.#frame, readPlainWrite)
-    const asked = { source, id, request, bytes }
+    const asked = { source, id, request, bytes, isFenced }
     const refused = request.type === 'write' ? this.#ports.diskRefusal?.(bytes.length) : undefined
-    if (refused !== undefined && request.type === 'write' && request.write.steps.some(isAddition))
-      source.reply(id, REPLY.refused, refused)
+    if (refused !== undefined && needsRoom(request)) source.reply(id, REPLY.refused, refused)
     else if (request.type === 'write' && request.write instanceof PlainWrite) {
       this.#replica.entries.expect(request.write.name)
       if (this.#gathered.push(asked) === MOST_PREFETCHED) this.#beginGathered()
@@ -262,7 +268,7 @@ export class EventualMaps {
 
   /** Answers a request, or lets it wait for changes of other nodes. */
   #begin(asked: Asked, time: Time): void {
-    const { source, id, request } = asked
+    const { source, id, request, isFenced } = asked
     const { now } = time
     if (request.type === 'write' && isLate(request.until, time)) this.#acknowledge(asked, lateAnswer(time))
     else if (this.#hasAllFor(request) && !this.#mustSettle(request, now) && !this.#isBlocked(asked))
@@ -273,7 +279,8 @@ export class EventualMaps {
     } else {
       // Copy the request, because it would keep its whole frame in memory.
       const kept = readEventualRequest(asked.bytes.slice(), new BufferView(), readPlainWrite)
-      this.#wait({ source, id, request: kept, written: keyOf(kept), since: now, deadline: now + request.waitMs })
+      const deadline = now + request.waitMs
+      this.#wait({ source, id, isFenced, request: kept, written: keyOf(kept), since: now, deadline })
       this.#arm()
       const ports = this.#ports
       ports.scheduler.at(now + request.waitMs, () => ports.guard(() => ports.schedule()))
@@ -313,9 +320,13 @@ export class EventualMaps {
     source.reply(id, REPLY.answered, writer.lend())
   }
 
-  #answer({ source, id }: Pending, request: EventualRequest, time: Time): void {
+  #answer({ source, id, isFenced }: Pending, request: EventualRequest, time: Time): void {
+    if (isFenced?.() === true) {
+      source.reply(id, REPLY.refused, UNGUARDED)
+      return
+    }
     try {
-      if (request.type === 'write' && this.#ports.isFull() && request.write.steps.some(isAddition)) {
+      if (this.#ports.isFull() && needsRoom(request)) {
         source.reply(id, REPLY.refused, NODE_OUT_OF_MEMORY)
         return
       }
@@ -330,7 +341,7 @@ export class EventualMaps {
         const { items, ttl } = withTtl(readItems(this.#replica, request.map, request.key, request.isNewest))
         writeItems(answer, items)
         if (ttl !== undefined) answer.f64(ttl)
-      } else if (request.type === 'list') writeMapSizes(answer, mapSizes(this.#replica))
+      } else if (request.type === 'list') writeMapSizes(answer, mapSizes(this.#replica).filter(isListed))
       else {
         const room = { entries: request.limit, bytes: PAGE_BYTES }
         const page = readPage(this.#replica, request.selection, room)
@@ -486,6 +497,15 @@ export class EventualMaps {
     this.#ports.meters?.conflicted(this.#replica.aging.conflicts.size)
     this.#store()
   }
+}
+
+/** A guard is no data. A cancellation needs one, and must work in a full cluster. */
+function needsRoom(request: EventualRequest): boolean {
+  return request.type === 'write' && request.write.steps.some(isAddition) && request.write.map !== GUARDS
+}
+
+function isListed({ name }: { readonly name: string }): boolean {
+  return name !== GUARDS
 }
 
 function neededForBackup(missing: readonly string[], without: readonly string[]): Uint8Array {

@@ -32,7 +32,7 @@ import { Paxos } from '../../protocol/paxos/paxos.ts'
 import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
-import { NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
+import { NODE_OUT_OF_MEMORY, refusal, UNGUARDED } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
 export interface RegistersPorts extends TimePorts {
@@ -220,7 +220,8 @@ export class PaxosRegisters {
     this.#ports.schedule()
   }
 
-  request(source: ReplyTarget, { id, bytes }: Request): void {
+  /** @param isFenced tells whether the guard of a tool's write has ended */
+  request(source: ReplyTarget, { id, bytes }: Request, isFenced?: () => boolean): void {
     const list = readRegisterListCall(new ByteReader(bytes))
     if (list !== undefined) {
       this.#lists.answer(source, id, list)
@@ -247,7 +248,7 @@ export class PaxosRegisters {
       this.#calls--
       schedule()
     }
-    this.#core.submit(new RegisterCaller(call, { source, id, now, durability, copies, ended }), now)
+    this.#core.submit(new RegisterCaller(call, { source, id, now, durability, copies, ended, isFenced }), now)
     schedule()
   }
 
@@ -481,6 +482,7 @@ interface Caller {
   readonly durability: RegisterAnswer['durability']
   /** How many nodes a quorum has now. */
   readonly copies: () => number
+  readonly isFenced: (() => boolean) | undefined
   /** Called after the answer. */
   ended(): void
 }
@@ -488,21 +490,33 @@ interface Caller {
 /** The call of an application for a register, which waits for its answer. */
 class RegisterCaller implements RegisterRequest {
   readonly key: string
-  readonly change: Change
   readonly deadline: Millis
+  readonly #change: Change
   readonly #caller: Caller
 
   constructor({ map, key, change, waitMs }: RegisterCall, caller: Caller) {
     // Separate map and key by a character that no name of a map has.
     this.key = `${map}\0${key}`
-    this.change = change
+    this.#change = change
     this.deadline = caller.now + waitMs
     this.#caller = caller
   }
 
+  /** Each attempt asks anew, so a write that has waited beyond the end of its guard changes nothing. */
+  get change(): Change {
+    return this.#caller.isFenced?.() === true ? { type: 'get' } : this.#change
+  }
+
+  /** A guarded write takes a whole round even if it changes nothing, so that no half-done write of an earlier run follows. */
+  get isWhole(): boolean {
+    return this.#caller.isFenced?.() === false
+  }
+
   done(outcome: Outcome): void {
-    const { source, id, durability, copies } = this.#caller
+    const { source, id, durability, copies, isFenced } = this.#caller
+    const mayHaveChanged = typeof outcome === 'string' || outcome.status === 'written' || outcome.status === 'deleted'
     if (outcome === 'no-quorum') source.reply(id, REPLY.refused, NO_QUORUM)
+    else if (!mayHaveChanged && isFenced?.() === true) source.reply(id, REPLY.refused, UNGUARDED)
     else {
       const answer = outcome === 'unknown' ? UNKNOWN : outcome
       const writer = new ByteWriter(16 + (answer.value?.length ?? 0))

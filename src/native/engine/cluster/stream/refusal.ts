@@ -93,3 +93,5 @@ export function unknownOperation(operation: number): Uint8Array {
   const message = `a node runs an older version, which does not know operation ${operation}: upgrade all nodes`
   return refusal('UNSUPPORTED', message)
 }
+
+export const UNGUARDED: Uint8Array = refusal('FENCED', 'another run has taken over, or has ended: let that one finish')

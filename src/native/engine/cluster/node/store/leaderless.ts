@@ -4,6 +4,7 @@ import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { FIRST_LEVEL, LOSSLESS_LEVEL } from '../../../../format/command/level.ts'
+import { readGuarded } from '../../../../format/wire/guard.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
@@ -36,6 +37,7 @@ const OPERATIONS: ReadonlySet<number> = new Set([
   OPERATION.eventual,
   OPERATION.eventualTimed,
   OPERATION.eventualWatch,
+  OPERATION.guarded,
 ])
 
 const STRANDED = refusal(
@@ -153,11 +155,21 @@ export class Leaderless implements NodePart {
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
   answer(source: Source, request: Request): boolean {
     if (!OPERATIONS.has(request.operation)) return false
+    if (request.operation !== OPERATION.guarded) this.#answer(source, request)
+    else {
+      const { guard, request: inner } = readGuarded(request)
+      this.#answer(source, inner, () => !this.eventual.hasGuard(guard))
+    }
+    return true
+  }
+
+  /** @param isFenced tells whether the guard of the request has ended */
+  #answer(source: Source, request: Request, isFenced?: () => boolean): void {
     // A new node has no data yet, and may never become a member. So it sends the client to another node.
     if (!this.#parts.introductions.isFounded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
     else if (request.operation === OPERATION.register) {
       const isFirst = !this.registers.isUsed
-      this.registers.request(source, request)
+      this.registers.request(source, request, isFenced)
       if (isFirst) this.acceptors.review()
     }
     // Refuse the request if this node was removed from the cluster, because nobody would get its changes.
@@ -167,8 +179,7 @@ export class Leaderless implements NodePart {
     else if (request.operation === OPERATION.eventualTimed && !this.#canExpire)
       source.reply(request.id, REPLY.refused, this.#levelRefusal)
     else if (request.operation === OPERATION.eventualWatch) this.eventual.watches.open(source, request)
-    else this.eventual.request(source, request)
-    return true
+    else this.eventual.request(source, request, isFenced)
   }
 
   /** Whether all members can store deadlines. The founders of a new cluster know that without a majority. */
