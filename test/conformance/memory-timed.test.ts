@@ -31,12 +31,14 @@ function whole(cases: readonly Case[], namespace?: string): readonly TimedConfor
       : namespacedDriver(completeDriver(facetDriver(driver)), namespace)
   return cases.map(({ name, run }) => ({
     name,
-    run: ({ driver, connect, skip, ...rest }) =>
-      run(caseContext({ ...rest, driver: wrap(driver), connect: async () => wrap(await connect()) }, skip)),
+    run: ({ driver, connect, ...rest }) =>
+      run(caseContext({ ...rest, driver: wrap(driver), connect: async () => wrap(await connect()) })),
   }))
 }
 
-const LACKED: readonly Lack[] = ['connections']
+/** Each memory driver is a store of its own, so this case cannot run. All others must. */
+const NEEDS_ENGINE = /the connection that sent it has closed/
+const skip = (lack: Lack): never => expect.fail(`the memory driver has no ${lack}`)
 
 const suites = {
   'expiry facet': whole(EXPIRY_CASES),
@@ -65,20 +67,13 @@ const suites = {
 
 for (const [subject, cases] of Object.entries(suites)) {
   describe(`the memory driver's ${subject}`, () => {
-    for (const promise of cases) {
-      test(promise.name, async ({ skip }) => {
-        const lacks: Lack[] = []
-        const error = await runInVirtualTime(promise, (lack) => void lacks.push(lack))
-        for (const lack of lacks) expect(LACKED).toContain(lack)
-        skip(lacks.length > 0, `the memory driver has no ${lacks}`)
-        expect(error).toBeUndefined()
-      })
-    }
+    for (const promise of cases.filter(({ name }) => !NEEDS_ENGINE.test(name)))
+      test(promise.name, async () => expect(await runInVirtualTime(promise)).toBeUndefined())
   })
 }
 
 /** Runs a case, and advances the clock when the case waits for time only. Returns the error, if there is one. */
-async function runInVirtualTime(promise: TimedConformanceCase, skip: (lack: Lack) => void): Promise<unknown> {
+async function runInVirtualTime(promise: TimedConformanceCase): Promise<unknown> {
   const time = new EventQueue()
   const connect = async (): Promise<Driver> =>
     asFirstContract(memoryDriver({}, { clock: time, scheduler: time, planCron }))
