@@ -47,7 +47,7 @@ test('messages that become due together come in the order of their sending with 
   expect(describeResult(found)).toBe('no difference')
 })
 
-test('two keys that take their turns in another order after a crash are no difference between the drivers', async () => {
+test('if two keys take their turns in another order after a crash, the drivers agree without the crash, and without that call', async () => {
   const calls = [
     1952958233, 675736263, 540915518, 2771295352, 2840416589, 2919866999, 1581952838, 561967130, 1886119620,
   ]

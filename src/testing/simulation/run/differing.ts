@@ -28,6 +28,8 @@ import { drawScenario, QUIET } from '../world/scenario.ts'
 export interface DifferingProgram {
   readonly seed: number
   readonly calls: readonly number[]
+  /** Whether the engine never crashes. */
+  readonly isCalm?: boolean
 }
 
 /** The first different answers, with all calls until then. */
@@ -37,6 +39,8 @@ export interface Difference {
   readonly lines: readonly string[]
   readonly memory: string
   readonly engine: string
+  /** The calls that depended on something which a crashed leader had only in its memory. */
+  readonly forgotten?: Forgetting['calls']
 }
 
 interface Timing {
@@ -87,13 +91,25 @@ export function drawProgram(seed: number, calls: number): DifferingProgram {
 
 /**
  * Runs a program on both drivers, up to the first difference. A difference that appears only with a certain timing, or
- * only while two consumers of a queue compete, does not count.
+ * only while two consumers of a queue compete, does not count. If the difference follows something that a crashed
+ * leader may forget, the whole program runs again in two ways, and neither may differ: without its crashes, and with
+ * its crashes but without the calls that have noticed the loss.
  *
  * @param seen called with the cluster after each run
  */
 export async function compare(
   program: DifferingProgram,
   seen: (cluster: SimulatedCluster) => void = () => {},
+): Promise<Difference | undefined> {
+  const found = await runEachTiming(program, seen)
+  if (found?.forgotten === undefined) return found
+  const calm = await compare({ ...program, isCalm: true }, seen)
+  return calm ?? compare({ ...program, calls: program.calls.toSpliced(...found.forgotten) }, seen)
+}
+
+async function runEachTiming(
+  program: DifferingProgram,
+  seen: (cluster: SimulatedCluster) => void,
 ): Promise<Difference | undefined> {
   let longest: Difference | undefined
   let mayCompete = true
@@ -136,16 +152,17 @@ async function run(
   const engine = new Side(cluster, 'engine', drivers[1], { consumers: consumers[1], burstPauseMs })
   const lines: string[] = []
   const news = new News()
+  const forgetting = new Forgetting()
   let made = 0
-  let hasCrashed = false
   try {
-    for (const [at, { calls, crashes }] of slotsOf(program.calls).entries()) {
+    for (const [at, slot] of slotsOf(program).entries()) {
+      const { calls, crashes } = slot
       const from = FIRST_MS + at * timing.slotMs
       for (const side of [memory, engine]) side.at(from, calls, timing.callEveryMs)
       made += calls.length
       if (crashes) {
         crash(cluster, from + timing.crashMs)
-        hasCrashed = true
+        forgetting.hasCrashed = true
         // Forget the cursors of older changes: after a change of leader, a watch from such a cursor may end with
         // `COMPACTED`.
         for (const side of [memory, engine]) side.forgetChanges(from + timing.crashMs)
@@ -154,18 +171,12 @@ async function run(
       const [expected, found] = [memory.take(), engine.take()]
       lines.push(...expected.texts, ...(crashes ? ['a crash'] : []))
       if (cluster.failure !== undefined) found.answers.push(`the engine failed: ${describeFailure(cluster.failure)}`)
-      // Ignore this difference: after a restart from a snapshot, a leader lacks older changes, which a new watch may
-      // need.
-      else if (without(found.news, expected.news).includes('a watch ends COMPACTED')) return undefined
+      forgetting.note(slot, made, expected.news, found.news)
       const late = news.compare(expected.news, found.news)
       const difference = differenceOf([...expected.answers, ...late.memory], [...found.answers, ...late.engine])
-      // Allow another order of keys: after a crash, the leader has forgotten which key is next, so the next message may
-      // have another key. The calls then settle different messages, so nothing later can be compared.
-      if (difference === undefined && hasCrashed && isOtherKey(expected.news, found.news)) return undefined
       if (difference === undefined) continue
-      const isTurn = hasCrashed && isOrder(late) && differenceOf(expected.answers, found.answers) === undefined
-      if (isTurn) return undefined
-      return { program: { ...program, calls: program.calls.slice(0, made) }, lines, ...difference }
+      const forgotten = cluster.failure === undefined ? forgetting.calls : undefined
+      return { program: { ...program, calls: program.calls.slice(0, made) }, lines, ...difference, forgotten }
     }
     return undefined
   } finally {
@@ -190,7 +201,7 @@ export async function shrink(found: Difference): Promise<Difference> {
 
 export function describeDifference({ program, lines, memory, engine }: Difference): string {
   return [
-    `seed ${program.seed}, calls ${program.calls.join(',')}`,
+    `seed ${program.seed}, calls ${program.calls.join(',')}${program.isCalm ? ', without crashes' : ''}`,
     ...lines.map((line, at) => `  ${String(at + 1).padStart(2)}  ${line}`),
     `  memory driver: ${memory}`,
     `  engine:        ${engine}`,
@@ -206,14 +217,14 @@ interface Slot {
  * Groups calls into slots. Each call's number decides whether it begins a new slot, so that removing a call changes few
  * other slots. The last slot has no calls: it reads what is left.
  */
-function slotsOf(calls: readonly number[]): readonly Slot[] {
+function slotsOf({ calls, isCalm = false }: DifferingProgram): readonly Slot[] {
   const slots: number[][] = []
   for (const call of calls) {
     const last = slots.at(-1)
     if (last === undefined || last.length === CALLS_IN_SLOT || call % 4 === 0) slots.push([call])
     else last.push(call)
   }
-  const crashes = (slot: readonly number[]): boolean => (slot[0] ?? 0) % 1000 < CRASHES * 1000
+  const crashes = (slot: readonly number[]): boolean => !isCalm && (slot[0] ?? 0) % 1000 < CRASHES * 1000
   return [...slots.map((slot) => ({ calls: slot, crashes: crashes(slot) })), { calls: [], crashes: false }]
 }
 
@@ -245,21 +256,30 @@ function differenceOf(
   return { memory: listed(lacking), engine: listed(added) }
 }
 
-/** Whether the two drivers have delivered different messages, and nothing else differs. */
-function isOrder({ memory, engine }: Late): boolean {
-  return memory.length > 0 && memory.length === engine.length && [...memory, ...engine].every(isMessage)
-}
+/**
+ * Notices the two things that only a leader's memory has, so that the memory driver cannot predict them after a crash:
+ * the key whose turn it is in a queue, and the older changes that a new watch may need.
+ */
+class Forgetting {
+  /** The calls of the first slot in which the drivers have differed in such a way: the index of the first, and their number. */
+  calls: readonly [at: number, count: number] | undefined
+  hasCrashed = false
+  /** The keys of the messages that each driver has delivered, and the other one has not matched yet. */
+  readonly #keys: readonly [string[], string[]] = [[], []]
+  #latest: Forgetting['calls']
 
-/** Whether the two drivers have delivered equally many messages in a slot, but their keys differ or have another order. */
-function isOtherKey(memory: readonly string[], engine: readonly string[]): boolean {
-  const keysOf = (news: readonly string[]): readonly (string | undefined)[] =>
-    news.filter(isMessage).map((text) => / key: (.*?), value: /.exec(text)?.[1])
-  const [expected, found] = [keysOf(memory), keysOf(engine)]
-  return expected.length === found.length && expected.some((key, at) => key !== found[at])
-}
-
-function isMessage(text: string): boolean {
-  return text.startsWith('received ')
+  /** @param made how many calls there were up to the end of this slot */
+  note({ calls }: Slot, made: number, memory: readonly string[], engine: readonly string[]): void {
+    if (calls.length > 0) this.#latest = [made - calls.length, calls.length]
+    const keysOf = (news: readonly string[]): string[] =>
+      news.flatMap((text) => /^received .*? key: (.*?), value: /.exec(text)?.[1] ?? [])
+    const [expected, found] = this.#keys
+    expected.push(...keysOf(memory))
+    found.push(...keysOf(engine))
+    let differs = without(engine, memory).includes('a watch ends COMPACTED')
+    while (expected.length > 0 && found.length > 0) if (expected.shift() !== found.shift()) differs = true
+    if (differs && this.hasCrashed) this.calls ??= this.#latest
+  }
 }
 
 /**
