@@ -335,8 +335,20 @@ test.each<[string, () => Promise<unknown>]>([
 /** Damages the cold files of a running node. */
 function damageBlocks(node: NodeId): void {
   scene.cluster.roster.site(node).isRestored = true
-  scene.cluster.storageOf(node).damage((name) => name.startsWith('blocks-'))
+  scene.cluster.damage(node, (name) => name.startsWith('blocks-'))
 }
+
+test('the checks of the simulation report a damaged block that its node has not found, and do not repair it', async () => {
+  await begin({ nodes: 3 })
+  const { cluster } = scene
+  const [node] = scene.followers as [NodeId]
+  damageBlocks(node)
+  expect(cluster.hasHiddenDamage).toBe(true)
+  cluster.checkDigests()
+  expect(cluster.failure).toMatchObject({ code: 'DISK_FAILED' })
+  expect(groupOf(node).failure).toBeUndefined()
+  cluster.failure = undefined
+})
 
 test('a replica frees its old blocks after the comparison of states has found a damaged one', async () => {
   await begin({ nodes: 3, compareMs: 20_000 })

@@ -9,7 +9,7 @@ import type { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
 import { isLocal } from '../../../native/engine/host/local-log.ts'
 import type { Machine } from '../../../native/engine/machine/machine.ts'
 import { SHARD_LIMITS, type ShardLimits } from '../../../native/engine/machine/shard/shard.ts'
-import { SnapshotReader } from '../../../native/engine/machine/shard/snapshot.ts'
+import { digestOf, SnapshotReader } from '../../../native/engine/machine/shard/snapshot.ts'
 import type { Piece } from '../../../native/engine/machine/table/pieces.ts'
 import { TABLE } from '../../../native/engine/machine/table/table.ts'
 import type { LogIndex, Term } from '../../../native/engine/protocol/core.ts'
@@ -66,6 +66,8 @@ export class Invariants {
   readonly #stoppedLogs = new Map<NodeId, WatchedLog>()
   readonly #running = new Map<NodeId, Inspected>()
   readonly #damaged = new Set<NodeId>()
+  /** The names of the nodes in whose files a fault has changed bytes. Only these may have a damaged block. */
+  readonly #decayed = new Set<NodeId>()
   /** Nodes whose disk was replaced by an older copy, and that have not caught up yet. */
   readonly #outdated = new Set<NodeId>()
   /** The second processes that have run as each node, on copies of its disk. */
@@ -202,14 +204,31 @@ export class Invariants {
   /** Notes that the disk of a node has damaged pieces of payloads, so the node may lack some. */
   damaged(node: NodeId): void {
     this.#damaged.add(node)
+    this.decayed(node)
   }
 
-  /** Compares the states of all running replicas. Those that are up to date must have all pieces of payloads. */
+  /** Notes that a fault has changed bytes in the files of the node with this name. */
+  decayed(name: NodeId): void {
+    this.#decayed.add(name)
+  }
+
+  /** Whether a running replica has a damaged block that its node has not found yet. */
+  get hasHiddenDamage(): boolean {
+    return [...this.#running.values()].some(({ id, node }) =>
+      [...node.groups.values()].some((group) => !hasGivenUp(group) && this.#isUnreadable(id, group)),
+    )
+  }
+
+  /**
+   * Compares the states of all running replicas. Each must be readable, unless its node has found a damaged block in it.
+   * Those that are up to date must have all pieces of payloads.
+   */
   checkDigests(): void {
     for (const { id, node } of this.#running.values()) {
       for (const group of node.groups.values()) {
         const ledger = this.#ledger(group.id)
-        if (!this.#noteDigest(id, group)) continue
+        if (hasGivenUp(group) && this.#isUnreadable(id, group)) continue
+        ledger.digests(id, group.applied.index, group.machine.digest())
         // Whether a replica must have all pieces of payloads. After a restart, it may lack pieces that later entries
         // delete, until it has executed all committed entries again.
         if (this.#damaged.has(id) || group.applied.index < ledger.decided) continue
@@ -292,19 +311,22 @@ export class Invariants {
       throw new Violation(`${id} applied ${applied.index} of group ${group.id}, committed is ${decided}`)
     }
     const isDue = Math.floor(applied.index / DIGEST_EVERY) > Math.floor((before?.applied ?? 0) / DIGEST_EVERY)
-    if (isDue) this.#noteDigest(id, group)
+    if (isDue && !this.#isUnreadable(id, group))
+      this.#ledger(group.id).digests(id, applied.index, group.machine.digest())
   }
 
-  /** Reads the whole state of a replica. Returns false if it has a damaged block, which stops it as any reader would. */
-  #noteDigest(id: NodeId, group: Group): boolean {
-    if (group.failure?.details.isInSnapshot === true) return false
+  /** Whether a fault has damaged a cold block of a replica. A node reads no blocks at its start, so it may not know yet. */
+  #isUnreadable(id: NodeId, { machine }: Group): boolean {
+    if (!this.#decayed.has(this.#running.get(id)?.node.settings.node ?? id)) return false
+    const frozen = machine.freeze()
     try {
-      this.#ledger(group.id).digests(id, group.applied.index, group.machine.digest())
-      return true
-    } catch (error) {
-      if (!isDamagedBlock(error)) throw error
-      group.fail('its state cannot be read', error)
+      digestOf(frozen.chunks())
       return false
+    } catch (error) {
+      if (isDamagedBlock(error)) return true
+      throw error
+    } finally {
+      frozen.release()
     }
   }
 
@@ -377,6 +399,11 @@ export class Invariants {
     this.#ledgers.set(group, ledger)
     return ledger
   }
+}
+
+/** Whether a node has stopped a replica, because it has found a damaged block in it. */
+function hasGivenUp({ failure }: Group): boolean {
+  return failure?.details.isInSnapshot === true
 }
 
 /** Checks that a replica starts with the term and the vote on its disk. */

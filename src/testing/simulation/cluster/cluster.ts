@@ -178,6 +178,11 @@ export class SimulatedCluster implements Victim {
     return this.#random.fork()
   }
 
+  /** Whether a running replica has a damaged block that its node has not found yet. */
+  get hasHiddenDamage(): boolean {
+    return this.#invariants.hasHiddenDamage
+  }
+
   /** Compares the states of all running replicas. */
   checkDigests(): void {
     this.#guard(() => this.#invariants.checkDigests())
@@ -316,6 +321,7 @@ export class SimulatedCluster implements Victim {
     const site = this.#site(node)
     const damaged = chosen === 'newest' ? site.storage.damageEnd() : site.storage.decay(chosen)
     this.trace.record(`damaged ${node} ${damaged}`)
+    this.#invariants.decayed(site.name)
     this.#invariants.restored(node)
     site.isRestored = true
     site.isOutdated = true

@@ -8,12 +8,17 @@ import type { SimulatedCluster } from '../cluster/cluster.ts'
 /** How long the replicas get in any case, and then between two looks. */
 const SETTLING_MS: Millis = 5000
 const LOOKS = 12
+/** How long a node may take to find a damaged block that no call reads. */
+const SCRUBBING_MS: Millis = 120_000
 
 /** The index that the replicas of each group must reach. */
 type Goals = ReadonlyMap<number, number>
 
 /** Runs the cluster until the replicas on the healed nodes have what was committed at the look before. */
 export async function catchUp(cluster: SimulatedCluster, healed: readonly NodeId[]): Promise<void> {
+  const scrubbedAt = cluster.queue.now() + SCRUBBING_MS
+  while (cluster.failure === undefined && cluster.queue.now() < scrubbedAt && cluster.hasHiddenDamage)
+    await cluster.run(cluster.queue.now() + SETTLING_MS)
   let behind: readonly string[] = []
   for (let look = 0; look < LOOKS; look++) {
     const goals = goalsOf(cluster, healed)
