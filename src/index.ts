@@ -196,6 +196,7 @@ export type {
 export { defineTopic } from './api/message/topic.ts'
 export type { TenantTransaction } from './api/message/transaction.ts'
 export type { Transaction } from './api/message/transaction-run.ts'
+export type { TransactionScanOptions } from './api/message/transaction-scan.ts'
 export type {
   BatchContext,
   BatchHandler,

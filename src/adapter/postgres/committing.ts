@@ -4,7 +4,7 @@ import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
-import { checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
+import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
 import type { Statement } from './database.ts'
 import { effectValues, parametersAfter, prepareEffects } from './effects.ts'
 import { topicOf } from './notifier.ts'
@@ -65,6 +65,7 @@ export function refusalOf(error: unknown, id: string): unknown {
   const { code, message = '', detail = '' } = causeOf(error)
   if (code === 'TFNCD') return staleDelivery(id)
   if (code === 'TCONF') return wrongRevision(BigInt(detail), BigInt(message))
+  if (code === 'TRANG') return changedRange(message)
   return code === 'TFULL' ? full(message) : topicRefusalOf(error)
 }
 

@@ -26,9 +26,13 @@ const EFFECT_VALUES = 25
 /** The arguments of effects that publish nothing. */
 const NO_RECORDS: Values = Array(6).fill(null)
 
-/** Returns the parameters of a statement that has so many arguments of its own before those of the effects. */
-export function parametersAfter(own: number): string {
-  return Array.from({ length: own + EFFECT_VALUES }, (_, at) => `$${at + 1}`).join(', ')
+/**
+ * Returns the parameters of a function that has so many arguments of its own before those of the effects.
+ *
+ * @param skipped the number of the statement's parameters before these
+ */
+export function parametersAfter(own: number, skipped = 0): string {
+  return Array.from({ length: own + EFFECT_VALUES }, (_, at) => `$${skipped + at + 1}`).join(', ')
 }
 
 /** Returns the arguments of the SQL function `take_effect`. */

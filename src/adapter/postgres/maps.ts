@@ -121,7 +121,7 @@ interface Entry extends Row {
 }
 
 /** Yields the entries of a range. Each page is a read of its own. */
-async function* scan(
+export async function* scan(
   parts: PostgresParts,
   map: string,
   range: KeyRange,

@@ -1,6 +1,6 @@
 /** Lets concurrent transactions share one statement, and so one sync. Each keeps its own fence and result. */
 
-import type { Fence, TransactionEffect } from '../../contract/contract.ts'
+import type { Fence, RangeExpectation, TransactionEffect } from '../../contract/contract.ts'
 import type { Statement, Values } from './database.ts'
 import type { PreparedEffects } from './effects.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
@@ -16,6 +16,7 @@ export const TRANSACT_ALL: Statement = {
 
 export interface Commit extends Recorded {
   readonly effects: PreparedEffects
+  readonly ranges: readonly RangeExpectation[]
   readonly fence: Fence | undefined
   /** Whether the commit needs a statement of its own. */
   isAlone: boolean
@@ -29,11 +30,11 @@ export interface Verdict {
   readonly present: bigint | null
 }
 
-/** A shared statement publishes no records, and compares all conditions with the stored keys. */
+/** A shared statement publishes no records, checks no ranges, and compares all conditions with the stored keys. */
 export function needsOwnStatement(effects: readonly TransactionEffect[]): boolean {
   const changed = new Set<string>()
   for (const effect of effects) {
-    if (effect.type === 'publish') return true
+    if (effect.type === 'publish' || effect.type === 'expectRange') return true
     if (effect.type !== 'set' && effect.type !== 'delete') continue
     const place = placeOf(effect.map, effect.key)
     if (changed.has(place)) return true

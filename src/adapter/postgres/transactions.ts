@@ -11,7 +11,11 @@ import type {
   Absent,
   CallOptions,
   Fence,
+  KeyRange,
   Place,
+  RangeExpectation,
+  ScannedEntry,
+  ScanOptions,
   Shards,
   StoredValue,
   TransactionEffect,
@@ -25,7 +29,9 @@ import { PostgresBatches } from './batches.ts'
 import { refusalOf } from './committing.ts'
 import type { Statement } from './database.ts'
 import { effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
+import { scan } from './maps.ts'
 import type { PostgresParts } from './parts.ts'
+import { CHECK_RANGES, onlyRanges, rangeValues, TRANSACT_WITH_RANGES } from './ranges.ts'
 import { readKeys } from './reads.ts'
 import {
   type Commit,
@@ -76,6 +82,10 @@ export class PostgresTransactions implements Transactions {
     return this.#parts.database.persist(options, (signal) => readKeys(this.#parts, keys, signal))
   }
 
+  scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
+    return scan(this.#parts, map, range, options)
+  }
+
   async commit(
     place: Place,
     effects: readonly TransactionEffect[],
@@ -84,6 +94,9 @@ export class PostgresTransactions implements Transactions {
     const { database, own, outcomes } = this.#parts
     checkInteger('the number of effects', effects.length, 1, TRANSACTION_LIMIT)
     own.refuse('`troupe.transaction`')
+    const ranges = effects.filter((effect) => effect.type === 'expectRange')
+    const conditions = ranges.length > 0 && options.fence === undefined ? onlyRanges(effects) : undefined
+    if (conditions !== undefined) return this.#check(conditions, options)
     const { clock } = REAL_TIME
     const end = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const prepared = await database.calls.run(options, (signal) =>
@@ -91,7 +104,7 @@ export class PostgresTransactions implements Transactions {
     )
     const map = place.map || (effects.find((effect) => 'map' in effect)?.map ?? '')
     const isAlone = needsOwnStatement(effects)
-    const commit: Commit = { effects: prepared, fence: options.fence, isAlone, sent: undefined }
+    const commit: Commit = { effects: prepared, ranges, fence: options.fence, isAlone, sent: undefined }
     try {
       for (; ; commit.isAlone = true) {
         const answer = await this.#commits.add(map, commit, { ...options, timeout: Math.max(1, end - clock.now()) })
@@ -100,6 +113,15 @@ export class PostgresTransactions implements Transactions {
     } catch (error) {
       throw outcomes.errorOf(error, commit)
     }
+  }
+
+  /** Commits a transaction that has only read. It changes no key, so it has no revision of its own. */
+  async #check(ranges: readonly RangeExpectation[], options: CallOptions): Promise<Written> {
+    const { database } = this.#parts
+    await database.query(options, CHECK_RANGES, rangeValues(ranges, [])).catch((error: unknown) => {
+      throw refusalOf(error, '')
+    })
+    return { revision: 0n, receipt: database.receipt }
   }
 
   async #send(commits: readonly Commit[], signal: AbortSignal): Promise<readonly (Answer | TroupeError)[]> {
@@ -118,9 +140,14 @@ export class PostgresTransactions implements Transactions {
 
   async #sendAlone(commit: Commit, signal: AbortSignal): Promise<bigint | TroupeError> {
     const { database, outcomes } = this.#parts
-    const values = [...outcomes.begin([commit]), ...fenceValues(commit.fence), ...effectValues(commit.effects)]
+    const { effects, ranges, fence } = commit
+    const values = [...outcomes.begin([commit]), ...fenceValues(fence), ...effectValues(effects)]
+    const [statement, all] =
+      ranges.length === 0
+        ? [TRANSACT, values]
+        : [TRANSACT_WITH_RANGES, [...rangeValues(ranges, effects.maps, fence), ...values]]
     try {
-      const [row] = await database.attempt<Pick<Verdict, 'revision'>>(TRANSACT, values, signal)
+      const [row] = await database.attempt<Pick<Verdict, 'revision'>>(statement, all, signal)
       return this.#answerOf(commit, row)
     } catch (error) {
       const refusal = refusalOf(error, '')

@@ -159,6 +159,12 @@ export class EffectBuffer {
     return this.#changes.get(entryName(map, key))
   }
 
+  /** Returns the latest change of each key of a map. */
+  changesOf(map: string): readonly (Effect | Promise<Effect>)[] {
+    const prefix = entryName(map, '')
+    return [...this.#changes].filter(([name]) => name.startsWith(prefix)).map(([, change]) => change)
+  }
+
   /** Returns all effects. Rejects if a value does not fit its schema. */
   async all(): Promise<Effect[]> {
     const effects = await Promise.all([...this.#changes.values(), ...this.#pending])

@@ -1,6 +1,6 @@
 /** One run of a transaction's function: it remembers the reads, collects the changes, and commits them. */
 
-import { invalidArgument } from '../../base/argument.ts'
+import { defined, invalidArgument } from '../../base/argument.ts'
 import { NO_BYTES } from '../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { TRANSACTION_LIMIT } from '../../base/limit.ts'
@@ -11,20 +11,24 @@ import type {
   ExpiryOptions,
   Fence,
   Place,
+  ScannedEntry,
   StoredValue,
   TransactionEffect,
 } from '../../contract/contract.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
-import type { MapDefinition, Versioned } from '../data/map/map.ts'
+import type { MapDefinition, MapEntry, Versioned } from '../data/map/map.ts'
 import type { HandleParts } from '../data/map/map-handle.ts'
 import type { UpdateQueues } from '../data/map/update-queue.ts'
-import { validate } from '../data/schema.ts'
+import { ALL_KEYS } from '../data/map/write-queue.ts'
+import { checkStrongMap } from '../data/name.ts'
+import { unreadable, validate } from '../data/schema.ts'
 import { type CallEnd, within } from '../data/waiting.ts'
 import { checkEntry, EffectBuffer, entryName } from './effects.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
 import { isKeyConflict, tracedEffects } from './settlement.ts'
 import type { PublishOptions, TopicDefinition } from './topic.ts'
+import { type Scan, Scans, scanOf, type TransactionScanOptions } from './transaction-scan.ts'
 
 /** The access of a function to its transaction. It may use any keys of any strong maps. */
 export interface Transaction {
@@ -33,6 +37,20 @@ export interface Transaction {
    * Each read of a key gives the same value. The transaction runs again if somebody changes the key before the commit.
    */
   get<Value, Input>(this: void, map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined>
+  /**
+   * Reads the entries of a range in key order, with this transaction's own changes. An entry that it has set has the
+   * revision 0. The transaction runs again if a key in the range is added, changed or deleted, or expires, before the
+   * commit. The scans of a transaction read at most 10,000 entries together. A `value` that cannot be read throws when
+   * you access it, as in `map.scan`.
+   *
+   * @example
+   * if ((await t.scan(bookings, { prefix: 'room-1/', limit: 1 })).length === 0) t.set(bookings, 'room-1/ann', booking)
+   */
+  scan<Value, Input>(
+    this: void,
+    map: MapDefinition<Value, Input>,
+    options?: TransactionScanOptions,
+  ): Promise<MapEntry<Value>[]>
   /** Writes a key when the transaction commits. `ttl` and `keepTtl` work as in `map.set`. */
   set<Value, Input>(
     this: void,
@@ -86,7 +104,9 @@ export class TransactionRun implements Transaction {
   readonly #reads = new Map<string, Read>()
   /** The keys that the function has read or changed. */
   readonly #keys = new Set<string>()
-  #messages = 0
+  #scans: Scans | undefined
+  /** The number of messages, records and scans. */
+  #unkeyed = 0
   #isOver = false
   /** Whether the values of all reads fit into the memory together. */
   #keepsValues = true
@@ -101,6 +121,10 @@ export class TransactionRun implements Transaction {
     return (map, key) => this.#get(map, key)
   }
 
+  get scan(): Transaction['scan'] {
+    return (map, options = NO_OPTIONS) => this.#scan(map, options)
+  }
+
   get set(): Transaction['set'] {
     return (map, key, value, options = NO_OPTIONS) => this.#forKey(map, key).set(map, key, value, options)
   }
@@ -110,11 +134,11 @@ export class TransactionRun implements Transaction {
   }
 
   get emit(): Transaction['emit'] {
-    return (queue, value, options = NO_OPTIONS) => this.#forMessage().send(queue, value, options)
+    return (queue, value, options = NO_OPTIONS) => this.#forUnkeyed().send(queue, value, options)
   }
 
   get publish(): Transaction['publish'] {
-    return (topic, value, options = NO_OPTIONS) => this.#forMessage().publish(topic, value, options)
+    return (topic, value, options = NO_OPTIONS) => this.#forUnkeyed().publish(topic, value, options)
   }
 
   /** The names of the keys that the function has read or changed. */
@@ -191,8 +215,9 @@ export class TransactionRun implements Transaction {
     }
   }
 
-  /** Throws unless all keys had the values that the function has read at one moment. One read alone is always valid. */
+  /** Throws unless all keys had the values that the function has read at one moment. One key alone is always valid. */
   async #checkReads(): Promise<void> {
+    if (this.#scans !== undefined && this.#scans.expected.length > 0) return this.#commit([])
     if (this.#reads.size < 2) return
     const isFenced = this.#call.fence !== undefined
     if (!isFenced && this.#agreesWith(this.#snapshot)) return
@@ -213,7 +238,7 @@ export class TransactionRun implements Transaction {
   /** Commits the effects if nobody has changed the keys that the function has read. */
   async #commit(effects: readonly TransactionEffect[]): Promise<void> {
     const { parts, fence, commit } = this.#call
-    const all: TransactionEffect[] = []
+    const all: TransactionEffect[] = [...(this.#scans?.expected ?? [])]
     for (const read of this.#reads.values()) {
       const { map, key } = read
       if (this.#effects.changeOf(map, key) === undefined)
@@ -221,7 +246,8 @@ export class TransactionRun implements Transaction {
     }
     for (const effect of effects) {
       all.push(this.#conditional(effect))
-      if ('map' in effect && !parts.writes.isFree(effect.map, effect.key)) await this.#afterEarlierWrites(effect)
+      if ('map' in effect && 'key' in effect && !parts.writes.isFree(effect.map, effect.key))
+        await this.#afterEarlierWrites(effect)
     }
     try {
       const options = fence === undefined ? this.#left() : { ...this.#left(), ...plainFence(fence) }
@@ -239,20 +265,71 @@ export class TransactionRun implements Transaction {
   #placeOf(effects: readonly TransactionEffect[]): Place {
     const { place, parts } = this.#call
     if (place !== undefined || parts.driver.transactions.read !== undefined) return place ?? ANYWHERE
-    const { map, key } = effects.find((effect) => 'map' in effect) ?? ANYWHERE
+    const { map, key } = effects.find((effect) => 'map' in effect && 'key' in effect) ?? ANYWHERE
     return { map, key }
   }
 
   async #get<Value, Input>(map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined> {
-    const { parts, end } = this.#call
+    const { parts } = this.#call
     const change = this.#forKey(map, key).changeOf(map.name, key)
     if (change !== undefined) {
       const changed = await change
       return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
     }
-    const { found } = await this.#read(map.name, key)
-    if (found.value === undefined) return undefined
-    const value = parts.codec.decode(found.value)
+    const read = this.#scans?.find(map.name, key) ?? (await this.#read(map.name, key)).found
+    // A scan may have answered during the read.
+    const { value } = this.#scans?.find(map.name, key) ?? read
+    return value === undefined ? undefined : this.#storedValue(map, key, value)
+  }
+
+  async #scan<Value, Input>(
+    map: MapDefinition<Value, Input>,
+    options: TransactionScanOptions,
+  ): Promise<MapEntry<Value>[]> {
+    const { parts, end } = this.#call
+    checkStrongMap('map', map)
+    const scan = scanOf(map.name, options)
+    parts.definitions?.use(map)
+    const changing = Promise.all(this.#forUnkeyed().changesOf(map.name))
+    const changes = await (this.#effects.isAsync ? within(changing, 'the schema of a value', end, parts) : changing)
+    if (!parts.writes.isFree(map.name, ALL_KEYS)) await this.#afterEarlierWrites({ map: map.name, key: ALL_KEYS })
+    this.#scans ??= new Scans({ fetch: (asked) => this.#fetch(asked), readsOf: (name) => this.#readsOf(name) })
+    const entries: MapEntry<Value>[] = []
+    for (const { value: bytes, ...entry } of await this.#scans.scan(scan, changes)) {
+      try {
+        const isOwn = entry.revision === 0n
+        const value = isOwn ? (parts.codec.decode(bytes) as Value) : await this.#storedValue(map, entry.key, bytes)
+        entries.push({ ...entry, value })
+      } catch (error) {
+        if (end.signal?.aborted === true || parts.closed.aborted || isTroupeError(error, 'TIMEOUT')) throw error
+        entries.push(unreadable(entry, error))
+      }
+    }
+    return entries
+  }
+
+  #fetch({ map, from, until, reverse, limit }: Scan): AsyncIterable<ScannedEntry> {
+    const { transactions, name } = this.#call.parts.driver
+    if (transactions.scan !== undefined)
+      return transactions.scan(map, { from, until }, { ...this.#left(), reverse, limit })
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `the driver '${name}' cannot scan a range in a transaction: read single keys, or use Troupe's own engine or PostgreSQL`,
+      { details: { driver: name } },
+    )
+  }
+
+  *#readsOf(name: string): Iterable<readonly [string, ScannedEntry | undefined]> {
+    for (const { map, key, found } of this.#reads.values()) {
+      if (map !== name) continue
+      if (found.value === undefined) yield [key, undefined]
+      else yield [key, { key, value: found.value, revision: found.revision, ...defined({ ttl: found.ttl }) }]
+    }
+  }
+
+  #storedValue<Value, Input>(map: MapDefinition<Value, Input>, key: string, bytes: Uint8Array): Value | Promise<Value> {
+    const { parts, end } = this.#call
+    const value = parts.codec.decode(bytes)
     if (map.schema === undefined) return value as Value
     const valid = validate(map.schema, value, `the stored value of '${key}'`)
     return valid instanceof Promise ? within(valid, `the schema of '${map.name}'`, end, parts) : valid
@@ -305,18 +382,18 @@ export class TransactionRun implements Transaction {
     return this.#effects
   }
 
-  #forMessage(): EffectBuffer {
+  #forUnkeyed(): EffectBuffer {
     this.#checkRoom(1)
-    this.#messages++
+    this.#unkeyed++
     return this.#effects
   }
 
   #checkRoom(more: number): void {
     if (this.#isOver)
       throw new TroupeError('CLOSED', 'this transaction is over: await all its calls before the function returns')
-    if (this.#keys.size + this.#messages + more <= TRANSACTION_LIMIT) return
+    if (this.#keys.size + this.#unkeyed + more <= TRANSACTION_LIMIT) return
     throw invalidArgument(
-      `a transaction may have at most ${TRANSACTION_LIMIT} keys, messages and records together, got more: divide it, or read some keys outside it`,
+      `a transaction may have at most ${TRANSACTION_LIMIT} keys, messages and records together, and each scan counts as a key. It has more: divide it, or read some keys outside it`,
     )
   }
 }

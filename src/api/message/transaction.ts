@@ -30,7 +30,7 @@ const MANY_CONFLICTS = 3
 const NO_END = { deadline: Number.POSITIVE_INFINITY } as const
 
 /** The access of a function to the transaction of a tenant. */
-export type TenantTransaction = Pick<Transaction, 'get' | 'set' | 'delete'>
+export type TenantTransaction = Pick<Transaction, 'get' | 'scan' | 'set' | 'delete'>
 
 export type Use<Result> = (transaction: Transaction) => Result | Promise<Result>
 

@@ -30,6 +30,7 @@ export type TransactionEffect =
   | (Extract<Effect, { type: 'set' }> & { readonly hunks?: readonly Hunk[] | undefined })
   | Extract<Effect, { type: 'delete' | 'send' | 'publish' }>
   | Expectation
+  | RangeExpectation
 
 /** Fails the transaction with `CONFLICT` unless the key has this revision, or is absent if the revision is 0. */
 export interface Expectation {

@@ -22,6 +22,7 @@ import type {
   KeyValueFacet,
   MapLimit,
   MapSize,
+  RangeExpectation,
   ReadOptions,
   Receipt,
   Revision,
@@ -32,7 +33,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
-import { closed, invalidCursor, wrongRevision } from '../../contract/errors.ts'
+import { changedRange, closed, invalidCursor, wrongRevision } from '../../contract/errors.ts'
 import type { TracedOptions } from '../../contract/facet/call.ts'
 import type { TracedCall } from '../../telemetry/span.ts'
 import { withTrace } from '../../telemetry/trace/headers.ts'
@@ -174,6 +175,15 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   checkRevision(map: string, key: string, ifRevision: Revision | undefined): void {
     const revision = this.#table(map).records.get(key)?.revision ?? 0n
     if (ifRevision !== undefined && ifRevision !== revision) throw wrongRevision(ifRevision, revision)
+  }
+
+  /** Throws `CONFLICT` unless a range has exactly the expected keys and revisions. */
+  checkRange({ map, from, until, entries }: RangeExpectation): void {
+    const { keys, records } = this.#table(map)
+    const count = (until === '' ? keys.length : positionOf(keys, until)) - positionOf(keys, from)
+    const isSame =
+      count === entries.length && entries.every(({ key, revision }) => records.get(key)?.revision === revision)
+    if (!isSame) throw changedRange(map)
   }
 
   /** Throws unless the fence and the condition of a write hold. */

@@ -5,7 +5,10 @@ import type {
   Absent,
   CallOptions,
   Fence,
+  KeyRange,
   Place,
+  ScannedEntry,
+  ScanOptions,
   Shards,
   StoredValue,
   TransactionEffect,
@@ -57,17 +60,23 @@ export class MemoryTransactions implements Transactions {
           place.map === '' ? places.ofLock(fence.name) : places.ofFence(fence.name, place.map, place.key),
         )
         for (const effect of effects)
-          if ('map' in effect) checkFence(fence, places.ofFence(fence.name, effect.map, effect.key))
+          if ('map' in effect && 'key' in effect) checkFence(fence, places.ofFence(fence.name, effect.map, effect.key))
       }
       this.#count++
       const origin = { shard, number: this.#count }
-      for (const effect of effects)
+      for (const effect of effects) {
         if (effect.type === 'expect') keyValue.checkRevision(effect.map, effect.key, effect.ifRevision)
-      const changes = effects.filter((effect) => effect.type !== 'expect')
+        if (effect.type === 'expectRange') keyValue.checkRange(effect)
+      }
+      const changes = effects.filter((effect) => effect.type !== 'expect' && effect.type !== 'expectRange')
       queue.check(changes)
       queue.apply(changes, origin)
       return { revision: keyValue.revision, receipt: MEMORY_RECEIPT }
     })
+  }
+
+  scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
+    return this.#stores.keyValue.scan(map, range, options)
   }
 
   read(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {

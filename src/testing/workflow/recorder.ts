@@ -127,7 +127,7 @@ export class Recorder {
     else if (effect.type === 'send') {
       const { queue, message } = effect
       if (!queue.name.startsWith(`${PLACEMENT}/mail/`)) add(`queue '${queue.name}'`, message.key, message.payload)
-    } else if (effect.type !== 'expect' && !effect.map.startsWith(`${PLACEMENT}/`))
+    } else if ((effect.type === 'set' || effect.type === 'delete') && !effect.map.startsWith(`${PLACEMENT}/`))
       this.effects.set(
         `key '${effect.key}' of map '${effect.map}'`,
         effect.type === 'set' ? show(effect.value) : 'deleted',

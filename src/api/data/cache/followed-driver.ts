@@ -75,6 +75,7 @@ const FOLLOWED: { readonly [Name in FacetName]?: { readonly [Method in keyof Fac
       const places = args[0] as readonly Place[]
       return all.map((found, at) => shown(caches, [places[at]?.map, places[at]?.key], found))
     },
+    scan: showsEntries,
   },
 }
 
@@ -106,7 +107,7 @@ export function committing<Result>(
 ): Result {
   if (caches?.isInUse !== true) return commit()
   const forget = (): void => {
-    for (const effect of effects) if ('map' in effect) caches.find(effect.map)?.forget(effect.key)
+    for (const effect of effects) if ('map' in effect && 'key' in effect) caches.find(effect.map)?.forget(effect.key)
   }
   return writing(forget, commit) as Result
 }

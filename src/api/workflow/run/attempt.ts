@@ -177,6 +177,10 @@ class Context implements StepContext {
     return this.#transaction.get
   }
 
+  get scan(): Transaction['scan'] {
+    return this.#transaction.scan
+  }
+
   get set(): Transaction['set'] {
     return this.#transaction.set
   }

@@ -2,7 +2,7 @@
 
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
-import type { Effect, Expectation, Place, Written } from '../../../contract/contract.ts'
+import type { Effect, Expectation, Place, RangeExpectation, Written } from '../../../contract/contract.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { answeringVerb, TRANSACTION } from '../route/body.ts'
 import type { Verb } from '../route/operation.ts'
@@ -16,7 +16,7 @@ export const WRITE: Verb<Written> = answeringVerb(TRANSACTION, ({ revision, rece
   receipt,
 }))
 
-export function isKeyEffect(effect: Effect | Expectation): effect is KeyEffect {
+export function isKeyEffect(effect: Effect | Expectation | RangeExpectation): effect is KeyEffect {
   return effect.type === 'set' || effect.type === 'delete' || effect.type === 'expect'
 }
 

@@ -3,6 +3,7 @@
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { CallOptions, Effect, NamedQueue, NamedTopic, OutgoingMessage, Place } from '../../../contract/contract.ts'
+import type { RangeExpectation } from '../../../contract/facet/transaction.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult } from '../../../contract/errors.ts'
@@ -41,14 +42,14 @@ export class EffectParts {
   }
 
   /** Divides the effects on keys between this hash shard and all others. Undefined if the shard has all keys. */
-  across(effects: readonly (Effect | KeyEffect)[], home: number): Commit | undefined {
+  across(effects: readonly (Effect | KeyEffect | RangeExpectation)[], home: number): Commit | undefined {
     if (!effects.some((effect) => this.#isForeign(effect, home))) return undefined
     const keyed = effects.filter(isKeyEffect)
     const own = keyed.filter((effect) => !this.#isForeign(effect, home))
     return { home, own, foreign: keyed.filter((effect) => this.#isForeign(effect, home)).map(stored) }
   }
 
-  #isForeign(effect: Effect | KeyEffect, home: number): boolean {
+  #isForeign(effect: Effect | KeyEffect | RangeExpectation, home: number): boolean {
     return isKeyEffect(effect) && this.#ports.router.shardOf(effect.map, effect.key) !== home
   }
 

@@ -19,6 +19,7 @@ import {
 } from '../../../format/command/command.ts'
 import type { CopiedRecord } from '../../../format/command/interval.ts'
 import { type End, hasLifetime, KEY_COMMAND, NO_END, ttlAt, writeUsage } from '../../../format/command/key.ts'
+import { type ExpectedRanges, readExpectedRanges } from '../../../format/command/range.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
@@ -30,6 +31,7 @@ import type { ChangeLog, NewChange } from './changes.ts'
 import type { NextBlock } from './image.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
+import { expectedUntil } from './range-check.ts'
 import { answerScan, MOST_PAGE_ENTRIES, usageOf } from './scan.ts'
 
 const ENCODER = new TextEncoder()
@@ -353,11 +355,24 @@ export class KeyValue {
   check(task: Task): void {
     try {
       if (hasLifetime(task.kind)) this.operate(task, true)
+      else if (task.kind === COMMAND.expectRange) this.#checkRanges(task)
       else this.#checkPlain(task)
     } catch (error) {
       if (!(error instanceof Barred)) throw error
       error.answer(task.outcome)
     }
+  }
+
+  #checkRanges({ reader, end, time, outcome }: Task): void {
+    const expected = readExpectedRanges(reader, end)
+    this.guard?.(expected.map, false)
+    outcome.status = this.expectedUntil(expected, time) > 0 ? STATUS.ok : STATUS.conflict
+    outcome.revision = 0
+  }
+
+  /** See the function `expectedUntil`. */
+  expectedUntil(expected: ExpectedRanges, time: LeaderMicros): LeaderMicros {
+    return expectedUntil(this.#maps.get(expected.map)?.table, expected, time)
   }
 
   #checkPlain({ kind, reader, end, time, outcome }: Task): void {
@@ -376,7 +391,7 @@ export class KeyValue {
   apply(task: Task): void {
     const { kind, reader, end, time, outcome } = task
     outcome.extra = undefined
-    if (kind === COMMAND.expect) {
+    if (kind === COMMAND.expect || kind === COMMAND.expectRange) {
       outcome.status = STATUS.ok
       outcome.revision = this.#revision
       return

@@ -31,6 +31,7 @@ import {
   writeHandover,
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
+import { readExpectedRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import type { Memtable } from '../key-value/memtable.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
@@ -168,14 +169,16 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     if (kind === BINDING_COMMAND.errandsDone) return STATUS.ok
     const start = reader.at
     let status: number = this.#isOpen ? STATUS.ok : STATUS.moved
-    const check = (part: number): void => {
+    const check = (part: number, partEnd: number): void => {
       if (kind === COMMAND.transaction && BESIDE_KEYS.has(part)) return
-      if (!isKeyed(part)) status = STATUS.unsupported
+      if (part === COMMAND.expectRange && part !== kind) {
+        if (status === STATUS.ok && !this.#ownsRanges(reader, partEnd)) status = STATUS.moved
+      } else if (!isKeyed(part)) status = STATUS.unsupported
       else if (status === STATUS.ok && !this.#ownsNextKey(reader)) status = STATUS.moved
     }
     if (kind === INTENT_COMMAND.prepare) readPreparation(reader)
     if (kind === COMMAND.transaction || kind === INTENT_COMMAND.prepare) forEachPart(reader, end, check)
-    else if (!KEYLESS.has(kind) && !OF_SESSIONS.has(kind)) check(kind)
+    else if (!KEYLESS.has(kind) && !OF_SESSIONS.has(kind)) check(kind, end)
     reader.at = start
     return status
   }
@@ -330,6 +333,11 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   #change(owned: readonly KeyInterval[]): void {
     this.owned = owned
     this.version++
+  }
+
+  #ownsRanges(reader: ByteReader, end: number): boolean {
+    const { map, ranges } = readExpectedRanges(reader, end)
+    return ranges.every(({ from, until }) => this.owns(intervalOf(map, from, until)))
   }
 
   #ownsNextKey(reader: ByteReader): boolean {

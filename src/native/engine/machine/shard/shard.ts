@@ -28,6 +28,7 @@ import {
   LEVEL,
   type Level,
   LOSSLESS_LEVEL,
+  STRICT_LEVEL,
 } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
@@ -564,6 +565,7 @@ export class Shard implements Machine {
   }
 
   #isOfMaps(kind: number): boolean {
+    if (kind === COMMAND.expectRange) return this.#task.level >= STRICT_LEVEL
     if (kind === COMMAND.splice || kind === COMMAND.expect) return this.#task.level >= CORRECTED_LEVEL
     return kind === COMMAND.set || kind === COMMAND.delete || (hasLifetime(kind) && this.#task.level >= LOSSLESS_LEVEL)
   }

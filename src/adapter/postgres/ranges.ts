@@ -1,0 +1,39 @@
+/** Commits transactions that have scanned ranges. The SQL function `expect_ranges` checks them under their maps' locks. */
+
+import type { Expectation, Fence, RangeExpectation, TransactionEffect } from '../../contract/contract.ts'
+import type { Statement, Values } from './database.ts'
+import { parametersAfter } from './effects.ts'
+import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { fenceValues } from './writes.ts'
+
+const CHECK = '@.expect_ranges($1, $2, $3, $4, $5, $6, $7, $8)'
+/** Takes the result of {@link rangeValues}. */
+export const CHECK_RANGES: Statement = { text: `SELECT ${CHECK}`, isWrite: false }
+/** Takes the result of {@link rangeValues}, and then the arguments of `transact`. Has no row if the fence is outdated. */
+export const TRANSACT_WITH_RANGES: Statement = {
+  text: `SELECT @.transact(${parametersAfter(4, 8)}) AS revision WHERE ${CHECK}`,
+  isWrite: true,
+}
+
+/** @param written the maps whose locks the commit takes for its keys */
+export function rangeValues(ranges: readonly RangeExpectation[], written: readonly string[], fence?: Fence): Values {
+  return [
+    ...fenceValues(fence),
+    written,
+    ranges.map(({ map }) => map),
+    bytesArray(ranges.map(({ from }) => bytesOf(from))),
+    bytesArray(ranges.map(({ until }) => bytesOf(until))),
+    numbersArray(ranges.map(({ entries }) => entries.length)),
+    numbersArray(ranges.flatMap(({ entries }) => entries.map(({ revision }) => revision))),
+  ]
+}
+
+/** Returns the conditions of a commit as ranges, if it has nothing else. Then it needs no statement that writes. */
+export function onlyRanges(effects: readonly TransactionEffect[]): readonly RangeExpectation[] | undefined {
+  if (!effects.every((effect) => effect.type === 'expect' || effect.type === 'expectRange')) return undefined
+  return effects.map((effect) => (effect.type === 'expect' ? rangeOfKey(effect) : effect))
+}
+
+function rangeOfKey({ map, key, ifRevision: revision }: Expectation): RangeExpectation {
+  return { type: 'expectRange', map, from: key, until: `${key}\0`, entries: revision === 0n ? [] : [{ key, revision }] }
+}

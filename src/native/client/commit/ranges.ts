@@ -1,0 +1,60 @@
+/** Divides the ranges that a transaction has scanned among the shards that can have keys of them. */
+
+import { TroupeError } from '../../../base/error.ts'
+import { rangeInSlot, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
+import { boundsOf } from '../../../base/key/key-interval.ts'
+import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
+import type { KeyRange, RangeExpectation } from '../../../contract/contract.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { RangeDigest, rangePart } from '../../format/command/range.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { partsOf } from '../../format/sharding/ranges.ts'
+import type { Router } from '../route/router.ts'
+
+const ENCODER = new TextEncoder()
+
+/** Throws unless all nodes can protect a range. The driver must know the shards already. */
+export function checkRangeLevel(router: Router): void {
+  if (router.sessions.level >= STRICT_LEVEL) return
+  throw new TroupeError(
+    'VERSION_SKEW',
+    'a transaction can scan a range only once all nodes run version 0.4.0 or later: upgrade them, and start those that are down',
+  )
+}
+
+/** Adds one part for each range to each shard that can have keys of it now. Returns `parts`. */
+export function withRangeParts(
+  router: Router,
+  expected: readonly RangeExpectation[],
+  parts: Map<number, Part[]> = new Map(),
+): Map<number, Part[]> {
+  for (const { map, from, until, entries } of expected) {
+    const digests = new Map<number, RangeDigest>()
+    for (const { key, revision } of entries) {
+      const stored = isHashRanged(map) ? storedKey(key) : key
+      const shard = router.shardOf(map, stored)
+      const digest = digests.get(shard) ?? new RangeDigest()
+      digest.add(ENCODER.encode(stored), Number(revision))
+      digests.set(shard, digest)
+    }
+    for (const [shard, ranges] of rangesByShard(router, map, { from, until })) {
+      const own = parts.get(shard) ?? []
+      own.push(rangePart({ map, ranges, digest: digests.get(shard) ?? new RangeDigest() }))
+      parts.set(shard, own)
+    }
+  }
+  return parts
+}
+
+/** Returns the ranges of stored keys that each shard has. A new key of a hashed map can appear in any hash shard. */
+export function rangesByShard(router: Router, map: string, range: KeyRange): ReadonlyMap<number, readonly KeyRange[]> {
+  if (!isRanged(map)) return new Map(router.shards.map((shard) => [shard, [range]]))
+  const stored = isHashRanged(map) ? Array.from({ length: SLOTS }, (_, slot) => rangeInSlot(slot, range)) : [range]
+  const shards = new Map<number, KeyRange[]>()
+  for (const part of stored.flatMap((each) => partsOf(router.routes.ranges, { map, ...each }))) {
+    const ranges = shards.get(part.shard) ?? []
+    ranges.push(boundsOf(map, part))
+    shards.set(part.shard, ranges)
+  }
+  return shards
+}

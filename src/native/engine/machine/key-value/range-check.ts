@@ -1,0 +1,33 @@
+/** Compares the ranges that a transaction has scanned with the present keys of a map. */
+
+import { spanOf } from '../../../../base/binary/span.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { NO_END } from '../../../format/command/key.ts'
+import { type ExpectedRanges, RangeDigest } from '../../../format/command/range.ts'
+import type { Memtable } from './memtable.ts'
+
+const ENCODER = new TextEncoder()
+
+/**
+ * Returns until when the ranges have the expected keys, if nobody writes them: the first end of one of these keys, or
+ * Infinity. Returns 0 if they differ at this time. Reads at most one present key more than expected.
+ */
+export function expectedUntil(
+  table: Memtable | undefined,
+  { ranges, digest }: ExpectedRanges,
+  time: LeaderMicros,
+): LeaderMicros {
+  const present = new RangeDigest()
+  let firstEnd = Number.POSITIVE_INFINITY
+  for (const { from, until } of ranges) {
+    table?.scan({ from: spanOf(ENCODER.encode(from)), until: spanOf(ENCODER.encode(until)) }, false, (record) => {
+      const end = table.endOf(record)
+      if (end !== NO_END && end <= time) return true
+      if (end !== NO_END) firstEnd = Math.min(firstEnd, end)
+      present.add(table.keyOf(record), table.revisionOf(record))
+      return present.count <= digest.count
+    })
+    if (present.count > digest.count) break
+  }
+  return present.equals(digest) ? firstEnd : 0
+}
