@@ -27,6 +27,8 @@ export const TRANSACTION_LIMIT = 1023
 /** The most entries that the scans of a transaction read together, and the most bytes of their values. */
 export const SCAN_LIMIT = 10_000
 export const SCAN_LIMIT_BYTES: number = 32 * 1024 * 1024
+/** The longest time for which the turn of a transaction holds its keys. Other calls wait that long within their default timeout. */
+export const TURN_LIMIT_MS = 8000
 /** The longest time to live of a key: ten years. A larger number is usually a point in time. */
 export const TTL_LIMIT_MS = 315_576_000_000
 /** The most keys of `getMany`, `setMany` and `deleteMany`. */

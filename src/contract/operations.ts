@@ -280,6 +280,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       shards: { args: ['name', 'options'] },
       commit: { args: ['place', 'effects', 'options'], label: 'map.commit', isUncounted: true },
       read: { args: ['places', 'options'], isOptional: true },
+      reserve: { args: ['places', 'plain', 'options'], isOptional: true },
       scan: { args: ['name', 'plain', 'options'], isOptional: true, isSync: true },
     },
   },

@@ -1,5 +1,6 @@
 /** The facet of transactions: changes of several keys, of which all happen or none. */
 
+import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Fence, Revision } from './call.ts'
 import type { Absent, KeyRange, ScannedEntry, ScanOptions, StoredValue, Written } from './map.ts'
 import type { Effect } from './queue.ts'
@@ -25,12 +26,27 @@ export interface Hunk {
  *
  * `hunks` lists the parts in which `value` differs from the value with the revision `ifRevision`: in order, and without
  * overlaps. An engine may use them to write less, or ignore them.
+ *
+ * `turn` is the turn in which the transaction has read the effect's key. It need not be on more than one effect.
  */
-export type TransactionEffect =
+export type TransactionEffect = { readonly turn?: Turn | undefined } & (
   | (Extract<Effect, { type: 'set' }> & { readonly hunks?: readonly Hunk[] | undefined })
   | Extract<Effect, { type: 'delete' | 'send' | 'publish' }>
   | Expectation
   | RangeExpectation
+)
+
+/** A key for which a transaction wants its turn. */
+export interface Reserved extends Place {
+  /** Whether the transaction will write the key. Turns that only read a key share it. */
+  readonly isWritten: boolean
+}
+
+/** The time in which other writes wait for the keys of one transaction. It ends with a commit that names it. */
+export interface Turn {
+  /** Ends the turn, unless it is over. Never throws. */
+  release(): void
+}
 
 /** Fails the transaction with `CONFLICT` unless the key has this revision, or is absent if the revision is 0. */
 export interface Expectation {
@@ -99,4 +115,10 @@ export interface Transactions {
    * engine with this method has `read` too, and its `commit` checks each {@link RangeExpectation}.
    */
   scan?(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry>
+  /**
+   * Waits for a turn on 1 to 1,023 keys, behind the earlier ones. Other writes of these keys then wait until the turn ends,
+   * for `holdMs` at most (1 to 8,000). Reads do not wait. A turn only saves conflicts: the engine may end it early, and
+   * `commit` checks all conditions in any case. Resolves with undefined if the engine cannot give turns now.
+   */
+  reserve?(keys: readonly Reserved[], holdMs: Millis, options: CallOptions): Promise<Turn | undefined>
 }

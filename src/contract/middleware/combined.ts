@@ -189,6 +189,7 @@ function transactionsOf(transactions: Transactions | undefined, divert: Divert |
   return {
     ...(transactions.read && { read: transactions.read.bind(transactions) }),
     ...(transactions.scan && { scan: transactions.scan.bind(transactions) }),
+    ...(transactions.reserve && { reserve: transactions.reserve.bind(transactions) }),
     shards: (map, options) => transactions.shards(map, options),
     commit: async (place, effects, options) => transactions.commit(place, divert(effects), options),
   }

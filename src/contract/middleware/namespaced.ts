@@ -146,8 +146,8 @@ function batchIn(batch: RecordBatch, names: Namespace): RecordBatch {
 }
 
 /** An empty name stands for no map, and stays empty. */
-function placeIn({ map, key }: Place, names: Namespace): Place {
-  return { map: map === '' ? '' : names.full(map), key }
+function placeIn(place: Place, names: Namespace): Place {
+  return place.map === '' ? place : { ...place, map: names.full(place.map) }
 }
 
 function fullyNamed<Named extends { readonly name: string }>(named: Named, names: Namespace): Named {

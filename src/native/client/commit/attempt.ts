@@ -3,144 +3,132 @@
 import { Backoff } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
-import { decodeCommandReply } from '../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, type Ticket, writePreparation } from '../../format/command/intent.ts'
-import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
+import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { encodeValue, idempotentVerb } from '../route/body.ts'
-import { refusal } from '../route/failure.ts'
-import { Busy, Moved, type Verb } from '../route/operation.ts'
+import { Busy, Moved } from '../route/operation.ts'
 import { PAUSES } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
+import { abortIn, type Deadline, ticketOf } from './requests.ts'
+import { type Hold, NativeTurn, type Ranks } from './turn.ts'
 
-/** Resolves with the ticket of the intent. */
-const PREPARE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, (bytes): number => {
-  const { status, revision } = decodeCommandReply(bytes)
-  if (status === 'full')
-    throw new TroupeError('FULL', 'too many transactions hold keys of one shard, or wait for them: try again later')
-  if (status !== 'ok') throw refusal(status, revision)
-  return revision
-})
-
-/** Resolves with the ticket of the intent that it has dropped; 0 for none. */
-const ABORT: Verb<number> = {
-  ...idempotentVerb(INTENT_COMMAND.abort, encodeValue, (bytes) => decodeCommandReply(bytes).revision),
-  isRelease: true,
-}
+const PREPARE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, ticketOf)
 
 export interface Plan {
   readonly home: number
   /** Whether the transaction acknowledges a message. */
   readonly settles: boolean
+  readonly deadline: Deadline
+  /** Whether the attempt waits for held keys. */
+  readonly waits: boolean
+  /** The turn that the transaction has already. */
+  readonly turn?: NativeTurn | undefined
 }
 
 /** The parts of a transaction, by their shards. */
 export type PartsByShard = ReadonlyMap<number, readonly Part[]>
 
+export interface Prepared extends Ticket {
+  /** When the client has asked for the intent, and when it has got the answer. */
+  readonly sentAt: Millis
+  readonly answeredAt: Millis
+}
+
 export class Attempt {
   readonly id: number
-  /** Whether the attempt waits in line for held keys. A first attempt does not, so it can ask all shards at once. */
-  readonly waits: boolean
+  /** Whether the cluster has level 5, and so knows turns. */
+  readonly isStrict: boolean
   readonly #router: Router
   readonly #plan: Plan
-  readonly #deadline: Deadline
   /** The shards that may have an intent of this attempt. */
   readonly #asked = new Set<number>()
+  #turn: NativeTurn | undefined
 
-  constructor(router: Router, plan: Plan, deadline: Deadline, waits: boolean) {
-    this.id = randomId(router.random)
-    this.waits = waits
+  constructor(router: Router, plan: Plan) {
+    this.id = plan.turn?.id ?? randomId(router.random)
+    this.isStrict = router.sessions.level >= STRICT_LEVEL
     this.#router = router
     this.#plan = plan
-    this.#deadline = deadline
+    this.#turn = plan.turn
   }
 
-  /** Stores an intent in each of these shards. */
-  async prepare(parts: PartsByShard): Promise<readonly Ticket[]> {
+  /** Whether its intents wait in line. With a turn they need not, and a first attempt gives up instead. */
+  get waits(): boolean {
+    return this.#plan.waits && this.#turn === undefined
+  }
+
+  get turn(): NativeTurn | undefined {
+    return this.#turn
+  }
+
+  /** Waits for the turn of this attempt, or adds to it. Does nothing in a first attempt without a turn, or below level 5. */
+  async takeTurn(ranks: Ranks, holds: () => readonly Hold[], holdMs: Millis = INTENT_MS): Promise<void> {
+    const { settles, deadline } = this.#plan
+    if (this.waits && this.isStrict) this.#turn = new NativeTurn(this.#router, ranks, { id: this.id, holdMs, settles })
+    await this.#turn?.take(holds(), deadline)
+  }
+
+  /** Stores an intent in each of these shards. Intents that wait take the shards in their order, so that no cycle forms. */
+  async prepare(parts: PartsByShard): Promise<readonly Prepared[]> {
     const shards = [...parts].sort(([one], [other]) => one - other)
     if (!this.waits) return Promise.all(shards.map(([shard, own]) => this.prepareIn(shard, own)))
-    const tickets: Ticket[] = []
+    const tickets: Prepared[] = []
     for (const [shard, own] of shards) tickets.push(await this.prepareIn(shard, own))
     return tickets
   }
 
-  /** Drops these intents. Throws `Busy` if one had ended before. */
+  /** Ends the turn, or drops these intents. Throws `Busy` unless they have held their keys until now. */
   async release(tickets: readonly Ticket[]): Promise<void> {
+    const options = this.#plan.deadline.options()
     this.#asked.clear()
-    const dropped = await Promise.all(tickets.map(({ shard }) => this.#abortIn(shard, this.#deadline.options())))
+    const dropped = await Promise.all(tickets.map(({ shard }) => abortIn(this.#router, shard, this.id, options)))
     if (tickets.some(({ number }, at) => dropped[at] !== number)) throw new Busy()
+    if ((await this.#turn?.end(options)) === false) throw new Busy()
   }
 
   /** Drops the intents of an attempt that cannot commit any more. The home ends those that this misses. */
   abort(): void {
-    for (const shard of this.#asked) this.#abortIn(shard, { timeout: INTENT_MS }).catch(() => {})
+    for (const shard of this.#asked) abortIn(this.#router, shard, this.id, { timeout: INTENT_MS }).catch(() => {})
   }
 
   /** Stores an intent in one shard. */
-  async prepareIn(shard: number, parts: readonly Part[]): Promise<Ticket> {
+  async prepareIn(shard: number, parts: readonly Part[]): Promise<Prepared> {
     const router = this.#router
-    const { home, settles } = this.#plan
+    const { home, settles, deadline } = this.#plan
     const body = router.bodies.transaction(parts)
+    const sentAt = router.clock.now()
     this.#asked.add(shard)
-    const number = await router.ask(PREPARE, shard, this.#deadline.options(), (writer) => {
-      writePreparation(writer, { id: this.id, home, waits: this.waits, settles })
+    const number = await router.ask(PREPARE, shard, deadline.options(), (writer) => {
+      writePreparation(writer, { id: this.id, home, waits: this.waits, settles, isStrict: this.isStrict })
       writer.raw(body)
     })
-    return { shard, isRanged: shard >= router.shards.length, number }
-  }
-
-  #abortIn(shard: number, options: CallOptions): Promise<number> {
-    return this.#router.ask(ABORT, shard, options, (writer) => writer.u53(this.id))
-  }
-}
-
-/** Shares the timeout of a call among its requests. */
-export class Deadline {
-  readonly signal: AbortSignal | undefined
-  readonly timeout: Millis
-  readonly #router: Router
-  readonly #at: Millis
-
-  constructor(router: Router, { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions) {
-    this.signal = signal
-    this.timeout = timeout
-    this.#router = router
-    this.#at = router.clock.now() + timeout
-  }
-
-  get left(): Millis {
-    return Math.max(0, Math.ceil(this.#at - this.#router.clock.now()))
-  }
-
-  /** Returns the options of the next request. */
-  options(): CallOptions {
-    const { signal, left: timeout } = this
-    return signal === undefined ? { timeout } : { signal, timeout }
+    return { shard, isRanged: shard >= router.shards.length, number, sentAt, answeredAt: router.clock.now() }
   }
 }
 
 /**
  * Runs attempts until one neither meets another transaction nor a key that moves. Aborts each that has failed for certain.
  *
- * @param waits whether even the first attempt waits in line
+ * @param plan that of the first attempt. Each later one waits.
  */
 export async function inAttempts<Result>(
   router: Router,
-  plan: Plan & { readonly deadline: Deadline; readonly waits: boolean },
+  plan: Plan,
   run: (attempt: Attempt) => Promise<Result>,
 ): Promise<Result> {
   if (router.sessions.level < LOSSLESS_LEVEL) throw skew()
-  const { deadline, waits } = plan
+  const { deadline } = plan
   let backoff: Backoff | undefined
   for (let isFirst = true; ; isFirst = false) {
-    const attempt = new Attempt(router, plan, deadline, waits || !isFirst)
+    const attempt = new Attempt(router, isFirst ? plan : { ...plan, waits: true, turn: undefined })
     try {
       return await run(attempt)
     } catch (error) {
       if (!isTroupeError(error) || error.outcome !== 'unknown') attempt.abort()
+      attempt.turn?.release()
       if (!(error instanceof Busy || error instanceof Moved)) throw error
       backoff ??= new Backoff(PAUSES, router.random)
       if (error instanceof Moved) await pause(router, Math.min(backoff.next(), deadline.left), deadline.signal)

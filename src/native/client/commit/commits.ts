@@ -2,15 +2,28 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
-import type { CallOptions, Fence, Place } from '../../../contract/contract.ts'
-import { decidePart } from '../../format/command/intent.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { CallOptions, Fence, Place, Reserved, Turn } from '../../../contract/contract.ts'
+import { decidePart, type Order, putSincePart } from '../../format/command/intent.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { RangedMaps } from '../map/ranged.ts'
 import { fenceOf } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import { Deadline, inAttempts } from './attempt.ts'
+import { type Attempt, inAttempts } from './attempt.ts'
 import { guardOf } from './guarded.ts'
-import { type KeyEffect, keyPart, partsByShard } from './keys.ts'
+import { keyHold, orderHold } from './holds.ts'
+import { type KeyEffect, keyPart, partsByShard, stored } from './keys.ts'
+import { dated, hasLifetimes } from './lifetimes.ts'
+import { Deadline } from './requests.ts'
+import { type Hold, type NativeTurn, Ranks } from './turn.ts'
+
+/** A message or record that keeps its order. Its shard holds its key from the `prepare` until it has stored it. */
+export interface OrderedMessage {
+  readonly shard: number
+  readonly order: Order
+  readonly part: Part
+}
 
 export interface Commit {
   /** The hash shard that decides. */
@@ -18,20 +31,27 @@ export interface Commit {
   /** The effects on keys of the home, and on those of other shards. Both name the keys as they are stored. */
   readonly own: readonly KeyEffect[]
   readonly foreign: readonly KeyEffect[]
+  /** The ordered messages of all shards. */
+  readonly messages: readonly OrderedMessage[]
+  /** The parts of the home's transaction, with its own keys and messages. */
+  readonly parts: readonly Part[]
+  readonly turn?: NativeTurn | undefined
   /** The other shards check this fence. The caller adds it to the transaction of the home. */
   readonly fence?: Fence | undefined
   /** Whether the transaction acknowledges a message. */
   readonly settles?: boolean
 }
 
-/** Sends the transaction of the home, whose first part must be `decision`. */
-export type Decide<Result> = (decision: Part, options: CallOptions) => Promise<Result>
+/** Sends the transaction of the home. */
+export type Decide<Result> = (parts: readonly Part[], options: CallOptions) => Promise<Result>
 
 export class Commits {
+  readonly ranks: Ranks
   readonly #router: Router
   readonly #ranged: RangedMaps
 
   constructor(router: Router) {
+    this.ranks = new Ranks(router)
     this.#router = router
     this.#ranged = new RangedMaps(router)
   }
@@ -43,21 +63,69 @@ export class Commits {
     return isKnown ? undefined : this.#router.whenReady(options)
   }
 
+  /** Waits for a turn. Resolves with undefined below level 5. */
+  async reserve(keys: readonly Reserved[], holdMs: Millis, options: CallOptions): Promise<Turn | undefined> {
+    const router = this.#router
+    const deadline = new Deadline(router, options)
+    await this.whenReady(keys, options)
+    if (router.sessions.level < STRICT_LEVEL) return undefined
+    const holds = (): readonly Hold[] => keys.map((one) => keyHold(router, stored(one), one.isWritten))
+    return inAttempts(router, { home: 0, settles: false, deadline, waits: true }, async (attempt) => {
+      await attempt.takeTurn(this.ranks, holds, holdMs)
+      return attempt.turn
+    })
+  }
+
   /** Prepares the other shards, and lets `decide` commit in the home. It may call `decide` again after a refusal. */
   async commit<Result>(commit: Commit, options: CallOptions, decide: Decide<Result>): Promise<Result> {
     const router = this.#router
-    const { home, own, foreign, fence, settles = false } = commit
+    const { home, foreign, fence, settles = false, turn } = commit
     const deadline = new Deadline(router, options)
     await this.whenReady(foreign, options)
-    return inAttempts(router, { home, settles, deadline, waits: false }, async (attempt) => {
+    return inAttempts(router, { home, settles, deadline, waits: false, turn }, async (attempt) => {
       const { identity } = router
-      const parts = partsByShard(router, attempt.waits ? [...own, ...foreign] : foreign, keyPart)
-      this.#addFences(parts, commit)
-      const tickets = (await attempt.prepare(parts)).filter(({ shard }) => shard !== home)
+      await attempt.takeTurn(this.ranks, () => this.#holdsOf(commit))
+      const parts = this.#intentsOf(commit, attempt)
+      const prepared = await attempt.prepare(parts)
+      const tickets = attempt.isStrict ? dated(prepared, parts, router.clock.now()) : prepared
       if (fence !== undefined) await this.#checkLock(fence, commit, deadline)
       if (router.identity !== identity) throw replaced()
-      return decide(decidePart(attempt.id, tickets), { ...options, timeout: deadline.left })
+      const decision = decidePart(
+        attempt.id,
+        tickets.filter(({ shard }) => shard !== home),
+      )
+      const since = tickets.find(({ shard }) => shard === home)?.since
+      const own = commit.parts.map((part) =>
+        since !== undefined && hasLifetimes([part]) ? putSincePart(part, since) : part,
+      )
+      const result = await decide([decision, ...own], { ...options, timeout: deadline.left })
+      attempt.turn?.spend(new Set([home, ...parts.keys()]))
+      return result
     })
+  }
+
+  #holdsOf({ own, foreign, messages }: Commit): readonly Hold[] {
+    return [
+      ...[...own, ...foreign].map((effect) => keyHold(this.#router, effect, effect.type !== 'expect')),
+      ...messages.map(({ shard, order }) => orderHold(shard, order)),
+    ]
+  }
+
+  /** Returns the parts of the intents. The home needs one only to wait in line, or to tell its time for a shared `ttl`. */
+  #intentsOf(commit: Commit, attempt: Attempt): Map<number, Part[]> {
+    const { home, own, foreign, messages } = commit
+    const parts = partsByShard(this.#router, foreign, keyPart)
+    const sharesTime =
+      attempt.isStrict && hasLifetimes(commit.parts) && [...parts.values()].some((one) => hasLifetimes(one))
+    if (own.length > 0 && (attempt.waits || sharesTime)) parts.set(home, own.map(keyPart))
+    this.#addFences(parts, commit)
+    for (const { shard, part } of messages) {
+      if (shard === home) continue
+      const others = parts.get(shard) ?? []
+      others.push(part)
+      parts.set(shard, others)
+    }
+    return parts
   }
 
   /** Range shards know no tokens, so the shard of the lock is asked once their keys are held. A home checks by itself. */
@@ -67,7 +135,7 @@ export class Commits {
     if (guard.home() !== home) await guard.check(deadline.options())
   }
 
-  /** Lets each hash shard check the fence. */
+  /** Lets each hash shard with keys check the fence. */
   #addFences(parts: Map<number, Part[]>, { home, fence }: Commit): void {
     if (fence === undefined) return
     const router = this.#router

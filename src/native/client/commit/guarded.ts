@@ -17,7 +17,8 @@ import { Operation, RANGES_READY } from '../route/operation.ts'
 import { changePart, tokenNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
-import { Deadline, inAttempts } from './attempt.ts'
+import { inAttempts } from './attempt.ts'
+import { Deadline } from './requests.ts'
 
 /** The lock or lease on which a write relies. */
 export interface Guard {

@@ -1,14 +1,16 @@
 /** Reads keys of several shards as they were at one moment. */
 
 import type { Absent, CallOptions, Expectation, Place, StoredValue, Written } from '../../../contract/contract.ts'
-import { COMMAND, decodeCommandReply, encodeDelete } from '../../format/command/command.ts'
-import type { Part } from '../../format/command/transaction.ts'
+import { decodeCommandReply } from '../../format/command/command.ts'
 import { GET } from '../map/record.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import { Deadline, inAttempts } from './attempt.ts'
+import { inAttempts } from './attempt.ts'
+import { holdPart, keyHold } from './holds.ts'
 import { partsByShard } from './keys.ts'
+import { Deadline } from './requests.ts'
+import type { Ranks } from './turn.ts'
 
 interface Found {
   readonly entry: StoredValue | Absent
@@ -29,8 +31,10 @@ const FIND: Verb<Found> = {
 /** All methods take the keys as they are stored, and need their shards to be known. */
 export class Snapshots {
   readonly #router: Router
+  readonly #ranks: Ranks
 
-  constructor(router: Router) {
+  constructor(router: Router, ranks: Ranks) {
+    this.#ranks = ranks
     this.#router = router
   }
 
@@ -69,11 +73,27 @@ export class Snapshots {
     const lowest = Math.min(...keys.map(({ map, key }) => router.shardOf(map, key)))
     const home = lowest % router.shards.length
     return inAttempts(router, { home, settles: false, deadline, waits: true }, async (attempt) => {
-      const tickets = await attempt.prepare(partsByShard(router, keys, holdPart))
-      const found = await this.#find(keys, deadline.options())
+      await attempt.takeTurn(this.#ranks, () => keys.map((key) => keyHold(router, key, false)))
+      const tickets = attempt.waits ? await attempt.prepare(partsByShard(router, keys, holdPart)) : []
+      const found = await this.#findHeld(keys, deadline)
       await attempt.release(tickets)
       return found
     })
+  }
+
+  /** Held keys can still expire. Reads them again if one may have done so while the others were read. */
+  async #findHeld(keys: readonly Place[], deadline: Deadline): Promise<readonly Found[]> {
+    const { clock } = this.#router
+    for (let before: readonly Found[] = []; ; ) {
+      const began = clock.now()
+      const found = await this.#find(keys, deadline.options())
+      const mayHaveEnded = ({ entry }: Found): boolean =>
+        entry.value !== undefined && entry.ttl !== undefined && entry.ttl <= clock.now() - began + 1
+      const isPresentAsBefore = ({ entry }: Found, at: number): boolean =>
+        at < before.length && (entry.value === undefined) === (before[at]?.entry.value === undefined)
+      if (!found.some(mayHaveEnded) || found.every(isPresentAsBefore)) return found
+      before = found
+    }
   }
 
   #find(keys: readonly Place[], options: CallOptions): Promise<readonly Found[]> {
@@ -83,9 +103,4 @@ export class Snapshots {
 
 function isSame(one: Found, other: Found | undefined): boolean {
   return one.version === other?.version && (one.entry.value === undefined) === (other.entry.value === undefined)
-}
-
-/** An `expect` without a condition only keeps others from writing the key. */
-function holdPart({ map, key }: Place): Part {
-  return { kind: COMMAND.expect, encode: (writer) => encodeDelete(writer, { map, key }) }
 }

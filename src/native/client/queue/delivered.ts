@@ -17,6 +17,7 @@ import {
   encodeRetry,
   QUEUE_COMMAND,
 } from '../../format/command/queue.ts'
+import type { Part } from '../../format/command/transaction.ts'
 import { type Delivery, writeExtendRequest } from '../../format/wire/delivery.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { type Done, requestVerb, settleVerb } from '../route/body.ts'
@@ -253,12 +254,11 @@ export class DeliveredMessage implements Delivered, Starting, Begun {
     // queues and topics.
     this.#checkHeld()
     const { router, shard, effects: encoder } = this.#holder
-    const parts = await encoder.partsOf(effects, this.#name, shard, options)
-    const across = encoder.across(effects, shard)
-    if (across === undefined) return this.#settle(COMMIT, router.bodies.transaction(parts), options)
-    return encoder.commits.commit({ ...across, settles: true }, options, (decision, call) =>
-      this.#settle(COMMIT, router.bodies.transaction([decision, ...parts]), call),
-    )
+    const draft = await encoder.draftOf(effects, this.#name, shard, options)
+    const settle = (parts: readonly Part[], call: CallOptions): Promise<void> =>
+      this.#settle(COMMIT, router.bodies.transaction(parts), call)
+    if (encoder.isAtHome(effects, draft)) return settle(draft.parts, options)
+    return encoder.commits.commit({ ...encoder.commitOf(effects, draft), settles: true }, options, settle)
   }
 
   lose(): void {

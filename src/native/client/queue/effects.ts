@@ -1,4 +1,7 @@
-/** Turns a handler's effects into a transaction with its acknowledgement. Messages for other shards use the outbox. */
+/**
+ * Turns effects into the parts of a transaction. A message for another shard uses the outbox, unless it must keep its order:
+ * that shard then takes part in the commit.
+ */
 
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
@@ -7,6 +10,8 @@ import type { RangeExpectation } from '../../../contract/facet/transaction.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult } from '../../../contract/errors.ts'
+import type { Order } from '../../format/command/intent.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import {
   encodeArrive,
   encodeMessageId,
@@ -17,7 +22,7 @@ import {
 } from '../../format/command/queue.ts'
 import { encodePublish, TOPIC_COMMAND } from '../../format/command/topic.ts'
 import { emitPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
-import { type Commit, Commits } from '../commit/commits.ts'
+import { type Commit, Commits, type OrderedMessage } from '../commit/commits.ts'
 import { isKeyEffect, type KeyEffect, stored } from '../commit/keys.ts'
 import { changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
@@ -32,6 +37,20 @@ export interface EffectPorts {
   prepareTopic(topic: NamedTopic, options: CallOptions): Promise<void>
 }
 
+/** A message or record, with the shard that stores it. */
+interface Addressed extends Omit<OrderedMessage, 'order'> {
+  /** Undefined if it keeps no order. */
+  readonly order: Order | undefined
+}
+
+/** A transaction that is being encoded. */
+export interface Draft {
+  readonly home: number
+  /** The parts of the home. */
+  readonly parts: Part[]
+  readonly messages: OrderedMessage[]
+}
+
 export class EffectParts {
   readonly commits: Commits
   readonly #ports: EffectPorts
@@ -41,12 +60,16 @@ export class EffectParts {
     this.commits = new Commits(ports.router)
   }
 
-  /** Divides the effects on keys between this hash shard and all others. Undefined if the shard has all keys. */
-  across(effects: readonly (Effect | KeyEffect | RangeExpectation)[], home: number): Commit | undefined {
-    if (!effects.some((effect) => this.#isForeign(effect, home))) return undefined
+  /** Divides the effects on keys between the home and all other shards. */
+  commitOf(effects: readonly (Effect | KeyEffect | RangeExpectation)[], draft: Draft): Commit {
     const keyed = effects.filter(isKeyEffect)
-    const own = keyed.filter((effect) => !this.#isForeign(effect, home))
-    return { home, own, foreign: keyed.filter((effect) => this.#isForeign(effect, home)).map(stored) }
+    const own = keyed.filter((effect) => !this.#isForeign(effect, draft.home))
+    return { ...draft, own, foreign: keyed.filter((effect) => this.#isForeign(effect, draft.home)).map(stored) }
+  }
+
+  /** Whether no other shard takes part in a transaction. */
+  isAtHome(effects: readonly (Effect | KeyEffect | RangeExpectation)[], { home, messages }: Draft): boolean {
+    return messages.every(({ shard }) => shard === home) && !effects.some((effect) => this.#isForeign(effect, home))
   }
 
   #isForeign(effect: Effect | KeyEffect | RangeExpectation, home: number): boolean {
@@ -54,21 +77,19 @@ export class EffectParts {
   }
 
   /**
-   * Returns the parts of the transaction in the message's shard. The acknowledgement is the last one, so the
+   * Encodes the transaction of a handler, whose home is the message's shard. The acknowledgement is the last part, so the
    * transaction returns its status and number.
    */
-  async partsOf(
-    effects: readonly Effect[],
-    name: MessageName,
-    shard: number,
-    options: CallOptions,
-  ): Promise<readonly Part[]> {
+  async draftOf(effects: readonly Effect[], name: MessageName, home: number, options: CallOptions): Promise<Draft> {
     checkInteger('the number of effects', effects.length, 0, PARTS_LIMIT - 1)
-    const parts: Part[] = []
-    for (const effect of effects)
-      if (!this.#isForeign(effect, shard)) parts.push(await this.#partOf(effect, name, shard, options))
+    const draft: Draft = { home, parts: [], messages: [] }
+    for (const effect of effects) {
+      if (effect.type === 'send' || effect.type === 'publish') await this.addSent(draft, effect, name.id, options)
+      else if (!this.#isForeign(effect, home)) draft.parts.push(partOf(effect, name, home))
+    }
     const acknowledge = (writer: ByteWriter): void => encodeMessageId(writer, name.queue, name.id)
-    return [...parts, { kind: QUEUE_COMMAND.acknowledge, encode: acknowledge }]
+    draft.parts.push({ kind: QUEUE_COMMAND.acknowledge, encode: acknowledge })
+    return draft
   }
 
   /** Returns a key of the shard that keeps a message or record with a key. */
@@ -79,63 +100,65 @@ export class EffectParts {
     return { map: queue.name, key: this.#ports.sender.isSingle(queue) ? '' : effect.message.key }
   }
 
-  /** Encodes a message that is sent in the same transaction as changes of a shard. */
-  async sendPart(name: NamedQueue, message: OutgoingMessage, shard: number, options: CallOptions): Promise<Part> {
-    const queue = await this.#ports.rules.current(name, options)
-    const skew = skewOf(this.#ports.router, message)
-    if (skew !== undefined) throw skew
-    const encode = (writer: ByteWriter): void => encodeSend(writer, sendCommand(queue, message))
-    const isAnywhere = message.key === '' && message.deduplication === undefined && !queue.rules.single
-    const target = isAnywhere ? shard : this.#ports.sender.shardOf(queue, message)
-    const part = { kind: QUEUE_COMMAND.send, encode }
-    return target === shard ? part : emitPart(target, part)
+  /** Encodes a message that is sent in the same transaction as changes of a shard. It passes the outbox if it must. */
+  async sendPart(name: NamedQueue, message: OutgoingMessage, home: number, options: CallOptions): Promise<Part> {
+    const { shard, part } = await this.#addressMessage(name, message, home, options)
+    return shard === home ? part : emitPart(shard, part)
   }
 
   /**
-   * Encodes a message or record that is sent in a transaction without a delivered message.
+   * Adds a message or record to a transaction.
    *
    * @param number spreads records without a key over partitions
    */
-  sentPart(
-    effect: SentEffect,
-    { place, number }: { readonly place: Place; readonly number: number },
-    options: CallOptions,
-  ): Promise<Part> {
-    const { map, key } = place
-    return this.#partOf(effect, { queue: map, id: number }, this.#ports.router.shardOf(map, key), options)
+  async addSent(draft: Draft, effect: SentEffect, number: number, options: CallOptions): Promise<void> {
+    const { home, parts, messages } = draft
+    const { shard, part, order } = await (effect.type === 'send'
+      ? this.#addressMessage(effect.queue, effect.message, home, options)
+      : this.#addressRecord(effect, number, options))
+    const isHeld = order !== undefined && this.#ports.router.sessions.level >= STRICT_LEVEL
+    if (isHeld) messages.push({ shard, part, order })
+    if (shard === home) parts.push(part)
+    else if (!isHeld) parts.push(emitPart(shard, part))
   }
 
-  async #partOf(effect: Effect, name: MessageName, shard: number, options: CallOptions): Promise<Part> {
-    switch (effect.type) {
-      case 'set':
-      case 'delete':
-        return changePart(effect)
-      case 'result':
-        return {
-          kind: QUEUE_COMMAND.result,
-          encode: (writer) => encodeResult(writer, name, effect.keep, effect.value),
-        }
-      case 'send':
-        return this.sendPart(effect.queue, effect.message, shard, options)
-      case 'arrive':
-        return arrivePart(effect, name, shard)
-      case 'publish':
-        return this.#publishPart(effect, name, shard, options)
+  async #addressMessage(
+    name: NamedQueue,
+    message: OutgoingMessage,
+    home: number,
+    options: CallOptions,
+  ): Promise<Addressed> {
+    const queue = await this.#ports.rules.current(name, options)
+    const skew = skewOf(this.#ports.router, message)
+    if (skew !== undefined) throw skew
+    const { key } = message
+    const encode = (writer: ByteWriter): void => encodeSend(writer, sendCommand(queue, message))
+    const isAnywhere = key === '' && message.deduplication === undefined && !queue.rules.single
+    return {
+      shard: isAnywhere ? home : this.#ports.sender.shardOf(queue, message),
+      part: { kind: QUEUE_COMMAND.send, encode },
+      order: key === '' || queue.rules.order === 'none' ? undefined : { kind: 'queue', name: queue.name, key },
     }
   }
 
-  async #publishPart(effect: PublishEffect, { id }: MessageName, shard: number, options: CallOptions): Promise<Part> {
-    const { router } = this.#ports
+  async #addressRecord(effect: PublishEffect, number: number, options: CallOptions): Promise<Addressed> {
     const { key, headers, payload } = effect
     const { name: topic, rules } = effect.topic
     await this.#ports.prepareTopic(effect.topic, options)
-    // A record without a key goes to a partition by the id of its message.
-    const partition = key === '' ? id % rules.partitions : partitionOf(key, rules.partitions)
+    const partition = key === '' ? number % rules.partitions : partitionOf(key, rules.partitions)
     const encode = (writer: ByteWriter): void => encodePublish(writer, { topic, partition, key, headers, payload })
-    const target = router.shardOf(topic, String(partition))
-    const part = { kind: TOPIC_COMMAND.publish, encode }
-    return target === shard ? part : emitPart(target, part)
+    return {
+      shard: this.#ports.router.shardOf(topic, String(partition)),
+      part: { kind: TOPIC_COMMAND.publish, encode },
+      order: key === '' ? undefined : { kind: 'topic', name: topic, key },
+    }
   }
+}
+
+function partOf(effect: Exclude<Effect, SentEffect>, name: MessageName, shard: number): Part {
+  if (effect.type === 'arrive') return arrivePart(effect, name, shard)
+  if (effect.type !== 'result') return changePart(effect)
+  return { kind: QUEUE_COMMAND.result, encode: (writer) => encodeResult(writer, name, effect.keep, effect.value) }
 }
 
 export type SentEffect = Extract<Effect, { type: 'send' | 'publish' }>

@@ -4,16 +4,20 @@ import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
+import { TURN_LIMIT_MS } from '../../../base/limit.ts'
+import type { Millis } from '../../../base/time.ts'
 import type {
   Absent,
   CallOptions,
   Expectation,
   Fence,
   Place,
+  Reserved,
   Shards,
   StoredValue,
   TransactionEffect,
   Transactions,
+  Turn,
   Written,
 } from '../../../contract/contract.ts'
 import { placedShards } from '../../../contract/convention/placed-shards.ts'
@@ -26,6 +30,7 @@ import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command
 import { isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
 import { Snapshots } from '../commit/reads.ts'
+import { NativeTurn } from '../commit/turn.ts'
 import { Operation } from '../route/operation.ts'
 import {
   type ChangeEffect,
@@ -37,7 +42,7 @@ import {
   tokenNumber,
 } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import type { EffectParts, SentEffect } from './effects.ts'
+import type { Draft, EffectParts, SentEffect } from './effects.ts'
 import type { FencedOptions } from './key-order.ts'
 
 type SetEffect = Extract<TransactionEffect, { type: 'set' }>
@@ -53,7 +58,7 @@ export class NativeTransactions implements Transactions {
 
   constructor(router: Router, effects: EffectParts) {
     this.#ranged = new RangedCommits(router)
-    this.#snapshots = new Snapshots(router)
+    this.#snapshots = new Snapshots(router, effects.commits.ranks)
     this.#router = router
     this.#effects = effects
   }
@@ -85,10 +90,17 @@ export class NativeTransactions implements Transactions {
     return this.#snapshots.read(keys.map(stored), options)
   }
 
+  async reserve(keys: readonly Reserved[], holdMs: Millis, options: CallOptions): Promise<Turn | undefined> {
+    checkInteger('the number of keys', keys.length, 1, PARTS_LIMIT - 1)
+    checkInteger('holdMs', holdMs, 1, TURN_LIMIT_MS)
+    return this.#effects.commits.reserve(keys, holdMs, options)
+  }
+
   async #commitAll(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
     checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
     const keyed = effects.filter(isKeyEffect)
-    const hasOnlyKeys = options.fence === undefined && keyed.length === effects.length
+    // Only a home takes over the keys of a turn.
+    const hasOnlyKeys = options.fence === undefined && keyed.length === effects.length && turnOf(effects) === undefined
     const isReadOnly = hasOnlyKeys && keyed.every(isExpectation)
     // The write of a tenant takes its place among the writes of its keys at once.
     if (hasOnlyKeys && !isReadOnly && isOfOneTenant(keyed)) return this.#ranged.commitForTenant(keyed, options)
@@ -97,7 +109,7 @@ export class NativeTransactions implements Transactions {
     const mayShareRange = hasOnlyKeys && keyed.every(({ map }) => isRanged(map))
     const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options) : undefined
     if (written !== undefined) return written
-    // A message with a key makes its shard the home. It then passes no outbox, in which later ones could overtake it.
+    // A message with a key makes its shard the home. That shard then needs no intent, and below level 5 no outbox.
     const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LOSSLESS_LEVEL
     const ordered = isFree ? effects.find(isOrdered) : undefined
     const home = ordered ? await this.#effects.placeOf(ordered, options) : homeOf(place, effects, options.fence)
@@ -108,22 +120,26 @@ export class NativeTransactions implements Transactions {
     const router = this.#router
     const { fence } = options
     const shard = router.shardOf(place.map, place.key)
-    const across = this.#effects.across(effects, shard)
-    const own = across?.own ?? effects.filter(isKeyEffect)
-    const parts: Part[] = fence === undefined ? [] : [fenceOf(router, fence, shard)]
-    this.#count++
-    for (const effect of own) if (effect.type === 'expect') parts.push(this.#expectPart(effect))
+    const draft: Draft = {
+      home: shard,
+      parts: fence === undefined ? [] : [fenceOf(router, fence, shard)],
+      messages: [],
+    }
+    const commit = this.#effects.commitOf(effects, draft)
+    const number = ++this.#count
+    for (const effect of commit.own) if (effect.type === 'expect') draft.parts.push(this.#expectPart(effect))
     for (const effect of effects)
       if (effect.type === 'send' || effect.type === 'publish')
-        parts.push(await this.#effects.sentPart(effect, { place, number: this.#count }, options))
+        await this.#effects.addSent(draft, effect, number, options)
     // The transaction returns the number of its last part: the revision of the last change.
-    for (const effect of own) if (effect.type !== 'expect') parts.push(this.#changePart(effect))
-    const submit = (all: readonly Part[], call: CallOptions): Promise<Written> =>
-      router.submit(new Operation(WRITE, { shard, value: router.bodies.transaction(all) }), call)
-    if (across === undefined) return submit(parts, options)
-    return this.#effects.commits.commit({ fence, ...across }, options, (decision, call) =>
-      submit([decision, ...parts], call),
-    )
+    for (const effect of commit.own) if (effect.type !== 'expect') draft.parts.push(this.#changePart(effect))
+    const submit = (parts: readonly Part[], call: CallOptions): Promise<Written> =>
+      router.submit(new Operation(WRITE, { shard, value: router.bodies.transaction(parts) }), call)
+    const turn = turnOf(effects)
+    // A turn needs a further part, the decision.
+    if (draft.parts.length >= PARTS_LIMIT) turn?.release()
+    if (turn?.isOver !== false && this.#effects.isAtHome(effects, draft)) return submit(draft.parts, options)
+    return this.#effects.commits.commit({ fence, turn, ...commit }, options, submit)
   }
 
   /**
@@ -201,7 +217,13 @@ function isExpectation(effect: TransactionEffect): effect is Expectation {
   return effect.type === 'expect'
 }
 
-/** Whether an effect sets a key that does not expire. */
+/** Returns the turn in which a transaction has read its keys, unless that is over. */
+function turnOf(effects: readonly TransactionEffect[]): NativeTurn | undefined {
+  const turn = effects.find((effect) => effect.turn !== undefined)?.turn
+  return turn instanceof NativeTurn && !turn.isOver ? turn : undefined
+}
+
+/** Whether an effect sets a key that does not expire, without a turn. */
 function isSet(effect: TransactionEffect): effect is SetEffect {
-  return effect.type === 'set' && lifetimeOf(effect) === 0
+  return effect.type === 'set' && lifetimeOf(effect) === 0 && effect.turn === undefined
 }

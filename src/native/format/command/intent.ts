@@ -2,6 +2,7 @@
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import type { Millis } from '../../../base/time.ts'
+import type { LeaderMicros } from './batch.ts'
 import { anonymousCommand } from './command.ts'
 import type { Part } from './transaction.ts'
 
@@ -23,6 +24,17 @@ import type { Part } from './transaction.ts'
  * - `drain` `[ms u32]` refuses new intents for so long. Number: how many intents and waiting commands are left.
  * - `redeem` `[id u53, ticket u53]` is the first part of a transaction that uses the keys of an intent in its own shard.
  *   It drops the intent without applying it. `busy`: the intent has ended, even if a late `prepare` has stored another.
+ *
+ * Level 5 adds the following. A client uses it only once all members have that level.
+ *
+ * - A *strict* `prepare` may have messages and records as parts. `moved`: the entry has a lower level.
+ * - A `prepare` with a {@link Reservation} stores no intent. It only holds its keys, until `abort`, or until the `prepare`
+ *   or `decide` with the id of its turn takes them over. A further copy renews it. `busy`, with its ticket: it has lost
+ *   its place in line.
+ * - `holdOrder` `[isTopic u8, name text, key text]` is a part of a reservation. It holds a key of messages or records.
+ * - A ticket in `decide` with the flag 2 beside `isRanged` is followed by `[since u53]`, which its `finish` repeats. The
+ *   lifetimes of the intent's keys begin then.
+ * - `putSince` is a part with the body of a `put`, followed by `[since u53]`. It does the same for a key of the home.
  */
 export const INTENT_COMMAND = {
   prepare: 192,
@@ -32,6 +44,8 @@ export const INTENT_COMMAND = {
   giveUp: 196,
   sweep: 197,
   drain: 198,
+  putSince: 199,
+  holdOrder: 200,
   redeem: 207,
 } as const
 
@@ -41,29 +55,48 @@ export const INTENT_MS: Millis = 3000
 export const DRAIN_MS: Millis = 1000
 
 export interface Preparation {
-  /** A random number for one attempt to commit a transaction. */
+  /** A random number for one attempt to commit a transaction, or for one reservation. */
   readonly id: number
   readonly home: number
-  /** Whether to wait for held keys. Such a client prepares its shards one by one, in their order, so no cycle forms. */
+  /** Whether to wait for held keys. */
   readonly waits: boolean
   /** Whether the transaction acknowledges a message. That frees memory, so a node that lacks memory accepts it. */
   readonly settles: boolean
+  /** Whether the client relies on level 5. If it does not, it waits in one shard while it has intents in others. */
+  readonly isStrict?: boolean
+  readonly reservation?: Reservation | undefined
 }
 
-const [WAITS, SETTLES] = [1, 2]
-/** The size of a {@link Preparation}. */
-export const PREPARATION_BYTES = 13
+/** The part of one shard in the *turn* of a transaction. It follows the flags: `[turn u53, rank u53, holdMs u32]`. */
+export interface Reservation {
+  /** The id of the attempt that will use the keys. */
+  readonly turn: number
+  /** The time at which the turn has begun. A reservation never waits for one with a higher rank, so no cycle forms. */
+  readonly rank: LeaderMicros
+  /** For how long the shard holds the keys, once it has granted them. */
+  readonly holdMs: Millis
+}
 
-export function writePreparation(writer: ByteWriter, { id, home, waits, settles }: Preparation): void {
+const [WAITS, SETTLES, STRICT, RESERVES] = [1, 2, 4, 8]
+const [RANGED, DATED] = [1, 2]
+
+export function writePreparation(writer: ByteWriter, preparation: Preparation): void {
+  const { id, home, waits, settles, isStrict, reservation } = preparation
   writer.u53(id)
   writer.u32(home)
-  writer.u8((waits ? WAITS : 0) | (settles ? SETTLES : 0))
+  writer.u8((waits ? WAITS : 0) | (settles ? SETTLES : 0) | (isStrict ? STRICT : 0) | (reservation ? RESERVES : 0))
+  if (reservation === undefined) return
+  writer.u53(reservation.turn)
+  writer.u53(reservation.rank)
+  writer.u32(reservation.holdMs)
 }
 
 export function readPreparation(reader: ByteReader): Preparation {
   const [id, home, flags] = [reader.u53(), reader.u32(), reader.u8()]
   if (id === 0) throw malformed('the id of a transaction must not be 0')
-  return { id, home, waits: (flags & WAITS) !== 0, settles: (flags & SETTLES) !== 0 }
+  const has = (flag: number): boolean => (flags & flag) !== 0
+  const reservation = has(RESERVES) ? { turn: reader.u53(), rank: reader.u53(), holdMs: reader.u32() } : undefined
+  return { id, home, waits: has(WAITS), settles: has(SETTLES), isStrict: has(STRICT | RESERVES), reservation }
 }
 
 /** An intent, as its home knows it. */
@@ -72,16 +105,49 @@ export interface Ticket {
   /** Whether the participant is a range shard. */
   readonly isRanged: boolean
   readonly number: number
+  /** When the lifetimes of the intent's keys begin, in the time of its shard. By default, when it is applied. */
+  readonly since?: LeaderMicros | undefined
 }
 
-function writeTicket(writer: ByteWriter, { shard, isRanged, number }: Ticket): void {
+function writeTicket(writer: ByteWriter, { shard, isRanged, number, since }: Ticket): void {
   writer.u32(shard)
-  writer.u8(isRanged ? 1 : 0)
+  writer.u8((isRanged ? RANGED : 0) | (since === undefined ? 0 : DATED))
   writer.u53(number)
+  if (since !== undefined) writer.u53(since)
 }
 
 export function readTicket(reader: ByteReader): Ticket {
-  return { shard: reader.u32(), isRanged: reader.u8() === 1, number: reader.u53() }
+  const [shard, flags, number] = [reader.u32(), reader.u8(), reader.u53()]
+  return { shard, isRanged: (flags & RANGED) !== 0, number, since: (flags & DATED) === 0 ? undefined : reader.u53() }
+}
+
+/** The messages of one queue with one key, or the records of one topic with one key. */
+export interface Order {
+  readonly kind: 'queue' | 'topic'
+  readonly name: string
+  readonly key: string
+}
+
+export function holdOrderPart({ kind, name, key }: Order): Part {
+  return {
+    kind: INTENT_COMMAND.holdOrder,
+    encode(writer) {
+      writer.u8(kind === 'topic' ? 1 : 0)
+      writer.text(name)
+      writer.text(key)
+    },
+  }
+}
+
+/** Lets the lifetime of a `put` begin at an earlier time. */
+export function putSincePart(put: Part, since: LeaderMicros): Part {
+  return {
+    kind: INTENT_COMMAND.putSince,
+    encode(writer) {
+      put.encode(writer)
+      writer.u53(since)
+    },
+  }
 }
 
 export function decidePart(id: number, tickets: readonly Ticket[]): Part {
@@ -105,16 +171,21 @@ export function redeemPart(id: number, ticket: number): Part {
 }
 
 /** Makes a `finish` with an id, or a `sweep` with a ticket. */
-export function verdictPart(kind: number, { isRanged }: Ticket, number: number): Part {
+export function verdictPart(kind: number, { isRanged, since }: Ticket, number: number): Part {
   return {
     kind,
     encode(writer) {
       writer.u8(isRanged ? 1 : 0)
       writer.u53(number)
+      if (since !== undefined) writer.u53(since)
     },
   }
 }
 
 export function giveUpCommand(ticket: Ticket): Uint8Array {
   return anonymousCommand(INTENT_COMMAND.giveUp, (writer) => writeTicket(writer, ticket))
+}
+
+export function abortCommand(id: number): Uint8Array {
+  return anonymousCommand(INTENT_COMMAND.abort, (writer) => writer.u53(id))
 }

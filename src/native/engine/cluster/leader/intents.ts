@@ -3,7 +3,7 @@
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { decodeCommandReply } from '../../../format/command/command.ts'
-import { giveUpCommand } from '../../../format/command/intent.ts'
+import { abortCommand, giveUpCommand } from '../../../format/command/intent.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Machine } from '../../machine/machine.ts'
 import { leaderHint, refusal } from '../stream/refusal.ts'
@@ -11,7 +11,7 @@ import type { ReplyTarget } from '../stream/source.ts'
 import type { LeaderPorts } from './leader-time.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
-/** The pause before a home is asked again to give up a transaction. */
+/** The pause between two searches for stalled transactions and lapsed reservations. */
 const AGAIN_MS: Millis = 250
 /** How many reads of a shard may wait for intents. */
 const MOST_READS = 65_536
@@ -134,13 +134,13 @@ export class IntentKeeper {
 
   #watch(): void {
     const { clock, scheduler, time, machine, shards } = this.#ports
-    const at = Math.max(time.when(machine.view.intents.overdueAt), clock.now() + AGAIN_MS)
-    this.#timer = scheduler.at(at, () => {
+    this.#timer = scheduler.at(clock.now() + AGAIN_MS, () => {
       this.#timer = undefined
       if (!this.#ports.isActive()) return
       const isRanged = machine.view.intervals.version > 0
       for (const [home, number] of machine.view.intents.overdue(time.now()))
         shards.send(home, giveUpCommand({ shard: shards.shard, isRanged, number }), NOBODY, 0)
+      for (const id of machine.view.intents.lapsed(time.now())) this.#ports.propose(NOBODY, 0, abortCommand(id))
       this.advance()
     })
   }

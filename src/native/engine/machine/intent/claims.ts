@@ -2,12 +2,16 @@
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
 import { Ring } from '../../../../base/collection/ring.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { CommandHead } from '../../../format/command/command.ts'
-import { INTENT_COMMAND, type Preparation, readPreparation } from '../../../format/command/intent.ts'
-import { type Locks, locksOf } from './locks.ts'
+import { INTENT_COMMAND, type Preparation, type Reservation, readPreparation } from '../../../format/command/intent.ts'
+import { type Locks, locksOf, without } from './locks.ts'
 
-/** A `prepare` that holds its keys is an intent. A cancelled claim keeps its place in line, and then does nothing. */
-export const CLAIM_STATES = ['waiting', 'holding', 'cancelled'] as const
+/**
+ * An intent is `holding`, and a granted reservation is `reserved`. A cancelled claim keeps its place in line, and then does
+ * nothing.
+ */
+export const CLAIM_STATES = ['waiting', 'holding', 'cancelled', 'reserved'] as const
 
 export class Claim {
   readonly ticket: number
@@ -17,19 +21,35 @@ export class Claim {
   readonly locks: Locks
   /** Undefined unless the command is a `prepare`. */
   readonly preparation: Preparation | undefined
+  readonly reservation: Reservation | undefined
+  /** Whether the command has come at level 5 or above. */
+  readonly isStrict: boolean
+  /** For a granted reservation, when it lapses. */
+  until: LeaderMicros = 0
+  /** For a reservation, the ticket of the intent that has taken it over; 0 for none. It then ends only with that intent. */
+  usedBy = 0
+  /** For an intent, the reservations that it has taken over. It stands in no line in which they stand. */
+  covers: readonly Claim[] = []
   state: (typeof CLAIM_STATES)[number] = 'waiting'
   /** For how many earlier claims this one still waits. */
   awaited = 0
   /** The later claims that wait for this one, in the order of their tickets. */
   readonly followers: Claim[] = []
 
-  constructor(ticket: number, head: CommandHead, body: Uint8Array, locks?: Locks) {
+  constructor(ticket: number, head: CommandHead, body: Uint8Array, { isStrict, locks }: Claiming) {
     this.ticket = ticket
     this.head = { kind: head.kind, session: head.session, sequence: head.sequence, acknowledged: head.acknowledged }
     this.body = body
-    this.locks = locks ?? locksOf(head.kind, new ByteReader(body), body.length)
+    this.isStrict = isStrict
+    this.locks = locks ?? locksOf(head.kind, new ByteReader(body), body.length, isStrict)
     this.preparation = head.kind === INTENT_COMMAND.prepare ? readPreparation(new ByteReader(body)) : undefined
+    this.reservation = this.preparation?.reservation
   }
+}
+
+interface Claiming {
+  readonly isStrict: boolean
+  readonly locks?: Locks
 }
 
 /** The end of the line for one lock. */
@@ -52,12 +72,34 @@ export class Claims {
   bytes = 0
   readonly #lines: Map<string, Line> = new Map()
   readonly #byId: Map<number, Claim> = new Map()
+  /** The reservations, by the ids of their turns. */
+  readonly #byTurn: Map<number, Set<Claim>> = new Map()
   readonly #bySequence: Map<string, Claim> = new Map()
   readonly #ready: Ring<Claim> = new Ring(Number.POSITIVE_INFINITY)
 
   /** Finds the `prepare` of a transaction. */
   withId(id: number): Claim | undefined {
     return this.#byId.get(id)
+  }
+
+  /** Finds the reservations of a turn. */
+  ofTurn(turn: number): readonly Claim[] {
+    return [...(this.#byTurn.get(turn) ?? [])]
+  }
+
+  *reservations(): Iterable<Claim> {
+    for (const claims of this.#byTurn.values()) yield* claims
+  }
+
+  /** Returns the claims for which the newest one waits, directly or through others, back to the ticket `oldest`. */
+  awaitedBy(newest: Claim, oldest: number): ReadonlySet<Claim> {
+    const awaited = new Set([newest])
+    for (const claim of [...this.all.values()].reverse()) {
+      if (claim.ticket < oldest) break
+      if (claim.followers.some((follower) => awaited.has(follower))) awaited.add(claim)
+    }
+    awaited.delete(newest)
+    return awaited
   }
 
   /** Finds a waiting command of a session. */
@@ -91,7 +133,9 @@ export class Claims {
     this.bytes += claim.body.length
     if (preparation !== undefined) this.#byId.set(preparation.id, claim)
     else if (head.session !== 0) this.#bySequence.set(`${head.session} ${head.sequence}`, claim)
-    for (const [lock, isExclusive] of claim.locks) this.#join(claim, lock, isExclusive)
+    const turn = claim.reservation?.turn
+    if (turn !== undefined) this.#byTurn.set(turn, (this.#byTurn.get(turn) ?? new Set<Claim>()).add(claim))
+    for (const [lock, isExclusive] of without(claim.locks, claim.covers)) this.#join(claim, lock, isExclusive)
   }
 
   /** Turns a ready `prepare` into an intent. */
@@ -107,13 +151,21 @@ export class Claims {
     const { ticket, head, preparation } = claim
     this.all.delete(ticket)
     this.bytes -= claim.body.length
-    if (preparation !== undefined) this.#byId.delete(preparation.id)
-    else this.#bySequence.delete(`${head.session} ${head.sequence}`)
+    if (preparation === undefined) this.#bySequence.delete(`${head.session} ${head.sequence}`)
+    else if (this.#byId.get(preparation.id) === claim) this.#byId.delete(preparation.id)
+    if (claim.reservation !== undefined) this.#leaveTurn(claim, claim.reservation.turn)
     for (const lock of claim.locks.keys()) this.#leave(claim, lock)
     for (const follower of claim.followers) if (--follower.awaited === 0) this.#ready.push(follower)
+    for (const reservation of claim.covers) this.remove(reservation)
   }
 
-  /** Returns the next claim that has waited, and may run now. */
+  /** Cancels a waiting claim, and lets `takeReady` return it at once, so that its caller need not wait for the answer. */
+  dismiss(claim: Claim): void {
+    claim.state = 'cancelled'
+    this.#ready.push(claim)
+  }
+
+  /** Returns the next claim that has waited and may run now, or that was dismissed. */
   takeReady(): Claim | undefined {
     return this.#ready.shift()
   }
@@ -132,6 +184,12 @@ export class Claims {
     for (const reader of line.readers ?? []) follow(claim, reader)
     line.writer = claim
     line.readers = undefined
+  }
+
+  #leaveTurn(claim: Claim, turn: number): void {
+    const claims = this.#byTurn.get(turn)
+    claims?.delete(claim)
+    if (claims?.size === 0) this.#byTurn.delete(turn)
   }
 
   #leave(claim: Claim, lock: string): void {

@@ -21,7 +21,8 @@ import {
   DRAIN_MS,
   INTENT_COMMAND,
   INTENT_MS,
-  PREPARATION_BYTES,
+  type Order,
+  type Preparation,
   readPreparation,
   readTicket,
   type Ticket,
@@ -29,14 +30,17 @@ import {
 } from '../../../format/command/intent.ts'
 import { KEY_COMMAND, NO_END } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import type { Level } from '../../../format/command/level.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart, type Part } from '../../../format/command/transaction.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { IntentView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { Claim, type Claims } from './claims.ts'
-import { demandedIn, type Locks, lockOf, locksOf, writesIn } from './locks.ts'
+import { demandedIn, isOrdered, type Locks, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
+import { grant, isGranted, lapsedIn, overtake } from './reservations.ts'
 import { IntentState } from './snapshot.ts'
 
 const INTENT_MICROS: LeaderMicros = INTENT_MS * 1000
@@ -52,6 +56,8 @@ export interface IntentPorts {
   readonly keyValue: KeyValue
   /** Checks the fences of transactions. */
   readonly leases: Table
+  readonly queues: Table
+  readonly topics: Table
 }
 
 export class IntentTable implements Table, IntentView {
@@ -75,9 +81,20 @@ export class IntentTable implements Table, IntentView {
     return this.#claims.all.has(ticket)
   }
 
-  get overdueAt(): LeaderMicros {
-    const [oldest = Number.POSITIVE_INFINITY] = this.#claims.all.keys()
-    return oldest + INTENT_MICROS
+  lapsed(now: LeaderMicros): readonly number[] {
+    return lapsedIn(this.#claims, now)
+  }
+
+  orders(): readonly Order[] {
+    const orders: Order[] = []
+    for (const { state, body } of this.#claims.all.values()) {
+      if (state !== 'holding') continue
+      const reader = partsIn(body)
+      forEachPart(reader, body.length, (kind) => {
+        if (isOrdered(kind)) orders.push(readOrder(kind, reader))
+      })
+    }
+    return orders
   }
 
   overdue(now: LeaderMicros): ReadonlyMap<number, number> {
@@ -143,18 +160,30 @@ export class IntentTable implements Table, IntentView {
     const { kind, reader, end, outcome } = task
     const copy = this.#claims.withSequence(head.session, head.sequence)
     if (copy !== undefined) return answer(outcome, STATUS.held, copy.ticket)
-    if (tableOf(kind) !== TABLE.map && kind !== COMMAND.transaction) return false
+    const isStrict = task.level >= STRICT_LEVEL
+    // A message from an outbox must not wait here: if its queue were full by then, nobody would send it again.
+    const isMessage = isStrict && head.session !== 0 && isOrdered(kind)
+    if (tableOf(kind) !== TABLE.map && kind !== COMMAND.transaction && !isMessage) return false
     // The intent of this transaction holds its keys, or else the transaction fails.
     if (leadingId(task, INTENT_COMMAND.redeem) !== undefined) return false
     const decided = leadingId(task, INTENT_COMMAND.decide)
-    // A transaction that has waited in line for the keys of its home holds them already.
-    if (decided !== undefined && this.#drop(this.#claims.withId(decided))) return false
-    const locks = locksOf(kind, reader, end)
-    if (!this.#claims.blocks(locks)) return false
     // A transaction that holds keys of other shards must not wait out of turn.
-    if (decided !== undefined) return answer(outcome, STATUS.busy)
+    if (decided !== undefined) return !this.#mayDecide(decided, task) && answer(outcome, STATUS.busy)
+    const locks = locksOf(kind, reader, end, isStrict)
+    if (!this.#claims.blocks(locks)) return false
     if (this.#isFull) return answer(outcome, STATUS.full)
     return answer(outcome, STATUS.held, this.#add(head, task, locks).ticket)
+  }
+
+  /** Whether the keys of a transaction in its home are free, or its own. Ends its intent and its reservations here. */
+  #mayDecide(id: number, { kind, reader, end, level }: Task): boolean {
+    const intent = this.#claims.withId(id)
+    const isStrict = level >= STRICT_LEVEL
+    if (!isStrict && this.#drop(intent)) return true
+    const own = [...(intent?.state === 'holding' ? [intent] : []), ...this.#claims.ofTurn(id).filter(isGranted)]
+    const isFree = !this.#claims.blocks(without(locksOf(kind, reader, end, isStrict), own))
+    for (const claim of own) this.#claims.remove(claim)
+    return isFree
   }
 
   /** Lets the deletion of a key whose lease has ended wait, if the key is held. Returns whether it waits. */
@@ -164,8 +193,13 @@ export class IntentTable implements Table, IntentView {
     if (revision === 0 || revision > since) return false
     const body = new ByteWriter()
     encodeDelete(body, { map, key, ifRevision: revision })
-    this.#claims.add(new Claim(this.#nextTicket(time), DELETE, body.copy()))
+    this.#claims.add(new Claim(this.#nextTicket(time), DELETE, body.copy(), { isStrict: false }))
     return true
+  }
+
+  /** Whether a command of a session waits for its keys. */
+  isWaiting(session: number, sequence: number): boolean {
+    return this.#claims.withSequence(session, sequence)?.state === 'waiting'
   }
 
   /** Makes sure that a command does not run, if it still waits. */
@@ -184,9 +218,12 @@ export class IntentTable implements Table, IntentView {
     const isWanted = claim.state === 'waiting'
     if (claim.preparation === undefined) answer(task.outcome, STATUS.cancelled)
     // The clients of several waiting transactions may have died. Together they must not hold a key longer than one.
-    else if (!isWanted || task.time >= claim.ticket + INTENT_MICROS) answer(task.outcome, STATUS.busy)
-    else if (this.#passes(task, PREPARATION_BYTES)) this.#hold(claim, task)
-    if (claim.state !== 'holding') this.#claims.remove(claim)
+    else if (!isWanted || task.time >= claim.ticket + INTENT_MICROS)
+      answer(task.outcome, STATUS.busy, claim.reservation === undefined ? 0 : claim.ticket)
+    else if (this.#passes(task, claim.preparation)) this.#hold(claim, task)
+    // A dismissed claim comes twice: for its answer, and once it has reached the front of its lines.
+    const isOver = claim.state === 'waiting' || claim.state === 'cancelled'
+    if (isOver && claim.awaited === 0 && this.has(claim.ticket)) this.#claims.remove(claim)
     return isWanted && claim.preparation === undefined
   }
 
@@ -211,7 +248,8 @@ export class IntentTable implements Table, IntentView {
   check(task: Task): void {
     const { refused } = this.#state
     const isRefused = ({ shard, number }: Ticket): boolean => number <= (refused.get(shard) ?? 0)
-    if (task.kind === INTENT_COMMAND.redeem)
+    if (task.kind === INTENT_COMMAND.putSince && task.level >= STRICT_LEVEL) this.#ports.keyValue.check(putOf(task).put)
+    else if (task.kind === INTENT_COMMAND.redeem)
       answer(task.outcome, this.#redeemed(task)?.state === 'holding' ? STATUS.ok : STATUS.busy)
     else if (task.kind !== INTENT_COMMAND.decide) answer(task.outcome, STATUS.unsupported)
     else answer(task.outcome, readDecision(task).tickets.some(isRefused) ? STATUS.busy : STATUS.ok)
@@ -219,10 +257,12 @@ export class IntentTable implements Table, IntentView {
 
   /** Ignores the limits of the outbox, because those of the participants bound the unfinished transactions. */
   apply(task: Task): void {
-    if (task.kind === INTENT_COMMAND.redeem) {
-      this.#drop(this.#redeemed(task))
-      return
-    }
+    if (task.kind === INTENT_COMMAND.redeem) this.#drop(this.#redeemed(task))
+    else if (task.kind === INTENT_COMMAND.putSince) this.#applyPart(putOf(task).put, putOf(task).since)
+    else this.#decide(task)
+  }
+
+  #decide(task: Task): void {
     const { id, tickets } = readDecision(task)
     for (const ticket of tickets)
       this.#ports.outbox.emit(ticket.shard, verdictPart(INTENT_COMMAND.finish, ticket, id), task.level)
@@ -250,22 +290,38 @@ export class IntentTable implements Table, IntentView {
   }
 
   #prepare(task: Task): void {
-    const { kind, reader, end, time, outcome } = task
-    const locks = locksOf(kind, reader, end)
-    const { id, waits } = readPreparation(new ByteReader(reader.bytes, reader.at, end))
+    const { kind, reader, end, time, level, outcome } = task
+    const locks = locksOf(kind, reader, end, level >= STRICT_LEVEL)
+    const preparation = readPreparation(new ByteReader(reader.bytes, reader.at, end))
+    const { id, isStrict, reservation } = preparation
     const copy = this.#claims.withId(id)
-    if (copy !== undefined) answer(outcome, copy.state === 'holding' ? STATUS.ok : STATUS.held, copy.ticket)
-    else if (time < this.#state.drainsUntil) answer(outcome, STATUS.moved)
+    if (copy !== undefined && (reservation === undefined || copy.state !== 'cancelled')) this.#repeat(copy, task)
+    else if (time < this.#state.drainsUntil || (isStrict && level < STRICT_LEVEL)) answer(outcome, STATUS.moved)
     else if (this.#isFull) answer(outcome, STATUS.full)
-    else if (!this.#claims.blocks(locks)) {
-      if (this.#passes(task, reader.at + PREPARATION_BYTES)) this.#hold(this.#add(PREPARE, task, locks), task)
-    } else if (waits) answer(outcome, STATUS.held, this.#add(PREPARE, task, locks).ticket)
-    else answer(outcome, STATUS.busy)
+    else this.#admit(task, preparation, locks)
   }
 
-  /** Checks the parts of a `prepare`, which begin at `start`. */
-  #passes({ reader: { bytes }, end, time, level, outcome }: Task, start: number): boolean {
-    const reader = new ByteReader(bytes, start, end)
+  /** Answers a further copy of a `prepare`. */
+  #repeat(claim: Claim, { time, outcome }: Task): void {
+    const { state, reservation, ticket } = claim
+    if (state === 'reserved' && reservation !== undefined) grant(claim, reservation, time)
+    answer(outcome, state === 'holding' || state === 'reserved' ? STATUS.ok : STATUS.held, ticket)
+  }
+
+  #admit(task: Task, preparation: Preparation, locks: Locks): void {
+    const covers = preparation.waits ? [] : this.#claims.ofTurn(preparation.id).filter(isGranted)
+    if (!this.#claims.blocks(without(locks, covers))) {
+      if (this.#passes(task, preparation)) this.#hold(this.#add(PREPARE, task, locks, covers), task)
+    } else if (preparation.waits) {
+      const claim = this.#add(PREPARE, task, locks)
+      overtake(this.#claims, claim)
+      answer(task.outcome, STATUS.held, claim.ticket)
+    } else answer(task.outcome, STATUS.busy)
+  }
+
+  /** Checks the parts of a `prepare`. The reader is at its body. */
+  #passes({ reader: { bytes, at }, end, time, level, outcome }: Task, { isStrict, reservation }: Preparation): boolean {
+    const reader = partsIn(bytes, at, end)
     answer(outcome, STATUS.ok)
     try {
       forEachPart(reader, end, (kind, partEnd) => {
@@ -273,7 +329,9 @@ export class IntentTable implements Table, IntentView {
         const part = { kind, reader, end: partEnd, time, outcome, level, source: 0 }
         if (PREPARED.has(kind)) this.#ports.keyValue.check(part)
         else if (kind === LEASE_COMMAND.fence) this.#ports.leases.check(part)
-        else answer(outcome, STATUS.unsupported)
+        else if (isStrict && kind === QUEUE_COMMAND.send) this.#ports.queues.check(part)
+        else if (isStrict && kind === TOPIC_COMMAND.publish) this.#ports.topics.check(part)
+        else if (kind !== INTENT_COMMAND.holdOrder || reservation === undefined) answer(outcome, STATUS.unsupported)
       })
     } catch (error) {
       if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
@@ -282,14 +340,20 @@ export class IntentTable implements Table, IntentView {
     return isCommitted(outcome.status)
   }
 
-  /** Stores an intent. The token of its fence counts from now on, even if the transaction fails. */
+  /** Gives a ready `prepare` its keys. */
   #hold(claim: Claim, task: Task): void {
+    if (claim.reservation === undefined) this.#store(claim, task)
+    else grant(claim, claim.reservation, task.time)
+    answer(task.outcome, STATUS.ok, claim.ticket)
+  }
+
+  /** Stores an intent. The token of its fence counts from now on, even if the transaction fails. */
+  #store(claim: Claim, task: Task): void {
     forEachStored(claim, task, (part) => {
       if (part.kind === LEASE_COMMAND.fence) this.#ports.leases.apply(part)
       else if (part.kind === KEY_COMMAND.put) this.#keepLifetime(claim, part)
     })
     this.#claims.hold(claim)
-    answer(task.outcome, STATUS.ok, claim.ticket)
   }
 
   /** Gives a `put` with `keepTtl` the remaining time of its key, which may expire before the intent is applied. */
@@ -306,12 +370,20 @@ export class IntentTable implements Table, IntentView {
   }
 
   #finish(task: Task): void {
-    const claim = this.#claims.withId(readVerdict(task))
+    const { number, since } = readVerdict(task)
+    const claim = this.#claims.withId(number)
     if (claim?.state !== 'holding') return
-    forEachStored(claim, task, (part) => {
-      if (PREPARED.has(part.kind)) this.#ports.keyValue.apply(part)
-    })
+    forEachStored(claim, task, (part) => this.#applyPart(part, since))
     this.#claims.remove(claim)
+  }
+
+  /** Applies a part that has passed its check. A lifetime begins at `since`, unless the shard's time is behind that. */
+  #applyPart(part: Task, since: LeaderMicros): void {
+    const { keyValue, queues, topics } = this.#ports
+    if (part.kind === KEY_COMMAND.put) keyValue.apply({ ...part, time: Math.min(since, part.time) })
+    else if (PREPARED.has(part.kind)) keyValue.apply(part)
+    else if (part.kind === QUEUE_COMMAND.send) queues.apply(part)
+    else if (part.kind === TOPIC_COMMAND.publish) topics.apply(part)
   }
 
   #abort({ reader, end, outcome }: Task): void {
@@ -331,10 +403,10 @@ export class IntentTable implements Table, IntentView {
   }
 
   #sweep(task: Task): void {
-    const through = readVerdict(task)
+    const { number: through } = readVerdict(task)
     for (const claim of this.#claims.all.values()) {
       if (claim.ticket > through) return
-      if (claim.preparation?.home === task.source) this.#drop(claim)
+      if (claim.state === 'holding' && claim.preparation?.home === task.source) this.#drop(claim)
     }
   }
 
@@ -345,9 +417,9 @@ export class IntentTable implements Table, IntentView {
     outcome.revision = this.size
   }
 
-  /** Removes an intent without applying it. Returns false if the claim is none. */
+  /** Removes an intent without applying it, or a granted reservation. Returns false if the claim is neither. */
   #drop(claim: Claim | undefined): boolean {
-    if (claim?.state !== 'holding') return false
+    if (claim === undefined || (claim.state !== 'holding' && !isGranted(claim))) return false
     this.#claims.remove(claim)
     return true
   }
@@ -356,8 +428,11 @@ export class IntentTable implements Table, IntentView {
     return this.size >= this.#limits.intents || this.#claims.bytes >= this.#limits.intentBytes
   }
 
-  #add(head: CommandHead, { reader, end, time }: Task, locks: Locks): Claim {
-    const claim = new Claim(this.#nextTicket(time), head, new Uint8Array(reader.bytes.subarray(reader.at, end)), locks)
+  #add(head: CommandHead, { reader, end, time, level }: Task, locks: Locks, covers: readonly Claim[] = []): Claim {
+    const body = new Uint8Array(reader.bytes.subarray(reader.at, end))
+    const claim = new Claim(this.#nextTicket(time), head, body, { isStrict: level >= STRICT_LEVEL, locks })
+    claim.covers = covers
+    for (const reservation of covers) reservation.usedBy = claim.ticket
     this.#claims.add(claim)
     return claim
   }
@@ -389,7 +464,7 @@ function answer(outcome: Outcome, status: number, revision = 0): true {
 
 /** Visits the parts of an intent. Each has a view of its own, because the log of changes copies all that a reader has. */
 function forEachStored({ body }: Claim, { time, outcome, level }: Task, visit: (part: Task) => void): void {
-  const parts = new ByteReader(body, PREPARATION_BYTES)
+  const parts = partsIn(body)
   forEachPart(parts, body.length, (kind, end) => {
     const reader = new ByteReader(body.subarray(parts.at, end))
     visit({ kind, reader, end: end - parts.at, time, outcome, level, source: 0 })
@@ -416,10 +491,18 @@ function readDecision({ reader, end }: Task): { readonly id: number; readonly ti
   return { id, tickets }
 }
 
-/** Reads the number of a `finish` or a `sweep`. */
-function readVerdict({ reader, end }: Task): number {
+/** Returns the `put` in a `putSince`, and the time at which its lifetime begins. */
+function putOf(task: Task): { readonly put: Task; readonly since: LeaderMicros } {
+  const end = Math.max(task.reader.at, task.end - 8)
+  const since = new ByteReader(task.reader.bytes, end, task.end).u53()
+  return { put: { ...task, kind: KEY_COMMAND.put, end }, since }
+}
+
+/** Reads the body of a `finish` or a `sweep`. */
+function readVerdict({ reader, end, time }: Task): { readonly number: number; readonly since: LeaderMicros } {
   reader.u8()
   const number = reader.u53()
+  const since = reader.at < end ? reader.u53() : time
   expectEnd(reader, end)
-  return number
+  return { number, since }
 }

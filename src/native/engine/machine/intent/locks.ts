@@ -5,8 +5,10 @@ import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { Selection } from '../../../format/command/change.ts'
 import { COMMAND, readCondition } from '../../../format/command/command.ts'
-import { INTENT_COMMAND, PREPARATION_BYTES, readPreparation } from '../../../format/command/intent.ts'
+import { INTENT_COMMAND, type Order, readPreparation } from '../../../format/command/intent.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
+import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 
 /**
@@ -19,12 +21,38 @@ export function lockOf(map: string, key: string): string {
   return `${map}\0${key}`
 }
 
-/** Returns the locks of a command, and leaves the reader at its body. Throws `malformed`. */
-export function locksOf(kind: number, reader: ByteReader, end: number): Locks {
+/** The commands that name an {@link Order}, each with the function that skips the fields between its name and its key. */
+const ORDERED: ReadonlyMap<number, (reader: ByteReader) => unknown> = new Map<number, (reader: ByteReader) => unknown>([
+  [QUEUE_COMMAND.send, () => {}],
+  [QUEUE_COMMAND.sendLarge, (reader) => [reader.u53(), reader.u53()]],
+  [QUEUE_COMMAND.startFlow, (reader) => [reader.skipText(), reader.u16()]],
+  [TOPIC_COMMAND.publish, (reader) => reader.u32()],
+  [INTENT_COMMAND.holdOrder, () => {}],
+])
+
+export function isOrdered(kind: number): boolean {
+  return ORDERED.has(kind)
+}
+
+/** Reads the order of a message or record. Its key is empty if it has none. */
+export function readOrder(kind: number, reader: ByteReader): Order {
+  const isTopic = kind === INTENT_COMMAND.holdOrder ? reader.u8() === 1 : kind === TOPIC_COMMAND.publish
+  const name = reader.text(KEY_LIMIT_BYTES)
+  ORDERED.get(kind)?.(reader)
+  return { kind: isTopic ? 'topic' : 'queue', name, key: reader.text(KEY_LIMIT_BYTES) }
+}
+
+/**
+ * Returns the locks of a command, and leaves the reader at its body. Throws `malformed`.
+ *
+ * @param isStrict whether the keys of messages and records have locks too, as they do from level 5 on
+ */
+export function locksOf(kind: number, reader: ByteReader, end: number, isStrict: boolean): Locks {
   const { at } = reader
   const locks = new Map<string, boolean>()
   const add = (part: number): void => {
-    if (!isKeyed(part)) return
+    if (isStrict && isOrdered(part)) addOrder(locks, readOrder(part, reader))
+    if (!isKeyed(part) && part !== INTENT_COMMAND.putSince) return
     readCondition(reader)
     const map = reader.text(KEY_LIMIT_BYTES)
     const lock = lockOf(map, reader.text(KEY_LIMIT_BYTES))
@@ -37,6 +65,26 @@ export function locksOf(kind: number, reader: ByteReader, end: number): Locks {
   else add(kind)
   reader.at = at
   return locks
+}
+
+/** No map has an empty name, so these locks are not those of keys. */
+function addOrder(locks: Map<string, boolean>, { kind, name, key }: Order): void {
+  if (key !== '') locks.set(lockOf('', `${kind}\0${name}\0${key}`), true)
+}
+
+/** Returns the locks that none of the holders has in the same mode, or in a stronger one. */
+export function without(locks: Locks, holders: readonly { readonly locks: Locks }[]): Locks {
+  if (holders.length === 0) return locks
+  const isHeld = (lock: string, isExclusive: boolean): boolean =>
+    holders.some((holder) => (isExclusive ? holder.locks.get(lock) === true : holder.locks.has(lock)))
+  return new Map([...locks].filter(([lock, isExclusive]) => !isHeld(lock, isExclusive)))
+}
+
+/** Returns a reader at the parts of a `prepare`, whose body begins at `start`. */
+export function partsIn(bytes: Uint8Array, start = 0, end: number = bytes.length): ByteReader {
+  const reader = new ByteReader(bytes, start, end)
+  readPreparation(reader)
+  return reader
 }
 
 function addEvicted(locks: Map<string, boolean>, reader: ByteReader, end: number): void {
@@ -58,7 +106,7 @@ export function writesIn(locks: Locks, selection: Selection | undefined): boolea
 
 /** Returns the selected keys that the conditions in the body of a `prepare` demand to be present. */
 export function demandedIn(body: Uint8Array, selection: Selection): readonly string[] {
-  const reader = new ByteReader(body, PREPARATION_BYTES)
+  const reader = partsIn(body)
   const keys: string[] = []
   forEachPart(reader, body.length, (part) => {
     if (!isKeyed(part) || readCondition(reader) <= 0) return

@@ -9,8 +9,11 @@ import { CLAIM_STATES, Claim, Claims } from './claims.ts'
 const VERSION = 1
 /** A section ends once it has this size. A body is cut into pieces of this size, because a backup has no large frames. */
 const PIECE_BYTES = 29_000
-/** The kinds of records, which are their first bytes. The pieces of a body come before their claim. */
-const RECORD = { counters: 1, refused: 2, piece: 3, claim: 4 } as const
+/**
+ * The kinds of records, which are their first bytes. The pieces of a body come before their claim. A claim from level 5 on
+ * is a `strictClaim`, which also has `[until u53, usedBy u53]`.
+ */
+const RECORD = { counters: 1, refused: 2, piece: 3, claim: 4, strictClaim: 5 } as const
 
 /** The replicated state of the intent table. */
 export class IntentState {
@@ -25,12 +28,10 @@ export class IntentState {
 
   freeze(): FrozenTable {
     const { lastTicket, drainsUntil } = this
-    const claims = Array.from(this.claims.all.values(), ({ ticket, head, body, state }) => ({
-      ticket,
-      head,
-      body,
-      state,
-    }))
+    const claims = Array.from(this.claims.all.values(), (claim) => {
+      const { ticket, head, body, state, isStrict, until, usedBy } = claim
+      return { ticket, head, body, state, isStrict, until, usedBy }
+    })
     const frozen = { lastTicket, drainsUntil, claims, refused: [...this.refused] }
     return { sections: () => encodeSections(frozen), release(): void {} }
   }
@@ -43,18 +44,21 @@ export class IntentState {
       if (record === RECORD.counters) [this.lastTicket, this.drainsUntil] = [section.u53(), section.u53()]
       else if (record === RECORD.refused) this.refused.set(section.u32(), section.u53())
       else if (record === RECORD.piece) this.#loading.raw(section.blob())
-      else if (record === RECORD.claim) this.#loadClaim(section, renewal !== undefined)
+      else if (record === RECORD.claim || record === RECORD.strictClaim)
+        this.#loadClaim(section, record === RECORD.strictClaim, renewal !== undefined)
       else throw malformed(`the part of a snapshot with the intents has a record of the unknown kind ${record}`)
     }
     if (renewal !== undefined) this.refused.clear()
   }
 
-  #loadClaim(section: ByteReader, isOfBackup: boolean): void {
+  #loadClaim(section: ByteReader, isStrict: boolean, isOfBackup: boolean): void {
     const head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
     readHead(section, head)
-    const claim = new Claim(section.u53(), head, this.#loading.take(0))
+    const claim = new Claim(section.u53(), head, this.#loading.take(0), { isStrict })
     const state = CLAIM_STATES[section.u8()]
     if (state === undefined) throw malformed('a stored intent has an unknown state')
+    if (isStrict) [claim.until, claim.usedBy] = [section.u53(), section.u53()]
+    claim.covers = this.claims.ofTurn(claim.preparation?.id ?? 0).filter(({ usedBy }) => usedBy === claim.ticket)
     // The shard itself has made the commands without a session, such as the deletion of a key whose lease has ended.
     const isOfClient = head.session !== 0 || claim.preparation !== undefined
     claim.state = isOfBackup && isOfClient && state === 'waiting' ? 'cancelled' : state
@@ -67,7 +71,7 @@ interface Frozen {
   readonly lastTicket: number
   readonly drainsUntil: LeaderMicros
   readonly refused: readonly (readonly [shard: number, ticket: number])[]
-  readonly claims: readonly Pick<Claim, 'ticket' | 'head' | 'body' | 'state'>[]
+  readonly claims: readonly Pick<Claim, 'ticket' | 'head' | 'body' | 'state' | 'isStrict' | 'until' | 'usedBy'>[]
 }
 
 function* encodeSections(frozen: Frozen): Generator<Uint8Array> {
@@ -94,15 +98,16 @@ function* writeRecords(writer: ByteWriter, { lastTicket, drainsUntil, refused, c
     writer.u53(ticket)
     yield
   }
-  for (const { ticket, head, body, state } of claims) {
+  for (const { ticket, head, body, state, isStrict, until, usedBy } of claims) {
     for (let at = 0; at < body.length; at += PIECE_BYTES) {
       writer.u8(RECORD.piece)
       writer.blob(body.subarray(at, at + PIECE_BYTES))
       yield
     }
-    writer.u8(RECORD.claim)
+    writer.u8(isStrict ? RECORD.strictClaim : RECORD.claim)
     writer.u8(head.kind)
     for (const field of [head.session, head.sequence, head.acknowledged, ticket]) writer.u53(field)
     writer.u8(CLAIM_STATES.indexOf(state))
+    if (isStrict) for (const field of [until, usedBy]) writer.u53(field)
   }
 }

@@ -71,7 +71,8 @@ export class MigrationAnswers {
 
   #progress(through: number, reply: ByteWriter): void {
     const { migration, outbox, intents } = this.#tables
-    let pending = migration.engine === undefined ? 0 : intents.size
+    const barred = intents.orders().filter(({ kind, name }) => migration.barOf(kind, name) !== undefined)
+    let pending = migration.engine === undefined ? barred.length : intents.size
     for (const lane of outbox.lanes()) {
       const { name } = lane
       // The lane without a name tells flows how their children have ended.

@@ -5,7 +5,7 @@ import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { BINDING_COMMAND } from '../../../format/command/binding.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { COMMAND, type Outcome, QUERY, STATUS } from '../../../format/command/command.ts'
-import { INTENT_COMMAND } from '../../../format/command/intent.ts'
+import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { LEASE_COMMAND, LEASE_QUERY } from '../../../format/command/lease.ts'
 import { MARK_COMMAND, PEEK_QUERY } from '../../../format/command/mark.ts'
@@ -122,7 +122,8 @@ export function isAwaited(marks: MigrationMarks, { kind, reader, end }: Task): b
 
 /** Finds a queue or topic that refuses the command or one of its parts. */
 function subjectBar(marks: MigrationMarks, kind: number, reader: ByteReader, end: number): Bar | undefined {
-  if (kind !== COMMAND.transaction) return partBar(marks, kind, reader)
+  if (kind === INTENT_COMMAND.prepare) readPreparation(reader)
+  else if (kind !== COMMAND.transaction) return partBar(marks, kind, reader)
   let found: Bar | undefined
   forEachPart(reader, end, (part) => {
     if (part === COMMAND.emit) reader.u32()

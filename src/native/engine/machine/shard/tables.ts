@@ -114,7 +114,10 @@ export class Tables implements LeaderView {
     this.leases = new LeaseTable(services, limits)
     this.schedules = new ScheduleTable(services, limits)
     this.intervals = new IntervalTable(keyValue)
-    this.intents = new IntentTable({ keyValue, leases: this.leases, outbox: this.outbox }, limits)
+    this.intents = new IntentTable(
+      { keyValue, leases: this.leases, outbox: this.outbox, queues: this.queues, topics: this.topics },
+      limits,
+    )
     this.marks = new MarkTable({
       keyValue,
       intervals: this.intervals,

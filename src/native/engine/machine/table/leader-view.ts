@@ -209,8 +209,10 @@ export interface IntentView {
   readonly size: number
   /** Whether the intent or the waiting command with this ticket is still there. */
   has(ticket: number): boolean
-  /** When the oldest intent has held its keys for too long; Infinity if there is none. */
-  readonly overdueAt: LeaderMicros
+  /** Returns the ids of the reservations that have held their keys for their whole time. */
+  lapsed(now: LeaderMicros): readonly number[]
+  /** Returns the queues and topics for which intents have messages and records. */
+  orders(): readonly { readonly kind: 'queue' | 'topic'; readonly name: string }[]
   /** Returns the highest ticket of the intents that have held their keys for too long, by the home of each. */
   overdue(now: LeaderMicros): ReadonlyMap<number, number>
   /** Returns the tickets of the intents that will change the answer to a query, the oldest first. */

@@ -1,0 +1,27 @@
+/** Describes the keys of maps, messages and records as the holds of a turn. */
+
+import type { Place, Revision } from '../../../contract/contract.ts'
+import { COMMAND, encodeDelete } from '../../format/command/command.ts'
+import { holdOrderPart, type Order } from '../../format/command/intent.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import { revisionNumber } from '../route/parts.ts'
+import type { Router } from '../route/router.ts'
+import type { Hold } from './turn.ts'
+
+/** A stored key. With a condition that fails, the shard answers `conflict` instead of granting the key. */
+type Held = Place & { readonly ifRevision?: Revision | undefined }
+
+/** Makes a part that keeps others from writing a key. An exclusive one also keeps other transactions from relying on it. */
+export function holdPart({ map, key, ifRevision }: Held, isExclusive = false): Part {
+  const held = { map, key, ifRevision: revisionNumber(ifRevision) }
+  return { kind: isExclusive ? COMMAND.delete : COMMAND.expect, encode: (writer) => encodeDelete(writer, held) }
+}
+
+export function keyHold(router: Router, held: Held, isExclusive: boolean): Hold {
+  const { map, key } = held
+  return { shard: router.shardOf(map, key), name: `${map}\0${key}`, isExclusive, part: holdPart(held, isExclusive) }
+}
+
+export function orderHold(shard: number, order: Order): Hold {
+  return { shard, name: `\0${order.kind}\0${order.name}\0${order.key}`, isExclusive: true, part: holdOrderPart(order) }
+}

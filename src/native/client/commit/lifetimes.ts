@@ -1,0 +1,31 @@
+/** Chooses the moment from which all keys of a transaction over several shards count their `ttl`. */
+
+import type { Millis } from '../../../base/time.ts'
+import type { Ticket } from '../../format/command/intent.ts'
+import { KEY_COMMAND } from '../../format/command/key.ts'
+import type { Part } from '../../format/command/transaction.ts'
+import type { PartsByShard, Prepared } from './attempt.ts'
+
+/** Tickets run a little ahead of the time, and clocks count in steps. */
+const TOLERANCE_MS: Millis = 1
+
+/** Whether one of the parts gives a key a lifetime. */
+export function hasLifetimes(parts: readonly Part[] = []): boolean {
+  return parts.some(({ kind }) => kind === KEY_COMMAND.put)
+}
+
+/**
+ * Adds the moment to the tickets of the shards whose keys expire. It is the latest of their tickets: the time at which the
+ * last of these shards was prepared. If a shard's own time cannot have reached that yet, its clock is behind the others.
+ * It then gets a time that it has certainly reached, so that no key outlives its `ttl`.
+ */
+export function dated(tickets: readonly Prepared[], parts: PartsByShard, now: Millis): readonly Ticket[] {
+  const expires = ({ shard }: Ticket): boolean => hasLifetimes(parts.get(shard))
+  const latest = Math.max(...tickets.filter(expires).map(({ number }) => number))
+  return tickets.map((ticket) => {
+    if (!expires(ticket)) return ticket
+    const { number, sentAt, answeredAt } = ticket
+    const agrees = latest - number <= (now - sentAt + TOLERANCE_MS) * 1000
+    return { ...ticket, since: agrees ? latest : number + Math.floor((now - answeredAt) * 1000) }
+  })
+}

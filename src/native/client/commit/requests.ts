@@ -1,0 +1,58 @@
+/** The parts that attempts and turns share: the deadline of their call, and their requests to shards. */
+
+import { TroupeError } from '../../../base/error.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { decodeCommandReply } from '../../format/command/command.ts'
+import { INTENT_COMMAND } from '../../format/command/intent.ts'
+import { encodeValue, idempotentVerb } from '../route/body.ts'
+import { refusal } from '../route/failure.ts'
+import type { Verb } from '../route/operation.ts'
+import type { Router } from '../route/router.ts'
+
+const ABORT: Verb<number> = {
+  ...idempotentVerb(INTENT_COMMAND.abort, encodeValue, (bytes) => decodeCommandReply(bytes).revision),
+  isRelease: true,
+}
+
+/** Drops an intent or a reservation. Resolves with its ticket; 0 if it held no keys. */
+export function abortIn(router: Router, shard: number, id: number, options: CallOptions): Promise<number> {
+  return router.ask(ABORT, shard, options, (writer) => writer.u53(id))
+}
+
+/** Reads the reply to a `prepare`. */
+export function ticketOf(reply: Uint8Array): number {
+  const { status, revision } = decodeCommandReply(reply)
+  if (status === 'ok') return revision
+  if (status !== 'full') throw refusal(status, revision)
+  throw new TroupeError(
+    'FULL',
+    'a queue of the transaction has reached its `limit`, or too many transactions hold keys of one shard or wait for ' +
+      'them: try again later, or add workers',
+  )
+}
+
+/** Shares the timeout of a call among its requests. */
+export class Deadline {
+  readonly signal: AbortSignal | undefined
+  readonly timeout: Millis
+  readonly #router: Router
+  readonly #at: Millis
+
+  constructor(router: Router, { signal, timeout = DEFAULT_TIMEOUT_MS }: CallOptions) {
+    this.signal = signal
+    this.timeout = timeout
+    this.#router = router
+    this.#at = router.clock.now() + timeout
+  }
+
+  get left(): Millis {
+    return Math.max(0, Math.ceil(this.#at - this.#router.clock.now()))
+  }
+
+  /** Returns the options of the next request. */
+  options(): CallOptions {
+    const { signal, left: timeout } = this
+    return signal === undefined ? { timeout } : { signal, timeout }
+  }
+}
