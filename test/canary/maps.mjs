@@ -59,6 +59,22 @@ export const MAPS = [
     options: ['--workload', 'eventual'],
   },
   {
+    name: 'take a write before its predecessor',
+    file: 'native/engine/machine/shard/shard.js',
+    find: 'return !this.#tables.intents.isWaiting(head.session, predecessor.sequence);',
+    replace: 'return false;',
+    seeds: 40,
+    options: ['--workload', 'maps'],
+  },
+  {
+    name: 'let a write with an unknown outcome land after later ones',
+    file: 'native/client/route/send-queue.js',
+    find: 'for (const cancellation of cancellationsOf(write))',
+    replace: 'for (const cancellation of [])',
+    seeds: 60,
+    options: ['--workload', 'maps'],
+  },
+  {
     name: 'hand a range over without its last changes',
     file: 'native/engine/cluster/leader/division.js',
     find: 'if (attempt.changed.size === 0) {',

@@ -40,7 +40,7 @@ import {
   placeOfLock,
 } from '../../format/command/lease.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
-import { ASK, commandVerb, TRANSACTION } from '../route/body.ts'
+import { ASK, commandVerb, orderedVerb, TRANSACTION } from '../route/body.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, tokenNumber } from '../route/parts.ts'
@@ -52,6 +52,7 @@ import { SessionLease } from './session-lease.ts'
 const ACQUIRE = commandVerb(LEASE_COMMAND.acquire)
 const ACQUIRED: Measured = { kind: 'lock', operation: 'acquire' }
 const LET_GO = commandVerb(LEASE_COMMAND.letGo)
+const LEASED_SET = orderedVerb(TRANSACTION)
 const LEAST_TTL_MS: Millis = 1000
 /** Pause before a place in a lock's queue is asked for again, after an outage or overload. */
 const AGAIN_MS: Millis = 200
@@ -429,7 +430,7 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
       return this.#rangedKeys.set(change, lease, options)
     }
     const value = this.#router.bodies.transaction([changePart(change), attachPart(map, key, lease.id)])
-    return this.#router.submit(new Operation(TRANSACTION, { shard: lease.shard, value }), options)
+    return this.#router.submit(new Operation(LEASED_SET, { map, key, shard: lease.shard, value }), options)
   }
 
   #leaseOf(shard: number, options: CallOptions): Promise<SessionLease> {

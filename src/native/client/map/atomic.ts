@@ -24,6 +24,7 @@ function keyVerb<Answer>(kind: number, name: string, decode: Verb<Answer>['decod
     kind,
     operation: OPERATION.command,
     isWrite: true,
+    isOrdered: true,
     encode,
     decode,
     measured: { kind: 'map', operation: name },

@@ -40,11 +40,10 @@ import type {
 import { COMMAND, encodeHead } from '../../format/command/command.ts'
 import { encodeOperands, encodePut, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
 import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
-import { commandVerb, type Done } from '../route/body.ts'
+import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
-import { orderedKey } from '../route/write-order.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
 import { INCREMENT, type KeyVerb, SWAP, SWAP_OUT, THROTTLE, TOUCH } from './atomic.ts'
@@ -89,9 +88,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
 
   /** Submits an operation with a key. */
   #submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
-    const { map, key, verb } = operation
-    if (!isRanged(map)) return this.#router.submit(operation, options)
-    return this.#ranged.submit(operation, options, verb.isWrite ? [orderedKey(map, key)] : undefined)
+    return (isRanged(operation.map) ? this.#ranged : this.#router).submit(operation, options)
   }
 
   #isReadyFor(map: string): boolean {
@@ -249,8 +246,9 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   async clear(map: string, options: CallOptions): Promise<number> {
     if (isRanged(map)) return this.#ranged.clear(map, options)
     const shards = await this.#router.whenReady(options)
+    const value = this.#router.bodies.write((writer) => writer.text(map))
     const clear = (shard: number): Promise<Done> =>
-      this.#router.ask(CLEAR, shard, options, (writer) => writer.text(map))
+      this.#router.submit(new Operation(CLEAR_IN_ORDER, { map, shard, value }), options)
     const cleared = await inSteps((step) => allEnded(shards.map((shard) => step(clear(shard)))))
     this.#router.meters?.deleted('map', map)
     return cleared.reduce((total, { revision }) => total + revision, 0)
@@ -273,10 +271,11 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 }
 
+const CLEAR_IN_ORDER = orderedVerb(CLEAR)
 const KEEP_TTL = { keepTtl: true } as const
 const FENCED = {
-  set: commandVerb(COMMAND.transaction, SET.measured),
-  delete: commandVerb(COMMAND.transaction, DELETE.measured),
+  set: orderedVerb(commandVerb(COMMAND.transaction, SET.measured)),
+  delete: orderedVerb(commandVerb(COMMAND.transaction, DELETE.measured)),
 }
 const FENCED_ON_ALL = { set: onAll(FENCED.set), delete: onAll(FENCED.delete) }
 const WITH_ACK = {

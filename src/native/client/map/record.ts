@@ -29,7 +29,7 @@ import { type BundleVerb, shardBundleVerb } from '../route/shard-bundles.ts'
 export const SET: Verb<Written> = {
   operation: OPERATION.command,
   isWrite: true,
-  isSet: true,
+  isOrdered: true,
   encode(writer: ByteWriter, operation: Operation<Written>): void {
     encodeHead(writer, kindOfWrite(operation), operation)
     encodeWrite(writer, operation)
@@ -56,6 +56,7 @@ type Deleted = Written & { readonly existed: boolean }
 export const DELETE: Verb<Deleted> = {
   operation: OPERATION.command,
   isWrite: true,
+  isOrdered: true,
   encode(writer: ByteWriter, operation: Operation<Deleted>): void {
     encodeHead(writer, COMMAND.delete, operation)
     encodeDelete(writer, operation)

@@ -1,6 +1,6 @@
 /** Sends messages: chooses their shards, encodes them, and waits for room in a full queue. */
 
-import { Backoff, type Pauses } from '../../../base/backoff.ts'
+import { Backoff } from '../../../base/backoff.ts'
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { MAX_ATTEMPTS_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
@@ -24,13 +24,15 @@ import {
   SPREAD,
 } from '../../format/command/queue.ts'
 import type { Part } from '../../format/command/transaction.ts'
-import { answeringVerb, commandVerb, type Done, ruledVerb } from '../route/body.ts'
+import { answeringVerb, commandVerb, type Done, orderedVerb, ruledVerb } from '../route/body.ts'
 import { BUNDLED_BYTES, type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
+import { noRoomError } from '../route/failure.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
 import { fenceOf } from '../route/parts.ts'
+import { LAST_TRY_MS, ROOM_PAUSES } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
 import { shardBundleVerb } from '../route/shard-bundles.ts'
-import { type FencedOptions, KeyOrder, type Sending } from './key-order.ts'
+import { type FencedOptions, inTurn, isKeyBusy } from './key-order.ts'
 import type { LargeName, LargePayloads } from './large.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
 
@@ -42,11 +44,8 @@ interface SenderPorts {
 
 /** How many messages without a key go to one shard in a row, unless that is a large part of the queue's limit. */
 const MOST_ALONE = 64
-const ROOM_PAUSES: Pauses = { firstMs: 5, longestMs: 500 }
-/** How long before its timeout a sender that waits for room tries a last time. */
-const LAST_TRY_MS = 50
 const SEND: Measured = { kind: 'queue', operation: 'send' }
-const FENCED = commandVerb(COMMAND.transaction, SEND)
+const FENCED = orderedVerb(commandVerb(COMMAND.transaction, SEND))
 /** Bundles messages that have a key, and no other options but headers. */
 const SEND_BUNDLE = shardBundleVerb(QUEUE_COMMAND.send, (writer, { value }, isFirst) =>
   isFirst ? writer.raw(value) : encodeFurtherSend(writer, value),
@@ -60,15 +59,16 @@ export class Sender {
   readonly #bundling: Bundling<Sent>
   /** Chooses the shards of messages without a key. */
   readonly #spread: Spread
-  readonly #keyOrder: KeyOrder
 
   constructor(ports: SenderPorts) {
     this.#ports = ports
     this.#spread = new Spread(ports.router.scheduler)
-    this.#keyOrder = new KeyOrder(ports.router)
     const unruled = (name: string): void => ports.rules.renew(name)
-    this.#sendVerb = spreadingVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf), ports)
-    this.#sendLargeVerb = answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf)
+    this.#sendVerb = spreadingVerb(
+      orderedVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf)),
+      ports,
+    )
+    this.#sendLargeVerb = orderedVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf))
     this.#bundling = {
       one: this.#sendVerb,
       all: bundleVerb(ruledVerb(QUEUE_COMMAND.sendAll, SEND, unruled)),
@@ -92,38 +92,26 @@ export class Sender {
   #begin(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
     const skew = skewOf(this.#ports.router, message)
     if (skew !== undefined) return Promise.reject(skew)
-    const isLarge = this.#ports.large.isLarge(message)
-    const isBlocking = queue.rules.overflow === 'block'
-    if (!isLarge && this.#keyOrder.isIdle)
-      return isBlocking ? this.#sendOrWait(queue, message, options) : this.#submit(queue, message, options)
-    const send = (left: FencedOptions): Promise<Sent> =>
-      isLarge ? this.#upload(queue, message, left) : this.#deliver(queue, message, left)
-    return this.#inTurn(queue, message, { isSlow: isLarge || isBlocking, send }, options)
+    const { router, large } = this.#ports
+    const isLarge = large.isLarge(message)
+    const isKeyed = message.key !== '' && queue.rules.order !== 'none'
+    if (!isKeyed || !(isLarge || options.fence !== undefined || isKeyBusy(router, queue.name, message.key)))
+      return isLarge ? this.#upload(queue, message, options) : this.#place(queue, message, options)
+    return inTurn(router, { map: queue.name, key: message.key }, options, (left, leave) =>
+      isLarge ? this.#upload(queue, message, left) : this.#place(queue, message, left, leave),
+    )
   }
 
-  /** Sends a message after those of its key that are under way and slow. */
-  #inTurn(
-    { name, rules }: RuledQueue,
-    { key }: OutgoingMessage,
-    sending: Omit<Sending, 'key'>,
-    options: FencedOptions,
-  ): Promise<Sent> {
-    if (key === '' || rules.order === 'none') return sending.send(options)
-    return this.#keyOrder.send({ ...sending, key: JSON.stringify([name, key]) }, options)
-  }
-
-  /** Sends a message. If the queue is full, the message waits for room, and later ones of its key wait behind it. */
-  async #sendOrWait(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions): Promise<Sent> {
-    const { clock } = this.#ports.router
-    const deadline = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    try {
-      return await this.#submit(queue, message, options)
-    } catch (error) {
-      if (!isTroupeError(error, 'FULL')) throw error
+  /** @param leave called as soon as the message has its place among the writes to its shard */
+  #place(queue: RuledQueue, message: OutgoingMessage, options: FencedOptions, leave?: () => void): Promise<Sent> {
+    if (options.fence === undefined) {
+      leave?.()
+      return this.#deliver(queue, message, options)
     }
-    const send = (left: FencedOptions): Promise<Sent> => this.#awaitRoom(queue, message, left)
-    const left = { ...options, timeout: Math.max(0, deadline - clock.now()) }
-    return this.#inTurn(queue, message, { isSlow: true, send }, left)
+    return this.#ports.rules.placed(queue, options).then((placed) => {
+      leave?.()
+      return this.#deliver(placed, message, options)
+    })
   }
 
   shardOf(queue: RuledQueue, message: OutgoingMessage): number {
@@ -154,12 +142,17 @@ export class Sender {
     options: FencedOptions,
     payload?: StoredPayload,
   ): Promise<Sent> {
-    return queue.rules.overflow === 'block'
+    return queue.rules.overflow === 'block' && !this.#keepsPlace(queue, message)
       ? this.#awaitRoom(queue, message, options, payload)
       : this.#submit(queue, message, options, payload)
   }
 
-  /** Sends the message again while the queue has no room, until the timeout. */
+  /** Whether a message waits for room in the router, so that later ones cannot overtake it. */
+  #keepsPlace(queue: RuledQueue, { key }: OutgoingMessage): boolean {
+    return queue.rules.overflow === 'block' && (key !== '' || this.isSingle(queue))
+  }
+
+  /** Sends a message again while the queue has no room, until the timeout. Each attempt may choose another shard. */
   async #awaitRoom(
     queue: RuledQueue,
     message: OutgoingMessage,
@@ -188,10 +181,9 @@ export class Sender {
     if (options.fence !== undefined) return this.#submitFenced(queue, { message, payload }, options.fence, options)
     if (payload !== undefined) {
       const value = bodies.write((writer) => encodeLarge(writer, queue, message, payload))
-      return router.submit(
-        new Operation(this.#sendLargeVerb, { map: queue.name, shard: payload.shard, value }),
-        options,
-      )
+      const large = new Operation(this.#sendLargeVerb, { map: queue.name, shard: payload.shard, value })
+      large.awaitsRoom = this.#keepsPlace(queue, message)
+      return router.submit(large, options)
     }
     const shard = this.shardOf(queue, message)
     const isSpread = router.sessions.level >= CORRECTED_LEVEL && !this.isSingle(queue)
@@ -200,7 +192,9 @@ export class Sender {
       return this.#bundle({ queue: queue.name, shard, timeout: options.timeout }, message)
     encodeSend(bodies.begin(message.payload.length), sendCommand(queue, message, isSpread))
     const operation = new Operation(this.#sendVerb, { map: queue.name, shard, value: bodies.end() })
-    if (isPlain && message.key !== '') return router.submitBundled(SEND_BUNDLE, operation, options)
+    operation.awaitsRoom = this.#keepsPlace(queue, message)
+    if (isPlain && message.key !== '' && !operation.awaitsRoom)
+      return router.submitBundled(SEND_BUNDLE, operation, options)
     return router.submit(operation, options)
   }
 
@@ -211,20 +205,21 @@ export class Sender {
   }
 
   async #submitFenced(
-    ruled: RuledQueue,
+    queue: RuledQueue,
     { message, payload }: { readonly message: OutgoingMessage; readonly payload: StoredPayload | undefined },
     fence: Fence,
     options: CallOptions,
   ): Promise<Sent> {
     const { router, rules } = this.#ports
-    const queue = payload === undefined ? await rules.placed(ruled, options) : ruled
     const shard = payload?.shard ?? this.shardOf(queue, message)
     const part: Part =
       payload === undefined
         ? { kind: QUEUE_COMMAND.send, encode: (writer) => encodeSend(writer, sendCommand(queue, message)) }
         : { kind: QUEUE_COMMAND.sendLarge, encode: (writer) => encodeLarge(writer, queue, message, payload) }
     const value = router.bodies.transaction([fenceOf(router, fence, shard), part])
-    const done = await router.submit(new Operation(FENCED, { map: queue.name, shard, value }), options)
+    const operation = new Operation(FENCED, { map: queue.name, shard, value })
+    operation.awaitsRoom = this.#keepsPlace(queue, message)
+    const done = await router.submit(operation, options)
     if (done.status === 'unruled') rules.renew(queue.name)
     return sentOf(done)
   }
@@ -258,7 +253,7 @@ function spreadingVerb(send: Verb<Sent>, ports: SenderPorts): Verb<Sent> {
  */
 function sendAgain(
   verb: Verb<Sent>,
-  { value, shard, deadline, signal }: Operation<Sent>,
+  { value, shard, deadline, signal, awaitsRoom }: Operation<Sent>,
   isElsewhere: boolean,
   { router, rules }: SenderPorts,
 ): Promise<Sent> | undefined {
@@ -268,7 +263,9 @@ function sendAgain(
   if (isElsewhere) rules.markSingle(name)
   const place = isElsewhere ? router.shardOf(name, '') : shard
   const options = { timeout: Math.max(0, deadline - router.clock.now()), ...(signal && { signal }) }
-  return router.submit(new Operation(verb, { map: name, shard: place, value: body }), options)
+  const again = new Operation(verb, { map: name, shard: place, value: body })
+  again.awaitsRoom = awaitsRoom
+  return router.submit(again, options)
 }
 
 export function sentOf({ status, revision, shard, receipt }: Done): Sent {
@@ -282,14 +279,6 @@ export function skewOf({ sessions }: Router, { headers, deduplication }: Outgoin
   return new TroupeError(
     'UNSUPPORTED',
     'a message can have `maxAttempts` or `maxDelay` only once all nodes run version 0.3.0 or later: upgrade them',
-  )
-}
-
-function noRoomError(queue: string, cause: unknown): TroupeError {
-  return new TroupeError(
-    'TIMEOUT',
-    `queue '${queue}' stayed full until the timeout, and the message was not sent: try again later, or add workers`,
-    { cause },
   )
 }
 

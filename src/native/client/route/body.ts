@@ -97,6 +97,11 @@ export function commandVerb(kind: number, measured?: Measured): Verb<Done> {
   }
 }
 
+/** Makes the writes of a verb take effect in the order of their calls; see `WriteOrder`. */
+export function orderedVerb<Kind extends Verb<unknown>>(verb: Kind): Kind {
+  return { ...verb, isOrdered: true }
+}
+
 export const TRANSACTION: Verb<Done> = commandVerb(COMMAND.transaction)
 
 /**

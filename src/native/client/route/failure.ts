@@ -17,26 +17,26 @@ export interface Reach {
   readonly lastFailure: unknown
 }
 
-export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
-  const operation = call.batch ?? call
-  const timeout = call.timeout + call.spent
+export function timeoutError(operation: Operation<unknown>, reach: Reach): unknown {
+  const timeout = operation.timeout + operation.spent
   if (operation.mayHaveHappened) {
     return unknownOutcome(operation, `no answer within ${timeout} ms`, undefined)
   }
   const when = `within ${timeout} ms`
-  if (operation.delay !== undefined) {
-    return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: ${operation.delay}`, {
-      details: { shard: operation.shard },
-    })
-  }
-  if (operation.isLeaderless && operation.shard < 0) {
+  // A write that waits in a lane has the same trouble as the one before it.
+  const setback = operation.turns?.[0]?.lane.setback
+  const delay = operation.delay ?? setback?.delay
+  const isLeaderless = operation.isLeaderless || setback?.isLeaderless === true
+  if (delay === NO_ROOM) return noRoomError(operation.map)
+  if (delay !== undefined) return lateError(operation, `${when}: ${delay}`)
+  if (isLeaderless && operation.shard < 0) {
     return new TroupeError(
       'NO_QUORUM',
       `the cluster has not started ${when}: its first start needs all nodes that \`join\` names. ` +
         'Start the missing ones, or let `open` wait for them with `waitForClusterMs`',
     )
   }
-  if (operation.isLeaderless) {
+  if (isLeaderless) {
     return new TroupeError(
       'NO_QUORUM',
       `${nameOf(operation)} has had no leader for ${timeout} ms, because too few of its nodes can be reached: start missing nodes, or repair the network`,
@@ -53,11 +53,27 @@ export function timeoutError(call: Operation<unknown>, reach: Reach): unknown {
       },
     )
   }
+  if (operation.ordered !== undefined && (operation.isBehind || operation.turns === undefined))
+    return lateError(operation, `${when}: an earlier write to the same key is still under way`)
   if (operation.shard < 0 && (isRanged(operation.map) || operation.verb === RANGES_READY))
     return new TroupeError('TIMEOUT', 'the cluster has not created its first range shard yet: try again')
-  return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${when}: try again, or allow more time`, {
-    details: { shard: operation.shard },
-  })
+  return lateError(operation, `${when}: try again, or allow more time`)
+}
+
+function lateError(operation: Operation<unknown>, rest: string): TroupeError {
+  const details = { shard: operation.shard }
+  return new TroupeError('TIMEOUT', `${nameOf(operation)} gave no answer ${rest}`, { details })
+}
+
+/** The `delay` of a message that waits for room. */
+export const NO_ROOM = 'its queue is full'
+
+export function noRoomError(queue: string, cause?: unknown): TroupeError {
+  return new TroupeError(
+    'TIMEOUT',
+    `queue '${queue}' stayed full until the timeout, and the message was not sent: try again later, or add workers`,
+    { cause },
+  )
 }
 
 /** The error of an operation whose signal has aborted. */
@@ -88,7 +104,7 @@ export function unknownOutcome(
   remedy: string = ASK,
 ): TroupeError {
   const { isSentOnce = false } = operation.verb
-  const { id, shard } = operation.batch ?? operation
+  const { id, shard } = operation
   const advice = isSentOnce ? 'read the key to find out' : remedy
   return new TroupeError('OUTCOME_UNKNOWN', `${why}: the write may have happened, or may still happen; ${advice}`, {
     details: isSentOnce ? { operationId: UNKNOWABLE_OPERATION } : { operationId: id, shard },

@@ -196,11 +196,6 @@ export class Link implements Carrier {
     this.stream({ operation: OPERATION.trace, shard, encode }, { shard, event, lost: () => {} })
   }
 
-  /** Whether the answer to this request is still awaited. */
-  awaits(requestId: number): boolean {
-    return this.#operations.get(requestId) !== undefined
-  }
-
   forget(requestId: number): void {
     this.#operations.delete(requestId)
   }

@@ -2,7 +2,7 @@
 
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { SessionId } from '../../../base/identity.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, Timer } from '../../../base/time.ts'
 import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
@@ -10,6 +10,7 @@ import type { TracedCall } from '../../../telemetry/span.ts'
 import type { Lifetime } from '../../format/command/key.ts'
 import type { Level } from '../../format/command/level.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
+import type { Turn } from './lane.ts'
 import type { Session } from './session.ts'
 
 /** How an operation is encoded and its answer decoded. Each kind has one constant object: no closures. */
@@ -23,8 +24,10 @@ export interface Verb<Answer> {
   readonly isWrite: boolean
   /** Whether a write must not be sent again, because no node would notice the second copy. */
   readonly isSentOnce?: true
-  /** Whether the write is a `set` of the operation's value, which can be a part of a `WriteBatch`. */
-  readonly isSet?: true
+  /** Whether the write takes effect after the program's earlier writes to its key; see `WriteOrder`. */
+  readonly isOrdered?: true
+  /** Whether the operation cancels a write whose outcome is unknown, and has its place in the order until it succeeds. */
+  readonly isStandIn?: true
   /** Whether the operation releases something, such as a lease: it is then sent even while the driver closes. */
   readonly isRelease?: true
   /**
@@ -118,10 +121,10 @@ export interface LazyRequest {
   /** About how many bytes the request has. */
   readonly length: number
   encode(writer: ByteWriter): void
-  /** Called before the request is sent as the first of a wave; see `Waves`. */
+  /** Called before the request is sent as the first of a wave; see decision 59. */
   lead(): void
   /** Joins the wave of an earlier request. Returns false if it is too late for that. */
-  follow(first: LazyRequest | undefined): boolean
+  follow(earlier: LazyRequest | undefined): boolean
 }
 
 /** The parts of an operation that its verb reads. All have the same shape: unused parts keep their defaults. */
@@ -183,12 +186,16 @@ export class Operation<Answer> implements Expiring {
   shard: number
   /** Whether the caller relies on the shard, so that only the caller can choose another one. */
   isBound: boolean
-  /** The keys whose earlier writes must end before the operation is sent, each once; see `WriteOrder`. */
+  /** The keys in whose lanes the operation stands, each once; see `WriteOrder`. */
   ordered: readonly string[] | undefined
-  /** The transaction that is sent in the place of this write; see `WriteBatch`. */
-  batch: Operation<unknown> | undefined
-  /** For such a transaction, the writes whose callers wait for it. They have the timeouts. */
-  members: ReadonlySet<Operation<unknown>> | undefined
+  /** The places of the operation in its lanes. */
+  turns: readonly Turn<Operation<unknown>>[] | undefined
+  /** Whether the operation waits for an earlier one in one of its lanes. */
+  isBehind = false
+  /** The write that the last copy of this one has named as its predecessor. */
+  predecessor: Operation<unknown> | undefined
+  /** Whether a message keeps its place while its queue is full, and is sent again. */
+  awaitsRoom = false
   receipt: Receipt = NO_RECEIPT
   /** The session of a write; undefined until the write is sent for the first time. */
   source: Session | undefined
@@ -207,6 +214,9 @@ export class Operation<Answer> implements Expiring {
   delay: string | undefined
   /** How many times in a row a node named another one as the leader. */
   hops = 0
+  /** The timer of a pause that only this operation makes, and how many it has made. */
+  pause: Timer | undefined
+  pauses = 0
   isDone = false
   /** The number of the call: later calls of the driver have higher ones. */
   number = 0
@@ -280,8 +290,7 @@ export class Operation<Answer> implements Expiring {
 
   /** Whether a copy of this write was sent, and may have had its effect. */
   get mayHaveHappened(): boolean {
-    const { isExposed, link } = this.batch ?? this
-    return this.verb.isWrite && (isExposed || link !== undefined)
+    return this.verb.isWrite && (this.isExposed || this.link !== undefined)
   }
 
   /** The id by which a caller can ask for an unknown outcome. Applications may store it. */

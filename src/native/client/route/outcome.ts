@@ -6,8 +6,12 @@ import type { CallOptions, OperationOutcome } from '../../../contract/contract.t
 import { COMMAND, decodeCommandReply, encodeResolve, NO_SESSION, RESOLUTIONS } from '../../format/command/command.ts'
 import { idempotentVerb } from './body.ts'
 import { refusal } from './failure.ts'
-import { Operation } from './operation.ts'
-import type { Router } from './router.ts'
+import { Operation, type Verb } from './operation.ts'
+
+interface Submitter {
+  readonly isClosed: boolean
+  submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer>
+}
 
 /**
  * The request for an outcome carries the session and sequence of the write that is asked about, and has none of its
@@ -20,7 +24,28 @@ const RESOLVE = idempotentVerb(COMMAND.resolve, encodeResolve, (bytes): Operatio
   return RESOLUTIONS[revision] ?? 'unknown'
 })
 
-export function askOutcome(router: Router, id: string, options: CallOptions): Promise<OperationOutcome> {
+const CANCEL: Verb<unknown> = {
+  ...RESOLVE,
+  isStandIn: true,
+  decode(bytes): void {
+    const { status, revision } = decodeCommandReply(bytes)
+    if (status === 'moved' || status === 'overloaded') throw refusal(status, revision)
+  },
+}
+
+/** Makes the operations after which no late copy of a write can run: one for each part of a bundle. */
+export function cancellationsOf(write: Operation<unknown>): readonly Operation<unknown>[] {
+  const { map, key, shard, isBound, parts } = write
+  const sequences = parts?.map((_, at) => write.sequence + 1 + at) ?? [write.sequence]
+  return sequences.map((sequence) => {
+    const cancellation = new Operation(CANCEL, isBound ? { shard } : { map, key })
+    cancellation.session = write.session
+    cancellation.sequence = sequence
+    return cancellation
+  })
+}
+
+export function askOutcome(router: Submitter, id: string, options: CallOptions): Promise<OperationOutcome> {
   const asked = readOperationId(id)
   if (asked === undefined && options.signal?.aborted !== true && !router.isClosed) {
     return Promise.reject(badArgument('operationId', 'the string in `error.details.operationId`', id))

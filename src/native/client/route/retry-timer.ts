@@ -1,11 +1,16 @@
 /** Runs the next attempt of a task after a pause that grows with each failure. */
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
-import type { TimePorts, Timer } from '../../../base/time.ts'
+import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
 
 /** The pauses before a shard is asked again. */
 export const PAUSES: Pauses = { firstMs: 10, longestMs: 200 }
+
+/** The pauses of a message that waits for room in its queue. */
+export const ROOM_PAUSES: Pauses = { firstMs: 5, longestMs: 500 }
+/** How long before its timeout such a message is sent a last time. */
+export const LAST_TRY_MS: Millis = 50
 
 export class RetryTimer extends Backoff {
   readonly #ports: TimePorts

@@ -31,8 +31,11 @@ export class Sessions {
     this.#random = random
   }
 
-  begin(route: ShardRoute): Session {
-    return new Session(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + route.lead : 1)
+  /** Returns the session of the next write to a shard. */
+  of(route: ShardRoute): Session {
+    if (route.session === undefined || route.session.isRetired || route.session.isFull)
+      route.session = new Session(this.#random, this.level >= CORRECTED_LEVEL ? this.#sequence() + route.lead : 1)
+    return route.session
   }
 
   /** Notes that the shard has dropped a session. The next one may count from `restart`, unless that is 0. */

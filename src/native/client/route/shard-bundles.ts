@@ -54,6 +54,7 @@ export function shardBundleVerb(
   return {
     operation: OPERATION.command,
     isWrite: true,
+    isOrdered: true,
     encode(writer: ByteWriter, bundle: Operation<Replies>): void {
       const { parts = [] } = bundle
       encodeHead(writer, COMMAND.bundle, bundle)
@@ -116,11 +117,11 @@ export class ShardBundles {
     for (const open of this.#begun.splice(0)) if (this.#ofShard[open.shard] === open) this.#send(open)
   }
 
-  #send({ shard, verb, timeout, parts }: OpenBundle): void {
+  #send({ shard, verb, map, timeout, parts }: OpenBundle): void {
     this.#ofShard[shard] = undefined
     const options = { timeout }
     if (parts.length > 1) {
-      const bundle = new Operation(verb, { shard, callers: parts, parts })
+      const bundle = new Operation(verb, { map, shard, callers: parts, parts })
       const answered = (replies: Replies): void => this.#answered(bundle, parts, replies)
       const failed = (error: unknown): void => {
         if (bundle.isAdmitted) this.#failed(bundle, parts, error)

@@ -9,6 +9,7 @@ import type { Receipt } from '../../../contract/contract.ts'
 import { HashSharding } from '../../format/sharding/hash.ts'
 import { NO_SHARD } from '../../format/wire/request.ts'
 import type { RangeOwner, ShardOwner, Topology } from '../../format/wire/topology.ts'
+import type { Lane } from './lane.ts'
 import type { Link } from './link.ts'
 import type { Links } from './links.ts'
 import { NO_RECEIPT, type Operation } from './operation.ts'
@@ -29,14 +30,10 @@ export class ShardRoute {
   link: Link | undefined
   /** The timer of a pause, in which nothing is sent because the shard had no leader a moment ago. */
   pause: Timer | undefined
-  /** The last write that a migration has let wait. */
-  paused: Operation<unknown> | undefined
+  /** The lanes of the maps, queues and topics that have writes to this shard, by their names. */
+  readonly lanes: Map<string, Lane<Operation<unknown>>> = new Map()
   /** The link that all operations use while the leader cannot be reached. */
   #detour: Link | undefined
-  /** The link, the request and the call of the newest write that was sent. */
-  #lastLink: Link | undefined
-  #lastRequest = 0
-  #lastCall = 0
   #pauses = 0
   /** The session of the next write, unless it is full or retired. */
   session: Session | undefined
@@ -48,19 +45,10 @@ export class ShardRoute {
     this.receipt = receipt
   }
 
-  /**
-   * Chooses the link for an operation: to the leader, or while that cannot be reached, to one other node. Undefined if
-   * a write must wait for an earlier one that is under way over another link, because it could overtake that one.
-   */
-  linkFor({ verb, number }: Operation<unknown>, links: Pick<Links, 'any'>): Link | undefined {
-    const link = this.openLink ?? this.#wayAround(links)
-    const last = this.#lastLink
-    if (link === last || last === undefined || !verb.isWrite || number <= this.#lastCall) return link
-    return last.isOpen && !last.isSilent && last.awaits(this.#lastRequest) ? undefined : link
-  }
-
-  /** The link that all operations use while the leader cannot be reached. */
-  #wayAround(links: Pick<Links, 'any'>): Link | undefined {
+  /** Chooses the link to the leader, or while that cannot be reached, to one other node. */
+  linkAmong(links: Pick<Links, 'any'>): Link | undefined {
+    const link = this.openLink
+    if (link !== undefined) return link
     if (this.#detour?.isOpen !== true || this.#detour.isSilent) this.#detour = links.any()
     return this.#detour
   }
@@ -87,19 +75,6 @@ export class ShardRoute {
     const { copies } = owner
     if (copies > 0 && copies !== this.receipt.copies) this.receipt = { ...this.receipt, copies }
     return owner.leader !== '' && owner.term > term
-  }
-
-  /** Notes that an operation was sent over this link. `Waves` orders the writes that are sent only once. */
-  sent({ verb, number, requestId }: Operation<unknown>, link: Link): void {
-    if (!verb.isWrite || verb.isSentOnce === true || number < this.#lastCall) return
-    this.#lastLink = link
-    this.#lastRequest = requestId
-    this.#lastCall = number
-  }
-
-  /** Whether writes that a migration has let wait are under way again. A later one would overtake them if they fail. */
-  get isRetrying(): boolean {
-    return this.paused?.link !== undefined
   }
 
   /** The link to the leader's node, if that is open and answers. */
@@ -129,24 +104,10 @@ export class ShardRoute {
   /**
    * Whether a write must not be sent again, because its timeout is near and the shard has no leader. A node would
    * refuse the write. If that refusal came after the timeout, the outcome would be unknown although no node has
-   * executed it. A batch is too late only until its urgent members have ended, so it is tried again after a pause.
+   * executed it.
    */
-  isTooLate(operation: Operation<unknown>, now: Millis): boolean {
-    if (this.owner.leader !== '' || operation.isExposed) return false
-    const { members = [operation] } = operation
-    return [...members].some(({ verb, deadline }) => verb.isWrite && deadline - now < PAUSES.longestMs)
-  }
-
-  /** Gives a write its session and sequence, in a new session if needed. */
-  assignSession(operation: Operation<unknown>, sessions: { begin(route: ShardRoute): Session }): void {
-    let { session } = this
-    if (session === undefined || session.isRetired || session.isFull) {
-      session = sessions.begin(this)
-      this.session = session
-    }
-    operation.source = session
-    operation.session = session.id
-    operation.sequence = session.nextSequence(operation.parts?.length)
+  isTooLate({ verb, deadline, isExposed }: Operation<unknown>, now: Millis): boolean {
+    return this.owner.leader === '' && verb.isWrite && !isExposed && deadline - now < PAUSES.longestMs
   }
 }
 

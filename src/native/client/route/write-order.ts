@@ -1,176 +1,188 @@
 /**
- * Keeps the order of writes to keys that can move to another shard: a write waits until the earlier ones to its keys
- * have ended. A shard may refuse one write because its key is moving, and accept the next one; so may two shards.
- * The `set`s that have waited are sent together, so that a key can be written more than once for each round trip.
+ * Keeps a program's writes in the order of their calls: see docs/decisions/0087-a-write-names-its-predecessor.md.
+ *
+ * Writes whose order matters stand in a *lane*. A write leaves once the one before it has ended, or right behind that one
+ * on the same link. It then names that one as its predecessor, so that the shard cannot take it first.
  */
 
-import { VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
-import { PARTS_LIMIT } from '../../format/command/transaction.ts'
-import { type Operation, takeAll, wait } from './operation.ts'
-import { type BatchPorts, WriteBatch } from './write-batch.ts'
-
-/** A held write is sent only with a quarter of its timeout left, or with this much time. */
-const ENOUGH_TIME_MS: Millis = 1000
+import { isRanged } from '../../../base/key/ranged-name.ts'
+import type { Scheduler } from '../../../base/time.ts'
+import { FIRST_DATED } from '../../format/command/command.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { OPERATION } from '../../format/wire/request.ts'
+import { Lane } from './lane.ts'
+import { type Carrier, type Operation, takeAll, wait } from './operation.ts'
+import type { Session } from './session.ts'
 
 /** Names a key in `Operation.ordered`. */
 export function orderedKey(map: string, key: string): string {
   return `${map}\0${key}`
 }
 
-/** Invariant: at most one write or batch for each key has been let through and has not ended. */
 export class WriteOrder {
-  readonly #time: TimePorts
-  readonly #ports: BatchPorts
-  /** The keys that have a write under way, each with its later writes in the order of their calls. */
-  readonly #busy = new Map<string, RemovableQueue<Operation<unknown>> | undefined>()
-  /** For how many of its keys each held write still waits. */
-  readonly #held = new Map<Operation<unknown>, number>()
-  /** The writes that are sent at the end of this turn. */
-  readonly #released = new Set<Operation<unknown>>()
-  /** The operations whose keys stay busy after their end; see `keep`. */
+  readonly #scheduler: Scheduler
+  /** The lanes of single keys: of those that can move to another shard, and of those that have no leader. */
+  readonly #ofKeys = new Map<string, Lane<Operation<unknown>>>()
+  /**
+   * For each kind of write without a leader, the link that has answered the last one. Another node may not be ready yet:
+   * it could refuse one write, and execute the next.
+   */
+  readonly #proven = new Map<number, Carrier>()
+  /** The operations that keep their turns after their end; see `keep`. */
   readonly #kept = new Set<Operation<unknown>>()
-  readonly #sendReleased = (): void => {
-    const now = this.#time.clock.now()
-    for (const operation of takeAll(this.#released)) this.#send(operation, now)
-  }
+  /** The operations that have waited, and are sent at the end of this turn of the event loop. */
+  readonly #released = new Set<Operation<unknown>>()
+  readonly #sendReleased: () => void
 
-  constructor(time: TimePorts, ports: BatchPorts) {
-    this.#time = time
-    this.#ports = ports
+  constructor(scheduler: Scheduler, send: (operation: Operation<unknown>) => void) {
+    this.#scheduler = scheduler
+    this.#sendReleased = () => {
+      while (this.#released.size > 0) for (const operation of takeAll(this.#released)) send(operation)
+    }
   }
 
   /** The keys of a map that have writes under way. */
   keysOf(map: string): readonly string[] {
     const prefix = orderedKey(map, '')
-    return [...this.#busy.keys()].filter((key) => key.startsWith(prefix))
+    return [...this.#ofKeys.keys()].filter((key) => key.startsWith(prefix))
   }
 
-  /** Adds a new operation, and returns whether it must wait. It is then sent when its turn has come. */
-  holds(operation: Operation<unknown>, keys: readonly string[]): boolean {
-    let awaited = 0
-    for (const key of keys) {
-      if (this.#busy.has(key)) {
-        this.#busy.set(key, (this.#busy.get(key) ?? new RemovableQueue<Operation<unknown>>()).add(operation))
-        awaited++
-      } else this.#busy.set(key, undefined)
+  /** Whether a key has a lane of its own at present. */
+  hasLane(map: string, key: string): boolean {
+    return this.#ofKeys.size > 0 && this.#ofKeys.has(orderedKey(map, key))
+  }
+
+  /** Puts an operation into the lanes of its keys, if it needs such lanes. */
+  joinKeys(operation: Operation<unknown>): void {
+    const { verb, map, key, isBound } = operation
+    if (verb.isSentOnce === true) operation.ordered = [`${kindOf(operation)} ${orderedKey(map, key)}`]
+    else if (verb.isOrdered === true && !isBound && isRanged(map)) operation.ordered = [orderedKey(map, key)]
+    operation.turns ??= operation.ordered?.map((name) => Lane.of(this.#ofKeys, name).add(operation))
+  }
+
+  /** Puts a write whose key cannot move into the lane that its map, queue or topic has in its shard. */
+  joinShard(operation: Operation<unknown>, lanes: Map<string, Lane<Operation<unknown>>>): void {
+    const { verb, map, turns } = operation
+    if (verb.isOrdered === true && turns === undefined && !isRanged(map))
+      operation.turns = [Lane.of(lanes, map).add(operation)]
+  }
+
+  /** Lets an operation wait unless it is first, or may follow a write that is under way. Returns whether it waits. */
+  holds(operation: Operation<unknown>): boolean {
+    const { turns, verb } = operation
+    if (turns === undefined || verb.isStandIn === true) return false
+    for (const { previous, lane } of turns) {
+      if (previous === undefined) continue
+      const mayFollow = verb.isWrite && turns.length === 1 && lane.allowance > 0
+      if (!mayFollow || previous.operation.link === undefined) operation.isBehind = true
     }
-    if (awaited === 0) return false
-    this.#held.set(operation, awaited)
-    operation.delay = 'an earlier write to the same key is still under way'
-    return true
+    return operation.isBehind
   }
 
   /**
-   * Lets the keys of a new operation stay busy after its turn, for a write that takes several requests. Returns the
-   * function that frees them. Call it only after the operation has ended.
+   * Like `holds`, for a write that has passed it, and would use this link and session. If the write need not wait, the
+   * caller must send it.
+   */
+  holdsOn(operation: Operation<unknown>, link: Carrier, session: Session | undefined): boolean {
+    const turn = operation.turns?.[0]
+    const previous = turn?.previous?.operation
+    operation.predecessor = undefined
+    if (turn === undefined || previous === undefined || !operation.verb.isWrite) {
+      operation.request?.lead()
+      return false
+    }
+    operation.isBehind = previous.link !== link || !this.#follows(operation, previous, session)
+    if (!operation.isBehind) turn.lane.allowance--
+    return operation.isBehind
+  }
+
+  #follows(operation: Operation<unknown>, previous: Operation<unknown>, session: Session | undefined): boolean {
+    // Writes without a leader have no session: see decision 59.
+    if (session === undefined)
+      return (
+        this.#proven.get(kindOf(operation)) === previous.link && operation.request?.follow(previous.request) !== false
+      )
+    if (previous.source !== session || previous.shard !== operation.shard) return false
+    if (operation.source !== undefined && operation.sequence < previous.sequence) return false
+    // An older cluster keeps the order of a link, except while keys move or the leader changes.
+    if (operation.level < STRICT_LEVEL || previous.sequence < FIRST_DATED) return operation.ordered === undefined
+    operation.predecessor = previous
+    return true
+  }
+
+  /** Returns the write that has waited for this one to be sent, and ends its waiting. */
+  takeFollower({ turns, link }: Operation<unknown>): Operation<unknown> | undefined {
+    const next = link === undefined ? undefined : turns?.[0]?.next?.operation
+    if (next?.isBehind !== true) return undefined
+    next.isBehind = false
+    return next
+  }
+
+  /** Whether later writes wait for this one. */
+  isAwaited({ turns }: Operation<unknown>): boolean {
+    return turns?.[0]?.lane.last?.operation.isBehind === true
+  }
+
+  /** Notes that a write has come back without effect. The shard refuses those behind it, so no more may follow them. */
+  setBack(operation: Operation<unknown>): void {
+    if (operation.verb.isSentOnce === true) this.#proven.delete(kindOf(operation))
+    for (const { lane } of operation.turns ?? []) {
+      lane.setback = operation
+      lane.allowance = 0
+    }
+  }
+
+  /** Notes that a write was executed. After a setback, the writes under way double with each round trip. */
+  taken(operation: Operation<unknown>): void {
+    const { turns, verb, link, predecessor } = operation
+    const turn = turns?.[0]
+    if (turn === undefined) return
+    if (verb.isSentOnce === true && link !== undefined) this.#proven.set(kindOf(operation), link)
+    turn.lane.setback = undefined
+    turn.lane.allowance += 2
+    // The shard has taken all earlier writes too, even those that wait there for the keys of a transaction.
+    while (predecessor !== undefined && turn.previous !== undefined) this.leave(turn.previous.operation)
+  }
+
+  /** Gives an operation the places of a write that ends, so that later writes wait for it instead. */
+  standIn(operation: Operation<unknown>, write: Operation<unknown>): void {
+    operation.turns = write.turns?.map((turn) => turn.lane.add(operation, turn))
+  }
+
+  /**
+   * Lets a new operation keep its turns after its end, for a write that takes several requests. Returns the function that
+   * gives them up. Call it only after the operation has ended.
    */
   keep(operation: Operation<unknown>): () => void {
     this.#kept.add(operation)
     return () => {
-      if (this.#kept.delete(operation) && operation.isAdmitted) this.ended(operation, operation.ordered ?? [])
+      this.#kept.delete(operation)
+      this.leave(operation)
     }
   }
 
-  /** Removes an operation that has ended, whether it was sent or held. */
-  ended(operation: Operation<unknown>, keys: readonly string[]): void {
-    if (this.#held.delete(operation)) this.#kept.delete(operation)
-    else if (this.#kept.has(operation)) return
-    for (const key of keys) {
-      const later = this.#busy.get(key)
-      if (later?.delete(operation) === true) continue
-      const next = later?.first
-      if (next === undefined) this.#busy.delete(key)
-      else {
-        later?.delete(next)
-        this.#advance(next)
-      }
+  /** Takes an operation out of its lanes, and lets the next ones go on. */
+  leave(operation: Operation<unknown>): void {
+    const { turns } = operation
+    if (turns === undefined || (this.#kept.size > 0 && this.#kept.has(operation))) return
+    operation.turns = undefined
+    for (const turn of turns) {
+      turn.lane.remove(turn)
+      this.#release(turn.next?.operation)
     }
+    this.#release(operation)
   }
 
-  #advance(operation: Operation<unknown>): void {
-    const awaited = (this.#held.get(operation) ?? 1) - 1
-    if (awaited > 0) {
-      this.#held.set(operation, awaited)
-      return
-    }
-    this.#held.delete(operation)
-    // Do not send it at once: the signal, timeout or `close` that has ended the earlier write may end this one next.
-    if (this.#released.size === 0) this.#time.scheduler.defer(this.#sendReleased)
+  /** Does not send at once: the signal, timeout or `close` that has ended an earlier write may end this one next. */
+  #release(operation: Operation<unknown> | undefined): void {
+    if (operation?.isBehind !== true) return
+    operation.isBehind = false
+    if (this.#released.size === 0) this.#scheduler.defer(this.#sendReleased)
     wait(operation, this.#released)
   }
-
-  #send(operation: Operation<unknown>, now: Millis): void {
-    const { ordered: keys = [] } = operation
-    if (isTooLate(operation, now)) {
-      this.#remove(operation)
-      return
-    }
-    operation.delay = undefined
-    const followers = isPlainSet(operation) ? this.#takeFollowers(operation, now) : []
-    if (followers.length === 0) {
-      this.#ports.send(operation)
-      return
-    }
-    // The batch holds the key from now on, even if its first member ends early.
-    operation.ordered = undefined
-    new WriteBatch(this.#ports, [operation, ...followers], () => this.ended(operation, keys)).send()
-  }
-
-  /**
-   * Removes and returns the writes that can be sent together with a `set`. A batch is no larger than one value may be.
-   */
-  #takeFollowers({ map, key, verb, bytes }: Operation<unknown>, now: Millis): Operation<unknown>[] {
-    const later = this.#busy.get(orderedKey(map, key))
-    const followers: Operation<unknown>[] = []
-    let room = VALUE_LIMIT_BYTES - bytes
-    for (let next = later?.first; next !== undefined && followers.length < PARTS_LIMIT - 1; next = later?.first) {
-      if (next.verb !== verb || !isPlainSet(next) || next.bytes > room) break
-      this.#remove(next)
-      if (isTooLate(next, now)) continue
-      followers.push(next)
-      room -= next.bytes
-    }
-    return followers
-  }
-
-  /** Takes a write out of the order before it ends. */
-  #remove(operation: Operation<unknown>): void {
-    this.ended(operation, operation.ordered ?? [])
-    operation.ordered = undefined
-  }
 }
 
-function isPlainSet({ verb, ifRevision }: Operation<unknown>): boolean {
-  return verb.isSet === true && ifRevision === undefined
-}
-
-/** Whether the answer might come after the timeout. A write that is not sent ends with `TIMEOUT`, which is certain. */
-function isTooLate({ verb, deadline, timeout }: Operation<unknown>, now: Millis): boolean {
-  return verb.isWrite && deadline - now < Math.min(timeout / 4, ENOUGH_TIME_MS)
-}
-
-/** A first-in, first-out queue from which any item can leave in constant time. */
-class RemovableQueue<Item> {
-  readonly #items = new Set<Item>()
-  /** One iterator for all items, because a new one would first skip the places of all deleted items. */
-  readonly #cursor = this.#items.values()
-  #first: Item | undefined
-
-  get first(): Item | undefined {
-    // An iterator that has reached the end misses later items.
-    if (this.#items.size > 0) this.#first ??= this.#cursor.next().value
-    return this.#first
-  }
-
-  add(item: Item): this {
-    this.#items.add(item)
-    return this
-  }
-
-  /** Returns whether the item was in the queue. */
-  delete(item: Item): boolean {
-    if (item === this.#first) this.#first = undefined
-    return this.#items.delete(item)
-  }
+/** Writes with and without a time to live change the same keys. */
+function kindOf({ verb }: Operation<unknown>): number {
+  return verb.operation === OPERATION.eventualTimed ? OPERATION.eventual : verb.operation
 }

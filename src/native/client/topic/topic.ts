@@ -44,7 +44,7 @@ import {
   TOPIC_QUERY,
   TOPIC_SETTINGS,
 } from '../../format/command/topic.ts'
-import { ASK, answeringVerb, commandVerb, type Done } from '../route/body.ts'
+import { ASK, answeringVerb, commandVerb, type Done, orderedVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { readPages } from '../route/lists.ts'
 import { Operation } from '../route/operation.ts'
@@ -60,7 +60,7 @@ const DELETE = commandVerb(TOPIC_COMMAND.topicDelete)
 const DELETE_GROUP = commandVerb(TOPIC_COMMAND.groupDelete)
 const PUBLISH: Measured = { kind: 'topic', operation: 'publish' }
 const PUBLISH_ALONE = commandVerb(TOPIC_COMMAND.publish, PUBLISH)
-const TRANSACTION = commandVerb(COMMAND.transaction, PUBLISH)
+const TRANSACTION = orderedVerb(commandVerb(COMMAND.transaction, PUBLISH))
 const COMMIT = commandVerb(TOPIC_COMMAND.commit)
 const KIND: RuleKind = {
   noun: 'topic',
@@ -75,8 +75,8 @@ export class NativeTopics implements TopicFacet {
   /** Chooses the partitions of records without a key. */
   readonly #spread: Spread
   /** The key of its operations is the partition. */
-  readonly #publishVerb = answeringVerb<Published>(PUBLISH_ALONE, (done, { map, key }) =>
-    this.#published(done, map, Number(key)),
+  readonly #publishVerb = orderedVerb(
+    answeringVerb<Published>(PUBLISH_ALONE, (done, { map, key }) => this.#published(done, map, Number(key))),
   )
 
   constructor(router: Router) {

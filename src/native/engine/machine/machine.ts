@@ -4,6 +4,7 @@ import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../format/command/batch.ts'
 import type { Selection } from '../../format/command/change.ts'
 import type { Level } from '../../format/command/level.ts'
+import type { WillTake } from '../../format/command/predecessor.ts'
 import type { AdoptBlock, KeepBlock } from '../records/cold-store.ts'
 import type { LeaderView } from './table/leader-view.ts'
 import type { Piece } from './table/pieces.ts'
@@ -47,7 +48,7 @@ export interface Machine {
    * Whether this command is a write of a key that nothing would refuse, if it were executed next, at this time and level.
    * False in case of doubt.
    */
-  willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean
+  willRun(command: Uint8Array, time: LeaderMicros, level: Level, willTake: WillTake): boolean
   /** The revision of the newest change in the shard; 0 before the first. */
   readonly revision: number
   /** The time of the newest batch that was executed. */

@@ -76,6 +76,7 @@ export const QUERY = { get: 32, scan: 33, maps: 34, usage: 35 } as const
  * - `held` not done yet: the command waits for a key that a transaction holds. The reply has its ticket. No client gets
  *   this status, because the leader answers once the command has run.
  * - `busy` not done: another transaction is in the way. Only the commands of `intent.ts` get it.
+ * - `early` not done: the shard has not taken the command's predecessor; see `predecessor.ts`. From level 5 on.
  */
 export const STATUS = {
   ok: 1,
@@ -96,6 +97,7 @@ export const STATUS = {
   expiring: 16,
   held: 17,
   busy: 18,
+  early: 19,
 } as const
 
 /** Whether the status is final: the session keeps the reply, and sending the command again changes nothing. */

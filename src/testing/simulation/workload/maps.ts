@@ -16,8 +16,6 @@ const CALL = { timeout: 5000 }
 const ANCHOR = 'all/anchor'
 /** A scan of a map with `sharding: 'hash-range'` costs 256 reads. */
 const SCANNED: readonly Kind[] = ['hash', 'range', 'paxos', 'last-writer-wins']
-/** In these maps without `sharding`, a write that is refused during a change of leader can land after a later one. */
-const UNSHARDED: readonly Kind[] = ['hash', 'placed']
 const SCANNERS = 3
 /** The faults after which a node still has all that it has shown, or is a new one. Others allow outdated answers. */
 const STEADY: readonly FaultKind[] = ['replacement', 'pause', 'partition', 'network', 'stall', 'kill']
@@ -27,7 +25,6 @@ interface Log {
   readonly events: object[]
   readonly broken: string[]
   readonly working: Set<string>
-  readonly elections: WorkloadPorts['elections']
   /** The kinds of maps in which the key {@link ANCHOR} was written. */
   readonly anchored: Set<Kind>
   /** The scanners that have seen that key with a read that may be outdated, for each kind of map. */
@@ -46,19 +43,10 @@ interface Step {
   readonly name: string
 }
 
-export function mapsWorkload({ scenario: { nodes, faults }, elections }: WorkloadPorts): Workload {
+export function mapsWorkload({ scenario: { nodes, faults } }: WorkloadPorts): Workload {
   const isSteady = nodes <= SCANNERS && faults.every((fault) => STEADY.includes(fault))
   const [working, anchored] = [new Set<string>(), new Set<Kind>()]
-  const log: Log = {
-    events: [],
-    broken: [],
-    working,
-    elections,
-    anchored,
-    seenBy: new Map(),
-    isSteady,
-    cleared: undefined,
-  }
+  const log: Log = { events: [], broken: [], working, anchored, seenBy: new Map(), isSteady, cleared: undefined }
   const repeating = (program: string, pauseMs: Millis, make: (step: Step) => Promise<unknown>): Program =>
     producer(program, {
       working,
@@ -86,10 +74,9 @@ export function mapsWorkload({ scenario: { nodes, faults }, elections }: Workloa
   }
 }
 
-/** Writes a new key of each kind of map several times without waiting. If all writes succeed, the last one must count. */
+/** Writes a new key of each kind of map several times without waiting. If the last write succeeds, it must count. */
 async function burst({ troupe, context: { random, sleep }, log, name }: Step): Promise<void> {
   const key = `all/${name}`
-  const elected = log.elections.length
   const gapMs = [0, 5, 400][random.below(3)] ?? 0
   const maps = VALUE_KINDS.map((kind) => new KindMap(troupe, kind, `written-${kind}`, random.next() < 0.2))
   const values = Array.from({ length: 2 + random.below(4) }, (_, at) => (random.next() < 0.3 ? undefined : at))
@@ -100,10 +87,11 @@ async function burst({ troupe, context: { random, sleep }, log, name }: Step): P
   }
   const check = async (map: KindMap, at: number): Promise<void> => {
     const ends = await Promise.all(calls[at] ?? [])
-    if (log.elections.length > elected && UNSHARDED.includes(map.kind)) return
     const tokens = ends.flatMap((end) => (end.outcome === 'ok' ? (end.value.token ?? '') : []))
     // A token begins with the life of its node. Writes through different nodes count as simultaneous.
-    if (tokens.length < values.length || new Set(tokens.map((token) => token.split('-')[0])).size > 1) return
+    const isOfOneNode =
+      tokens.length === values.length && new Set(tokens.map((token) => token.split('-')[0])).size === 1
+    if (LED_KINDS.some((kind) => kind === map.kind) ? ends.at(-1)?.outcome !== 'ok' : !isOfOneNode) return
     const after = isEventual(map.kind) ? { after: tokens.join('.') } : {}
     const read = await attempt(map.read(key, { ...CALL, ...after }), 'CONFLICT')
     if (read.outcome !== 'ok') return

@@ -4,7 +4,8 @@
  */
 
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
-import { isCommitted } from '../../../format/command/command.ts'
+import { isCommitted, unconditionalHead } from '../../../format/command/command.ts'
+import type { WillTake } from '../../../format/command/predecessor.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
@@ -24,6 +25,8 @@ export const TOO_MANY_HELD: Uint8Array = refusal(
 class FirstReply implements ReplyTarget {
   #target: ReplyTarget | undefined
   readonly id: number
+  /** Whether the entry of the command was proposed, and may still be refused. */
+  isInDoubt = false
 
   constructor(target: ReplyTarget, id: number) {
     this.#target = target
@@ -50,6 +53,8 @@ export class Acks {
   #gathering: FirstReply[] = []
   readonly #submitted = new Map<number, readonly FirstReply[]>()
   readonly #placed = new Map<LogPosition, readonly FirstReply[]>()
+  /** The same replies until the log has answered, by the sessions and sequences of their commands. */
+  readonly #promised = new Map<string, FirstReply>()
   /** In the order of the log. */
   readonly #held = new Set<Held>()
   /** Whether a command of the next entry waits for all voters. */
@@ -65,11 +70,22 @@ export class Acks {
   }
 
   /** Returns the target for a command of the next entry, which gets an empty answer once this node's disk has it. */
-  early(target: ReplyTarget, id: number): ReplyTarget {
+  early(target: ReplyTarget, id: number, command: Uint8Array): ReplyTarget {
     const first = new FirstReply(target, id)
+    const head = unconditionalHead(command)
+    const name = `${head?.session} ${head?.sequence}`
     this.#gathering.push(first)
-    return first
+    this.#promised.set(name, first)
+    return {
+      reply: (request, status, bytes) => {
+        if (this.#promised.get(name) === first) this.#promised.delete(name)
+        first.reply(request, status, bytes)
+      },
+    }
   }
+
+  /** A command that gets an early answer will run. So the command after it need not wait for its commit either. */
+  readonly willTake: WillTake = (session, sequence) => this.#promised.get(`${session} ${sequence}`)?.isInDoubt === false
 
   /** Returns the target for a command whose success is told only once all voters have it. */
   late(target: ReplyTarget): ReplyTarget {
@@ -86,6 +102,7 @@ export class Acks {
   taken(number: number): void {
     this.needsAll = false
     if (this.#gathering.length === 0) return
+    for (const first of this.#gathering) first.isInDoubt = true
     this.#submitted.set(number, this.#gathering)
     this.#gathering = []
   }
@@ -94,7 +111,9 @@ export class Acks {
   placed(number: number, position: LogPosition | undefined): void {
     const replies = this.#submitted.get(number)
     this.#submitted.delete(number)
-    if (replies !== undefined && position !== undefined) this.#placed.set(position, replies)
+    if (replies === undefined || position === undefined) return
+    for (const first of replies) first.isInDoubt = false
+    this.#placed.set(position, replies)
   }
 
   /** Sends the replies whose entries are on enough disks now. */
@@ -107,6 +126,7 @@ export class Acks {
   /** Ends the waiting, because this replica no longer leads. Clients send their commands to the next leader. */
   abandon(): void {
     this.#placed.clear()
+    this.#promised.clear()
     for (const { target, id } of this.#held) target.reply(id, REPLY.leaderLost, NO_BYTES)
     this.#held.clear()
   }

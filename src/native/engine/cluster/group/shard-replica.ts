@@ -173,8 +173,10 @@ export class ShardReplica {
     if (operation === OPERATION.commandOnLeader) {
       // After an early answer, the client would not learn of a refusal. So a command in doubt waits for its commit.
       const isCertain =
-        this.isActive && !this.proposals.mayBar && this.machine.willRun(bytes, this.time.next(), this.#ports.level())
-      this.add(isCertain ? this.acks.early(source, id) : source, id, bytes)
+        this.isActive &&
+        !this.proposals.mayBar &&
+        this.machine.willRun(bytes, this.time.next(), this.#ports.level(), this.acks.willTake)
+      this.add(isCertain ? this.acks.early(source, id, bytes) : source, id, bytes)
     } else if (this.acks.isFull) source.reply(id, REPLY.refused, TOO_MANY_HELD)
     else this.add(this.acks.late(source), id, bytes)
   }

@@ -2,6 +2,7 @@
 
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type CommandHead, FIRST_DATED, type Outcome, STATUS, sequenceAt } from '../../../format/command/command.ts'
+import type { Predecessor } from '../../../format/command/predecessor.ts'
 import { SESSION_IDLE_MICROS, SESSION_WINDOW, Session, TOUCH_MICROS } from './session.ts'
 
 /** How far the clock of a client may be ahead. Beyond that, the client is refused, and told the time. */
@@ -69,6 +70,12 @@ export class DatedSessions {
     const least = Math.max(FIRST_DATED, this.forgotten + 1, sequence - SESSION_WINDOW / 2)
     const acknowledged = Math.min(sequence, least)
     return this.enter({ session: id, sequence, acknowledged }, now, { status: 0, revision: 0 })
+  }
+
+  /** Whether a command has run, or has failed for good. After one that was cancelled, earlier ones may be missing. */
+  hasTaken(id: number, { sequence, needsRoom }: Predecessor): boolean {
+    const status = (this.#last?.id === id ? this.#last : this.#live.get(id))?.statusOf(sequence) ?? 0
+    return status !== 0 && status !== STATUS.cancelled && !(needsRoom && status === STATUS.full)
   }
 
   /** Whether `enter` will find or create the session of a command, even if a few other sessions begin before. */

@@ -78,6 +78,13 @@ export class Session {
     return false
   }
 
+  /** The status of the reply that the session keeps for this sequence; 0 for none. */
+  statusOf(sequence: number): number {
+    const distance = sequence - this.#acknowledged
+    const slots = this.#statuses.length
+    return distance < 0 || distance >= slots ? 0 : (this.#statuses[sequence & (slots - 1)] ?? 0)
+  }
+
   settle(sequence: number, outcome: Outcome): void {
     const distance = sequence - this.#acknowledged
     assert(distance >= 0 && distance < SESSION_WINDOW, 'a settled command is within the window')

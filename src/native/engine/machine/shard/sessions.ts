@@ -9,7 +9,8 @@ import {
   STATUS,
   unconditionalHead,
 } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, type Level } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import type { Task } from '../table/table.ts'
 import { DatedSessions } from './dated-sessions.ts'
@@ -17,7 +18,8 @@ import { SESSION_IDLE_MICROS, Session, TOUCH_MICROS } from './session.ts'
 
 /**
  * The sessions of a shard, for exactly-once execution as in the Raft thesis (Ongaro 2014, §6.3). Replies are kept for
- * every command whose client may still wait, so many commands can be under way and arrive in any order.
+ * every command whose client may still wait, so many commands can be under way. They may arrive in any order, unless
+ * they name their predecessors (`native/format/command/predecessor.ts`).
  *
  * Sessions that count from 1 are those of version 0.1.0 and are handled here; see `DatedSessions` for all others. A
  * command with `acknowledged` 1 creates its session, unless the session's id is among the expired ones. Any other
@@ -78,9 +80,15 @@ export class Sessions {
   }
 
   /** Whether the command is a write without a condition, whose session `admit` will accept. False in case of doubt. */
-  willAdmit(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
+  willAdmit(command: Uint8Array, time: LeaderMicros, level: Level, willTake: WillTake): boolean {
     const head = unconditionalHead(command)
-    return head !== undefined && isDated(head.sequence, level) && this.dated.willAdmit(head, time)
+    if (head === undefined || !isDated(head.sequence, level)) return false
+    const predecessor = { sequence: 0, needsRoom: false }
+    const isInTurn =
+      !takePredecessor(head, predecessor) ||
+      (level >= STRICT_LEVEL &&
+        (willTake(head.session, predecessor.sequence) || this.dated.hasTaken(head.session, predecessor)))
+    return isInTurn && this.dated.willAdmit(head, time)
   }
 
   /** Decides the outcome of a command: if the command has not run yet, it never will. */

@@ -32,6 +32,7 @@ import {
 } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
+import { type Predecessor, takePredecessor, type WillTake } from '../../../format/command/predecessor.ts'
 import { QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { readRestore } from '../../../format/command/restore.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
@@ -95,6 +96,7 @@ export class Shard implements Machine {
   readonly #restore: ShardRestore
   // The head of the present command. One object is reused, to avoid allocations.
   readonly #head: CommandHead = { kind: 0, session: 0, sequence: 0, acknowledged: 0 }
+  readonly #predecessor: Predecessor = { sequence: 0, needsRoom: false }
   readonly #outcome: Outcome = { status: 0, revision: 0, extra: undefined }
   readonly #nothing: ByteReader = new ByteReader(NO_BYTES)
   readonly #task: { -readonly [Field in keyof Task]: Task[Field] } = {
@@ -247,11 +249,14 @@ export class Shard implements Machine {
     }
   }
 
-  willRun(command: Uint8Array, time: LeaderMicros, level: Level): boolean {
+  willRun(command: Uint8Array, time: LeaderMicros, level: Level, willTake: WillTake): boolean {
     if (this.#tables.intents.size > 0 || this.#tables.marks.mayBar(command)) return false
     if (this.#tables.migration.engine !== undefined) return false
     // The keys of an interval may move to another shard at any time.
-    return this.#limits.hasInterval !== true && this.#sessions.willAdmit(command, Math.max(time, this.#time), level)
+    return (
+      this.#limits.hasInterval !== true &&
+      this.#sessions.willAdmit(command, Math.max(time, this.#time), level, willTake)
+    )
   }
 
   freeze(): FrozenState {
@@ -400,11 +405,19 @@ export class Shard implements Machine {
     this.#outcome.extra = undefined
     try {
       readHead(batch.reader, head)
-      if (head.kind === COMMAND.bundle && this.#task.level >= LOSSLESS_LEVEL) this.#executeBundle(head, batch)
+      if (this.#task.level >= STRICT_LEVEL && this.#isEarly(head)) this.#fail(STATUS.early)
+      else if (head.kind === COMMAND.bundle && this.#task.level >= LOSSLESS_LEVEL) this.#executeBundle(head, batch)
       else this.#executeOne(head, batch)
     } catch (error) {
       this.#failWith(error)
     }
+  }
+
+  /** Whether a command names a predecessor that has neither run, nor failed for good, nor waits for its keys. */
+  #isEarly(head: CommandHead): boolean {
+    const predecessor = this.#predecessor
+    if (!takePredecessor(head, predecessor) || this.#sessions.dated.hasTaken(head.session, predecessor)) return false
+    return !this.#tables.intents.isWaiting(head.session, predecessor.sequence)
   }
 
   #executeBundle(head: CommandHead, { reader, end }: BatchReader): void {
@@ -436,6 +449,7 @@ export class Shard implements Machine {
       const session = isAnonymous ? undefined : this.#sessions.admit(head, this.#task)
       if (!isAnonymous && session === undefined) return
       if (this.#limits.hasInterval === true && !this.#admits(head.kind, batch)) return
+      if (this.#isFrozen && this.#isBarred(head, batch, session)) return
       const start = batch.reader.at
       if (this.#tables.intents.size === 0 || !this.#defers(head, batch)) {
         if (this.#tables.migration.isBarring && this.#isBarred(head, batch, session)) return
@@ -446,6 +460,14 @@ export class Shard implements Machine {
     } catch (error) {
       this.#failWith(error)
     }
+  }
+
+  /**
+   * Whether a migration has marked the whole engine. No new command then waits for keys, and those that wait still run,
+   * because later writes rely on them. The migration waits for them, too.
+   */
+  get #isFrozen(): boolean {
+    return this.#tables.migration.engine !== undefined && this.#task.level >= STRICT_LEVEL
   }
 
   /** Whether a migration refuses a command. Unless the client sends it again, no late copy may run after a cancellation. */
@@ -487,7 +509,7 @@ export class Shard implements Machine {
     // The session has admitted the command before. It may have forgotten it since, after an `ack: 'leader'`.
     const session = head.session === 0 ? undefined : this.#sessions.admit(head, this.#task)
     if (this.#limits.hasInterval === true && !this.#admits(head.kind, command)) return
-    if (this.#tables.migration.isBarring && this.#isBarred(head, command, session)) return
+    if (this.#tables.migration.isBarring && !this.#isFrozen && this.#isBarred(head, command, session)) return
     this.changes.begin(body)
     this.#run(head.kind, command.reader, command.end)
     if (isSettled(this.#outcome.status)) session?.settle(head.sequence, this.#outcome)

@@ -27,3 +27,23 @@ test('messages of a key that wait for room in a full queue keep their order', as
   await time.until(Promise.all(sent))
   expect(received).toEqual([0, 1, 2, 3, 4, 5, 6, 7])
 })
+
+test('a message does not take the room that opens just after an earlier one of its key was refused', async () => {
+  const world = new World({ shards: 1 })
+  const { time } = world
+  const definition = defineQueue<number>('q', { limit: 1, overflow: 'block' })
+  const queue = openWith(world.driver()).queue(definition)
+  const { id } = await time.until(queue.send(0, { key: 'a' }))
+  const commands: Uint8Array[] = []
+  world.conduct = (_, { bytes }) => (commands.push(bytes.slice()) > 0 ? 'ignore' : 'answer')
+  const removed = queue.remove(id).catch(() => {})
+  await time.settle()
+  const [removal] = commands.splice(0)
+  world.conduct = (_, { bytes }) => {
+    if (commands.push(bytes) === 2 && removal !== undefined) world.execute(0, removal)
+    return 'answer'
+  }
+  const sent = [1, 2].map((value) => queue.send(value, { key: 'a', signal: new AbortController().signal }))
+  expect(await time.until(Promise.race(sent.map((each, at) => each.then(() => at))))).toBe(0)
+  await time.until(Promise.allSettled([removed, ...sent]))
+})

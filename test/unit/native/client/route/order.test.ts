@@ -1,6 +1,26 @@
 import { expect, test } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
-import { text, World } from '../world.ts'
+import { OPERATION } from '../../../../../src/native/format/wire/request.ts'
+import { type Conduct, text, World } from '../world.ts'
+
+/** Lets the engines treat the next commands like this, and answer all later ones. Returns the commands so far. */
+function treat(world: World, ...conducts: Conduct[]): Uint8Array[] {
+  const commands: Uint8Array[] = []
+  world.conduct = (_, { operation, bytes }) =>
+    operation === OPERATION.command ? (conducts[commands.push(bytes.slice()) - 1] ?? 'answer') : 'answer'
+  return commands
+}
+
+async function connected(level?: number) {
+  const world = new World({ shards: 1, direct: true, ...(level !== undefined && { level }) })
+  const driver = world.driver()
+  await world.time.until(driver.maps.set('m', 'a', text('0'), {}))
+  const read = async (key = 'a') => (await world.time.until(driver.maps.get('m', key, {}))).value
+  return { world, maps: driver.maps, read }
+}
+
+/** A write with a signal is sent alone, and not in a bundle. */
+const ALONE = { signal: new AbortController().signal }
 
 test('writes that are sent again to a new leader take effect in the order of their calls', async () => {
   const world = new World({ nodes: 2, shards: 1, direct: true })
@@ -72,3 +92,96 @@ test.each([1, 2, 3])(
     expect([writes.length, found.value]).toEqual([3, text('3')])
   },
 )
+
+test.each(['not-leader', 'leader-lost'] as const)(
+  'a shard takes no write before an earlier one that has got the reply %s',
+  async (conduct) => {
+    const { world, maps, read } = await connected()
+    treat(world, conduct)
+    const writes = ['1', '2', '3'].map((value) => maps.set('m', 'a', text(value), ALONE))
+    const revisions = (await world.time.until(Promise.all(writes))).map(({ revision }) => revision)
+    expect(revisions).toEqual(revisions.toSorted((a, b) => Number(a - b)))
+    expect(await read()).toEqual(text('3'))
+  },
+)
+
+test.each(['alone', 'bundled'])(
+  'a write that is sent %s does not overtake a refused one of the other kind',
+  async (last) => {
+    const { world, maps, read } = await connected()
+    const commands = treat(world, 'not-leader')
+    const bundle = () => ['b', 'a'].map((key) => maps.set('m', key, text('bundled'), {}))
+    const alone = () => [maps.set('m', 'a', text('alone'), ALONE)]
+    await world.time.until(Promise.all(last === 'alone' ? [...bundle(), ...alone()] : [...alone(), ...bundle()]))
+    expect([commands.length, await read()]).toEqual([4, text(last)])
+  },
+)
+
+test('writes go on behind one that a node has refused for good', async () => {
+  const { world, maps, read } = await connected()
+  treat(world, 'refuse')
+  const writes = ['1', '2', '3'].map((value) => maps.set('m', 'a', text(value), ALONE))
+  const ends = await world.time.until(Promise.allSettled(writes))
+  expect(ends.map(({ status }) => status)).toEqual(['rejected', 'fulfilled', 'fulfilled'])
+  expect(await read()).toEqual(text('3'))
+})
+
+test.each([
+  { level: 5, count: 1 },
+  { level: 5, count: 3 },
+  { level: 4, count: 1 },
+])(
+  'a late copy of $count writes with an unknown outcome undoes no later write, at level $level',
+  async ({ level, count }) => {
+    const { world, maps, read } = await connected(level)
+    const commands = treat(world, 'ignore')
+    const lost = Array.from({ length: count }, () => maps.set('m', 'a', text('lost'), { timeout: 100 }))
+    await expect(world.time.until(Promise.all(lost))).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+    await world.time.until(maps.set('m', 'a', text('later'), {}))
+    world.execute(0, required(commands[0], 'the lost command'))
+    expect(await read()).toEqual(text('later'))
+  },
+)
+
+test('the cancellation of a write does not let its successor overtake an earlier write', async () => {
+  const { world, maps, read } = await connected()
+  const commands = treat(world, 'ignore', 'ignore', 'ignore')
+  const first = maps.set('m', 'a', text('1'), ALONE)
+  const second = maps.set('m', 'a', text('2'), { ...ALONE, timeout: 50 })
+  const third = maps.set('m', 'a', text('3'), ALONE)
+  await expect(world.time.until(second)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await world.time.settle()
+  world.execute(0, required(commands[2], 'the third write'))
+  expect(await read()).toEqual(text('0'))
+  world.elect('n1')
+  await world.time.until(Promise.all([first, third]))
+  expect(await read()).toEqual(text('3'))
+})
+
+test('a refused write holds up no write to another map', async () => {
+  const { world, maps } = await connected()
+  treat(world, 'ignore')
+  void maps.set('m', 'a', text('1'), { timeout: 60_000 })
+  await world.time.until(maps.set('other', 'a', text('2'), { timeout: 100 }))
+  expect((await world.time.until(maps.get('other', 'a', {}))).value).toEqual(text('2'))
+})
+
+test('a burst of writes takes few commands, although every tenth one is refused', async () => {
+  const { world, maps, read } = await connected()
+  const commands = treat(world, ...Array.from({ length: 9000 }, (_, at) => (at % 10 === 0 ? 'refuse' : 'answer')))
+  const writes = Array.from({ length: 300 }, (_, at) => maps.set('m', 'a', text(`${at}`), ALONE))
+  const ends = await world.time.until(Promise.allSettled(writes))
+  expect(await read()).toEqual(text(`${ends.findLastIndex(({ status }) => status === 'fulfilled')}`))
+  expect(commands.length).toBeLessThan(4 * writes.length)
+})
+
+test('writes that wait behind one for a shard without a leader fail with NO_QUORUM, too', async () => {
+  const { world, maps } = await connected()
+  world.elect('')
+  const writes: Promise<unknown>[] = []
+  for (let at = 0; at < 5; at++) {
+    writes.push(maps.set('m', 'a', text(`${at}`), { timeout: 2000 - 300 * (at % 2) }).catch(({ code }) => code))
+    await world.time.advance(20)
+  }
+  expect(new Set(await world.time.until(Promise.all(writes)))).toEqual(new Set(['NO_QUORUM']))
+})

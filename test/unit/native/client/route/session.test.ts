@@ -12,7 +12,7 @@ test.each([2, 3])(
     for (let round = 0; round < 30; round++) {
       const leaving = new AbortController()
       const writes = Array.from({ length: 50 }, () => {
-        return maps.set('m', 'a', text('1'), { signal: leaving.signal }).catch(() => {})
+        return maps.set(`m${round}`, 'a', text('1'), { signal: leaving.signal }).catch(() => {})
       })
       await world.time.settle()
       leaving.abort()

@@ -151,7 +151,7 @@ test('asking for the outcome of one call cancels only that part of a late bundle
   const { world, troupe, queue, engine, values, ended } = await prepare()
   let late: Uint8Array = new Uint8Array(0)
   engine.conduct = ({ bytes }) => {
-    late = bytes.slice()
+    if (late.length === 0) late = bytes.slice()
     return 'ignore'
   }
   const [, error] = await ended(upTo(3).map((at) => queue.send(at, { key: 'a', timeout: 50 })))

@@ -1,0 +1,476 @@
+/**
+ * The one way from a call to its end: the queue admits an operation, bundles it with others, keeps its order, sends it to
+ * its shard, and sends it again until it has an answer.
+ */
+
+import { badArgument } from '../../../base/argument.ts'
+import { type Pauses, pauseLength, withJitter } from '../../../base/backoff.ts'
+import { ByteReader } from '../../../base/binary/bytes.ts'
+import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import type { Random } from '../../../base/random.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { isSettled, STATUS } from '../../format/command/command.ts'
+import { CORRECTED_LEVEL } from '../../format/command/level.ts'
+import { barError, decodeBar } from '../../format/command/migration.ts'
+import { naming } from '../../format/command/predecessor.ts'
+import { NO_SHARD, OPERATION, REPLY, type Reply } from '../../format/wire/request.ts'
+import { Admission } from './admission.ts'
+import { Bundler } from './bundle.ts'
+import { NO_ROOM, readRefusal, timeoutError, unknownOutcome } from './failure.ts'
+import type { Link } from './link.ts'
+import type { Links } from './links.ts'
+import { detach, Migrating, type Operation, RANGES_READY, READY, SendAgain, takeAll, wait } from './operation.ts'
+import type { OperationMeters } from './operation-meters.ts'
+import { cancellationsOf } from './outcome.ts'
+import { LAST_TRY_MS, PAUSES, RetryTimer, ROOM_PAUSES } from './retry-timer.ts'
+import type { Session } from './session.ts'
+import type { Sessions } from './sessions.ts'
+import { type BundleVerb, ShardBundles } from './shard-bundles.ts'
+import type { ShardRoute, ShardRoutes } from './shard-route.ts'
+import { WriteOrder } from './write-order.ts'
+
+/** How often in a row a node may name another one as the leader before the operation pauses. */
+const HOPS_LIMIT = 3
+/** Nobody tells a program that a shard has reopened its keys, so the pauses during a move grow slowly. */
+const MOVE_PAUSES: Pauses = { ...PAUSES, growth: 1.2 }
+/** A write that has waited for its key is sent only with a quarter of its timeout left, or with this much time. */
+const ENOUGH_TIME_MS: Millis = 1000
+/** A cancellation without an answer is replaced after this time. */
+const CANCEL_MS: Millis = 1000
+
+export interface SendPorts extends TimePorts {
+  readonly random: Random
+  readonly links: Links
+  readonly routes: ShardRoutes
+  readonly sessions: Sessions
+  readonly meters: OperationMeters | undefined
+  /** Whether the driver connects to the leaders of all shards. */
+  readonly direct: boolean
+  /** Whether the driver is closed, or is closing. */
+  isClosed(): boolean
+  /** Throws if the driver takes no such operation any more. */
+  checkOpen(operation: Operation<unknown>): void
+  /** Called when the last operation has ended. */
+  emptied(): void
+}
+
+export class SendQueue {
+  readonly admission: Admission
+  readonly order: WriteOrder
+  readonly bundler: Bundler
+  /** The pause before operations whose shard is unknown are placed again. A move's new epoch resets it. */
+  readonly replacing: RetryTimer
+  /** Operations that wait for the topology. */
+  readonly unplaced: Set<Operation<unknown>> = new Set()
+  readonly #ports: SendPorts
+  readonly #bundles: ShardBundles
+
+  constructor(ports: SendPorts) {
+    const { clock, scheduler, links, routes, sessions, meters } = ports
+    this.#ports = ports
+    this.order = new WriteOrder(scheduler, (operation) => this.#proceed(operation))
+    this.replacing = new RetryTimer(ports, MOVE_PAUSES)
+    this.admission = new Admission({
+      clock,
+      scheduler,
+      late: (operation) => {
+        links.tryAnother()
+        this.reject(operation, timeoutError(operation, links))
+      },
+      aborted: (operation, error) => this.reject(operation, error),
+    })
+    this.bundler = new Bundler({
+      clock,
+      scheduler,
+      isOn: () => sessions.level >= CORRECTED_LEVEL && !ports.isClosed(),
+      admit: (operation, call) => {
+        // These calls were made earlier.
+        this.#bundles.send()
+        this.#admit(operation, call)
+      },
+      operations: () => this.admission.operations(),
+      linkTo: (shard) => routes.at(shard)?.openLink ?? links.any(),
+    })
+    this.#bundles = new ShardBundles({
+      meters,
+      admit: (operation, call) => this.#admit(operation, call),
+      release: (part, reply) => {
+        this.admission.adopt(part)
+        if (reply === undefined) this.send(part)
+        else this.answered(part, reply)
+      },
+    })
+  }
+
+  /** Takes the operation of a new call. */
+  add(operation: Operation<unknown>, options: CallOptions): void {
+    this.sendBundles()
+    this.#admit(operation, options)
+  }
+
+  /** Like `add`, for a write to a hash shard that may become a part of a bundle. */
+  addBundled(kind: BundleVerb, operation: Operation<unknown>, options: CallOptions): void {
+    const { routes } = this.#ports
+    this.bundler.send()
+    const route = routes.at(operation.isBound ? operation.shard : routes.shardOf(operation.map, operation.key))
+    if (route === undefined || this.#ports.isClosed() || !this.#bundles.add(kind, operation, route, options))
+      this.add(operation, options)
+  }
+
+  sendBundles(): void {
+    this.bundler.send()
+    this.#bundles.send()
+  }
+
+  #admit(operation: Operation<unknown>, options: CallOptions): void {
+    try {
+      options.signal?.throwIfAborted()
+      this.#ports.checkOpen(operation)
+      this.admission.admit(operation, options)
+    } catch (error) {
+      operation.reject(error)
+      return
+    }
+    this.order.joinKeys(operation)
+    this.#place(operation)
+  }
+
+  /** Finds the shard of an operation, and sends it there. */
+  #place(operation: Operation<unknown>): void {
+    const route = this.order.holds(operation) ? undefined : this.#routeOf(operation)
+    if (route === undefined) return
+    // Writes that have no lane still leave in their order, after a time without a connection.
+    if (operation.verb.isWrite && route.parked.size > 0) this.park(operation)
+    else this.send(operation)
+  }
+
+  /** Undefined if the operation has ended, or waits for the topology. */
+  #routeOf(operation: Operation<unknown>): ShardRoute | undefined {
+    const { routes, links } = this.#ports
+    const { verb } = operation
+    if (verb.isForAnyNode === true) return routes.anywhere
+    if (!routes.isKnown) operation.isLeaderless = links.open.some(({ node }) => node !== '')
+    else if (verb === READY || (verb === RANGES_READY && routes.ranges.length > 0))
+      return void this.#settle(operation, routes.shards)
+    else if (!operation.isBound && verb !== RANGES_READY) operation.shard = routes.shardOf(operation.map, operation.key)
+    if (!routes.isKnown || operation.shard === NO_SHARD) return void wait(operation, this.unplaced)
+    const route = routes.at(operation.shard)
+    if (route === undefined)
+      return void this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+    operation.receipt = route.receipt
+    this.order.joinShard(operation, route.lanes)
+    return route
+  }
+
+  /** Sends an operation to the shard that it had before, and then the writes that have waited for that. */
+  send(operation: Operation<unknown>): void {
+    this.#sendOne(operation)
+    for (let next = this.order.takeFollower(operation); next !== undefined; next = this.order.takeFollower(next))
+      if (this.#mayProceed(next)) this.#sendOne(next)
+  }
+
+  /** Goes on with an operation that has waited in a lane. */
+  #proceed(operation: Operation<unknown>): void {
+    if (this.#mayProceed(operation)) this.send(operation)
+  }
+
+  /** A write that is not sent ends with `TIMEOUT`, which is certain. So it is not sent if its answer might be late. */
+  #mayProceed(operation: Operation<unknown>): boolean {
+    const now = this.#ports.clock.now()
+    if (operation.deadline - now < timeNeededBy(operation)) {
+      operation.delay ??= operation.turns?.[0]?.lane.setback?.delay
+      this.order.leave(operation)
+      return false
+    }
+    const route = this.order.holds(operation) ? undefined : this.#routeOf(operation)
+    if (route?.isTooLate(operation, now) !== true) return route !== undefined
+    wait(operation, route.parked)
+    return false
+  }
+
+  #sendOne(operation: Operation<unknown>): void {
+    const { routes, links, sessions } = this.#ports
+    const route = routes.of(operation)
+    this.order.joinShard(operation, route.lanes)
+    if (this.order.holds(operation)) return
+    if (route.pause !== undefined) operation.verb = operation.verb.stale ?? operation.verb
+    const { verb } = operation
+    const isLocal = operation.maxAge >= 0 || verb.fresh !== undefined
+    const link = isLocal ? links.anyOf(route.owner.replicas) : route.linkAmong(links)
+    if (link === undefined || link.isCongested || (route.pause !== undefined && !isLocal)) {
+      this.park(operation)
+      return
+    }
+    const session = verb.isWrite && verb.isSentOnce !== true ? (operation.source ?? sessions.of(route)) : undefined
+    operation.level = sessions.level
+    if (!this.order.holdsOn(operation, link, session)) {
+      if (session !== undefined) identify(operation, session)
+      link.send(operation)
+    } else if (session === undefined && !link.isSilent)
+      for (const other of links.open) if (other.isSilent) this.abandon(other)
+  }
+
+  /** Lets an operation wait for the end of its route's pause, or for a link or a leader if one comes sooner. */
+  park(operation: Operation<unknown>): void {
+    const { clock, scheduler, random, routes, links } = this.#ports
+    const route = routes.of(operation)
+    operation.verb = operation.verb.fresh ?? operation.verb
+    wait(operation, route.parked)
+    if (route.pause !== undefined || links.open.length === 0) return
+    route.pause = scheduler.at(clock.now() + route.nextPause(random), () => this.unpark(route))
+  }
+
+  unpark(route: ShardRoute): void {
+    route.pause?.cancel()
+    route.pause = undefined
+    for (const operation of takeAll(route.parked)) {
+      operation.hops = 0
+      if (route.isTooLate(operation, this.#ports.clock.now())) wait(operation, route.parked)
+      else if (!operation.isDone) this.send(operation)
+    }
+  }
+
+  /** Sends the operations that waited for the topology or for a link. */
+  resume(): void {
+    const { routes, links, direct } = this.#ports
+    for (const operation of takeAll(this.unplaced)) if (!operation.isDone) this.#place(operation)
+    for (const route of routes.all) {
+      route.link ??= direct ? links.byNode(route.owner.leader) : undefined
+      if (route.pause === undefined && route.parked.size > 0) this.unpark(route)
+    }
+  }
+
+  /** Sends operations again without waiting for their answers. A write happens once, however often it is sent. */
+  resend(operations: readonly Operation<unknown>[]): void {
+    for (const operation of operations) {
+      operation.isExposed = true
+      detach(operation)
+    }
+    for (const operation of operations) this.send(operation)
+  }
+
+  /** Ends the writes without a leader on a silent link for which others wait, so that those can go to another node. */
+  abandon(link: Link): void {
+    const why = 'its node has stopped answering, and a later write to the key goes to another one'
+    for (const operation of link.operations())
+      if (operation.verb.isSentOnce === true && this.order.isAwaited(operation))
+        this.reject(operation, unknownOutcome(operation, why, undefined))
+  }
+
+  answered(operation: Operation<unknown>, bytes: Uint8Array): void {
+    const status = bytes[0] ?? 0
+    // A leader that has not heard of the cluster's level yet cannot read the name of a predecessor.
+    if (operation.predecessor !== undefined && (status === STATUS.early || status === STATUS.malformed)) {
+      this.#takeBack(operation)
+      this.send(operation)
+      return
+    }
+    let answer: unknown
+    try {
+      answer = operation.verb.decode(bytes, operation)
+    } catch (error) {
+      this.#answerFailed(operation, error instanceof Migrating ? migrationError(operation, bytes) : error, status)
+      return
+    }
+    operation.source?.answered()
+    this.#ports.routes.of(operation).answered()
+    this.order.taken(operation)
+    this.#settle(operation, answer)
+  }
+
+  /** Handles an answer that is malformed, or says that the operation was not executed. */
+  #answerFailed(operation: Operation<unknown>, error: unknown, status: number): void {
+    if (isTroupeError(error, 'DATA_DAMAGED')) throw error
+    if (error instanceof SendAgain) this.#sendAgain(operation, error)
+    else if (isFilling(operation, error)) this.#replace(operation, 'a conversion is filling its map')
+    else {
+      operation.source?.answered()
+      if (this.#awaitsRoom(operation, error)) return
+      if (isSettled(status)) this.order.taken(operation)
+      else if (operation.isExposed) this.#cancel(operation)
+      this.#finish(operation, false)
+      this.#fail(operation, error)
+    }
+  }
+
+  #sendAgain(operation: Operation<unknown>, again: SendAgain): void {
+    const { routes, sessions, meters } = this.#ports
+    this.#takeBack(operation)
+    if (again.isMoved) {
+      meters?.redirected(operation)
+      if (operation.isBound) this.reject(operation, again)
+      else this.#replace(operation, 'its keys are moving to another shard')
+    } else if (again.isExpired) {
+      if (operation.source !== undefined) operation.source.isRetired = true
+      sessions.forgotten(routes.of(operation), again.restart)
+      if (operation.isExposed) this.reject(operation, forgottenError(operation))
+      else {
+        operation.source = undefined
+        this.send(operation)
+      }
+    } else {
+      operation.delay = again.delay ?? operation.delay
+      if (operation.verb.isSentOnce === true) this.send(operation)
+      else this.park(operation)
+    }
+  }
+
+  /**
+   * Finds the shard of an operation again after a pause. A write keeps its session, which a new shard has taken over, so
+   * that it happens once. Until then it also keeps its old shard, which can tell the outcome.
+   */
+  #replace(operation: Operation<unknown>, delay: string): void {
+    this.#takeBack(operation)
+    operation.delay = delay
+    wait(operation, this.unplaced)
+    this.replacing.retry(() => this.resume())
+  }
+
+  /** Lets a message wait in its lane if its queue is full, and blocks its senders. Returns whether it waits. */
+  #awaitsRoom(operation: Operation<unknown>, error: unknown): boolean {
+    if (!operation.awaitsRoom || !isTroupeError(error, 'FULL')) return false
+    const { clock, scheduler, random } = this.#ports
+    this.#takeBack(operation)
+    // The session keeps the refusal, so the next attempt needs a new sequence.
+    operation.source?.settle(operation.sequence)
+    if (operation.source !== undefined && operation.isExposed) operation.source.hasUnknownOutcome = true
+    operation.source = undefined
+    operation.isExposed = false
+    operation.delay = NO_ROOM
+    const [now, lastTry] = [clock.now(), operation.deadline - LAST_TRY_MS]
+    const at = Math.min(now + withJitter(pauseLength(ROOM_PAUSES, operation.pauses++), random), lastTry)
+    if (now < lastTry) operation.pause = scheduler.at(at, () => this.send(operation))
+    return true
+  }
+
+  /** Handles a reply that is not an answer, such as a refusal; see `REPLY`. */
+  notAnswered(link: Link, operation: Operation<unknown>, reply: Reply): void {
+    const refusal = reply.status === REPLY.refused ? readRefusal(reply.bytes) : undefined
+    detach(operation)
+    if (reply.status === REPLY.notLeader) {
+      this.#redirect(link, operation, new ByteReader(reply.bytes).text())
+      return
+    }
+    if (refusal === undefined) operation.isExposed = true
+    operation.delay = refusal?.message
+    const isFinal = refusal !== undefined && !operation.mayHaveHappened && operation.verb.fresh === undefined
+    if (!isFinal || this.#ports.links.concernsOneNode(refusal)) {
+      this.order.setBack(operation)
+      this.park(operation)
+    } else if (operation.verb.isStandIn === true) this.#replace(operation, refusal.message)
+    else if (!this.#awaitsRoom(operation, refusal)) this.reject(operation, refusal)
+  }
+
+  /** Handles the reply of a node that does not lead the shard, and may name the leader. */
+  #redirect(link: Link, operation: Operation<unknown>, leader: string): void {
+    const { routes, links, meters, direct } = this.#ports
+    const route = routes.of(operation)
+    this.order.setBack(operation)
+    meters?.redirected(operation)
+    // A program that uses only its own node cannot ask the named leader itself.
+    operation.isLeaderless ||= leader === '' || !direct
+    if (leader === '') {
+      operation.delay = undefined
+      links.tryAnother()
+    }
+    if (route.link === link) route.link = undefined
+    const { stale, fresh } = operation.verb
+    const next = direct && leader !== link.node ? links.byNode(leader) : undefined
+    if (leader === '' && stale !== undefined) operation.verb = stale
+    else if (next === undefined || operation.hops >= HOPS_LIMIT || fresh !== undefined) {
+      this.park(operation)
+      return
+    } else {
+      operation.hops++
+      route.link = next
+    }
+    this.send(operation)
+  }
+
+  /** Takes back an operation whose last copy had no effect. */
+  #takeBack(operation: Operation<unknown>): void {
+    detach(operation)
+    this.order.joinShard(operation, this.#ports.routes.of(operation).lanes)
+    this.order.setBack(operation)
+  }
+
+  #settle(operation: Operation<unknown>, answer: unknown): void {
+    this.#finish(operation, false)
+    this.#ports.meters?.answered(operation, answer)
+    operation.resolve(answer)
+  }
+
+  /** Ends an operation without an answer, unless it has ended. */
+  reject(operation: Operation<unknown>, error: unknown): void {
+    if (operation.isDone) return
+    const { mayHaveHappened } = operation
+    if (mayHaveHappened || operation.verb.isStandIn === true) this.#cancel(operation)
+    this.#finish(operation, mayHaveHappened)
+    this.#fail(operation, error)
+  }
+
+  /** Makes later writes wait until no copy of this one can run any more. */
+  #cancel(write: Operation<unknown>): void {
+    if (write.turns === undefined || write.verb.isSentOnce === true || this.#ports.isClosed()) return
+    for (const cancellation of cancellationsOf(write)) {
+      this.admission.add(cancellation, CANCEL_MS)
+      this.order.standIn(cancellation, write)
+      this.#place(cancellation)
+    }
+  }
+
+  #fail(operation: Operation<unknown>, error: unknown): void {
+    this.#ports.meters?.failed(operation, error)
+    operation.reject(error)
+  }
+
+  /** @param isUnknown keeps the write's sequence open, so that the shard keeps the reply for a caller who asks for it */
+  #finish(operation: Operation<unknown>, isUnknown: boolean): void {
+    const { source } = operation
+    detach(operation)
+    operation.parked?.delete(operation)
+    operation.parked = undefined
+    operation.pause?.cancel()
+    operation.predecessor = undefined
+    operation.isBehind = false
+    this.admission.ended(operation)
+    this.order.leave(operation)
+    if (source !== undefined && (isUnknown || operation.isExposed)) source.hasUnknownOutcome = true
+    if (!isUnknown) source?.settle(operation.sequence)
+    if (this.admission.isEmpty) this.#ports.emptied()
+  }
+}
+
+/** Gives a write the fields of its head: its session and sequence, unless it has them, and what it tells the shard. */
+function identify(write: Operation<unknown>, session: Session): void {
+  if (write.source === undefined) {
+    write.source = session
+    write.session = session.id
+    write.sequence = session.nextSequence(write.parts?.length)
+  }
+  write.acknowledged = session.acknowledged
+  const { predecessor } = write
+  if (predecessor !== undefined)
+    write.acknowledged = naming(write, predecessor.sequence + (predecessor.parts?.length ?? 0), predecessor.awaitsRoom)
+}
+
+/** How much of its timeout a write must have left when it has waited in a lane. */
+function timeNeededBy({ verb, ordered, timeout, isExposed, awaitsRoom }: Operation<unknown>): Millis {
+  if (!verb.isWrite || verb.isSentOnce === true || isExposed) return 0
+  return Math.min(timeout / 4, awaitsRoom ? LAST_TRY_MS : ordered === undefined ? 0 : ENOUGH_TIME_MS)
+}
+
+/** Whether an operation on one key can wait for the end of this error, as it does while its key moves. */
+function isFilling({ isBound, key }: Operation<unknown>, error: unknown): boolean {
+  return !isBound && key !== '' && isTroupeError(error, 'OVERLOADED') && error.details.isFilling === true
+}
+
+function forgottenError(write: Operation<unknown>): TroupeError {
+  return unknownOutcome(write, 'the connection was lost for long', undefined, 'read the data to find out')
+}
+
+/** The reply to a local read begins with the age of the replica. */
+function migrationError({ verb }: Operation<unknown>, reply: Uint8Array): TroupeError {
+  return barError(decodeBar(verb.operation === OPERATION.localQuery ? reply.subarray(8) : reply))
+}
