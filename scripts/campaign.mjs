@@ -9,7 +9,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { built } from './campaign/earlier-version.mjs'
@@ -33,7 +33,7 @@ const POSTGRES_SETUPS = ['single', 'hosts', 'moving', 'pooler']
  */
 const READERS = {
   engine: (names) => among('engine', ENGINES, names),
-  from: built,
+  from: (commits) => commits.split(',').map(built).join(delimiter),
   history: (file) => resolve(file),
   jaeger: (file) => (existsSync(file) ? resolve(file) : refuse(`--jaeger must be the file of Jaeger 2, got '${file}'`)),
   jobs: (value) => String(integer('jobs', value)),
@@ -67,7 +67,12 @@ async function runCampaign(name, words) {
   const settings = readSettings(name, campaign, words)
   if (campaign.isFault) return runFaults(campaign.files, settings)
   const title = campaign.title === undefined ? [] : ['-t', campaign.title.replaceAll(/[^\w ]/g, '\\$&')]
-  return run('scripts/test.mjs', [...campaign.files, ...title], { CAMPAIGN: JSON.stringify(settings) })
+  const versions = settings.options.from?.split(delimiter).map((from) => ({ from })) ?? [{}]
+  const codes = versions.map((version) => {
+    const CAMPAIGN = JSON.stringify({ ...settings, options: { ...settings.options, ...version } })
+    return run('scripts/test.mjs', [...campaign.files, ...title], { CAMPAIGN })
+  })
+  return Math.max(...codes)
 }
 
 /**

@@ -27,8 +27,8 @@
  * @typedef {'engine' | 'from' | 'history' | 'jaeger' | 'jobs' | 'minutes' | 'postgres' | 'seconds'} OptionName
  */
 
-/** The commit of version 0.1.0. */
-const FIRST_RELEASE = '6d8b3b8'
+/** The commits of the versions 0.1.0, 0.2.0 and 0.3.0. */
+const RELEASES = '6d8b3b8,378361d,1fb6402'
 
 /**
  * The options that some campaigns have besides `--size`.
@@ -36,7 +36,7 @@ const FIRST_RELEASE = '6d8b3b8'
  */
 export const OPTIONS = {
   engine: { value: 'NAME,…', means: 'runs only on these engines' },
-  from: { value: 'COMMIT', means: 'the version with which the nodes begin; it is built once', default: FIRST_RELEASE },
+  from: { value: 'COMMIT,…', means: 'one run for each version with which the nodes begin; each is built once', default: RELEASES },
   history: { value: 'FILE', means: 'writes all calls to this file; scripts/porcupine/README.md has its format' },
   jaeger: {
     value: 'PROGRAM',

@@ -1,6 +1,6 @@
 /**
- * Data directories of version 0.1.0 can be opened with all their data. They are in test/fixture, without the zeros at
- * the ends of files.
+ * Data directories and backups of the released versions can be opened with all their data. They are in test/fixture,
+ * without the zeros at the ends of files. Each version has also stored the data of the earlier ones.
  */
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
@@ -9,16 +9,33 @@ import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
-import { freePorts, root } from './os-process.ts'
+import { gather } from '../../src/testing/conformance/case.ts'
+import { troupe as command, freePorts, root } from './os-process.ts'
+import { CODE, expectDataOfSecond, expectDataOfThird } from './released-data.ts'
 
-/** A time soon after the data was written. A week later the records of its topic have expired. */
-const WRITTEN_AT = Date.parse('2026-12-18T16:00Z')
+interface Release {
+  readonly version: string
+  readonly commit: string
+  /** A time soon after the data was written. The records of 0.1.0 expire a week later. */
+  readonly writtenAt: string
+  /** The checks of the data that 0.1.0 did not have. */
+  readonly later: readonly ((troupe: Troupe) => Promise<void>)[]
+}
+
+const FIRST: Release = { version: '0.1.0', commit: '6d8b3b8', writtenAt: '2026-12-18T16:00Z', later: [] }
+const SECOND: Release = { version: '0.2.0', commit: '378361d', writtenAt: '2026-12-30T08:00Z', later: [expectDataOfSecond] }
+const THIRD: Release = {
+  version: '0.3.0',
+  commit: '1fb6402',
+  writtenAt: '2026-12-31T20:00Z',
+  later: [expectDataOfSecond, expectDataOfThird],
+}
+const RELEASES = [FIRST, SECOND, THIRD].map((release) => [release.version, release] as const)
 
 let directory: string
 const opened: Troupe[] = []
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'troupe-released-'))
-  vi.spyOn(Date, 'now').mockImplementation(() => WRITTEN_AT + Math.floor(performance.now()))
 })
 afterEach(async () => {
   await Promise.all(opened.splice(0).map((troupe) => troupe.close()))
@@ -28,9 +45,11 @@ afterEach(async () => {
 
 /**
  * Unpacks an archive: one line of JSON with the name, stored bytes and size of each file, followed by the stored bytes.
+ * Also sets the clock to the time of the archive.
  */
-function unpack(archive: string): void {
-  const bytes = brotliDecompressSync(readFileSync(join(root, 'test/fixture/6d8b3b8', archive)))
+function unpack({ commit, writtenAt }: Release, archive: string): void {
+  vi.spyOn(Date, 'now').mockImplementation(() => Date.parse(writtenAt) + Math.floor(performance.now()))
+  const bytes = brotliDecompressSync(readFileSync(join(root, 'test/fixture', commit, archive)))
   let at = bytes.indexOf('\n') + 1
   const files: [name: string, kept: number, size: number][] = JSON.parse(bytes.toString('utf8', 0, at))
   for (const [name, kept, size] of files) {
@@ -42,14 +61,14 @@ function unpack(archive: string): void {
   }
 }
 
-async function started(options: object): Promise<Troupe> {
-  const troupe = await open({ engine: 'inline', ...options })
+async function started({ later }: Release, options: object): Promise<Troupe> {
+  const troupe = await open({ engine: 'inline', ...(later.length > 0 && CODE), ...options })
   opened.push(troupe)
   return troupe
 }
 
 /** Checks one item of every kind of data, and returns the number of users. */
-async function expectAll(troupe: Troupe): Promise<number> {
+async function expectAll(troupe: Troupe, { later }: Release): Promise<number> {
   const patient = { timeout: 50_000 }
   const users = troupe.map(defineMap<unknown>('users'))
   expect((await users.get('__proto__', patient))?.value).toBe('__proto__')
@@ -89,31 +108,57 @@ async function expectAll(troupe: Troupe): Promise<number> {
   const fenced = (await users.get('fenced'))?.value as { token: string }
   await using lock = await troupe.lock('nightly')
   expect(lock.token).toBeGreaterThan(BigInt(fenced.token))
+  for (const expectData of later) await expectData(troupe)
   return found.length
 }
 
-test('the data directory of a single node of version 0.1.0 opens with all its data', async () => {
-  unpack('one.br')
-  expect(await expectAll(await started({ dataDir: directory }))).toBe(450)
-})
+test.each(RELEASES)(
+  'the data directory of a single node of version %s opens with all its data',
+  async (_, release) => {
+    unpack(release, 'one.br')
+    expect(await expectAll(await started(release, { dataDir: directory }), release)).toBe(450)
+  },
+)
 
 test('a snapshot of version 0.1.0 opens with all its data', async () => {
-  unpack('snapped.br')
+  unpack(FIRST, 'snapped.br')
   // Version 0.2.0 has the same format of snapshots, and keeps copies of their data in such files.
   const copies = ['cold-32', 'image-1-7']
   for (const name of copies) writeFileSync(join(directory, name), 'a copy')
-  const troupe = await started({ dataDir: directory })
+  const troupe = await started(FIRST, { dataDir: directory })
   expect(readdirSync(directory).filter((name) => copies.includes(name))).toEqual([])
   expect((await troupe.map(defineMap('hot')).get('one'))?.value).toBe('after the snapshot')
-  expect(await expectAll(troupe)).toBe(450)
+  expect(await expectAll(troupe, FIRST)).toBe(450)
 })
 
-test('the data directories of three nodes of version 0.1.0 open with all their data, also at other addresses', async () => {
-  unpack('three.br')
-  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
-  const nodes = addresses.map((listen, at) =>
-    started({ dataDir: join(directory, `n${at + 1}`), cluster: 'kept', listen, join: addresses }),
-  )
-  const [troupe] = await Promise.all(nodes)
-  expect(await expectAll(troupe as Troupe)).toBe(450)
+test('snapshots of version 0.3.0 open with all their data, also with that in cold blocks', async () => {
+  unpack(THIRD, 'snapped.br')
+  const troupe = await started(THIRD, { dataDir: directory })
+  expect((await troupe.map(defineMap('hot')).get('one'))?.value).toBe('after the snapshot')
+  const cold = await gather(troupe.map(defineMap('filler')).scan())
+  expect(cold.filter(({ key, value }) => value === `${key.slice(1)} `.padEnd(2000, '.'))).toHaveLength(2000)
+  expect(await expectAll(troupe, THIRD)).toBe(450)
+})
+
+test.each(RELEASES)(
+  'the data directories of three nodes of version %s open with all their data, also at other addresses',
+  async (_, release) => {
+    unpack(release, 'three.br')
+    const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+    const nodes = addresses.map((listen, at) =>
+      started(release, { dataDir: join(directory, `n${at + 1}`), cluster: 'kept', listen, join: addresses }),
+    )
+    const [troupe] = await Promise.all(nodes)
+    expect(await expectAll(troupe as Troupe, release)).toBe(450)
+  },
+)
+
+test('a backup of version 0.3.0 is restored with all its data', async () => {
+  unpack(THIRD, 'backup.br')
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+  opened.push(await open({ engine: 'inline', listen }))
+  const restored = await command(['restore', join(directory, 'three.backup')], { TROUPE_CONNECT: listen })
+  expect(restored.stderr).not.toContain('troupe:')
+  await using troupe = await open({ connect: [listen], ...CODE })
+  expect(await expectAll(troupe, THIRD)).toBe(450)
 })

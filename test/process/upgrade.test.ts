@@ -96,7 +96,7 @@ test(
   }),
 )
 
-/** Runs conformance cases, and returns those that fail with their errors. */
+/** Runs conformance cases, and returns those that fail or cannot run, with the reason. */
 async function brokenOf(
   cases: readonly EarlierCase[],
   connect: Connect,
@@ -109,7 +109,8 @@ async function brokenOf(
     for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
       const name = `case-${randomUUID().slice(0, 8)}`
       try {
-        await next.run({ driver, name, map: name, connect, sleep })
+        const lack = await next.run({ driver, name, map: name, connect, sleep })
+        if (typeof lack === 'string') broken.set(next, `did not run without ${lack}`)
       } catch (error) {
         broken.set(next, String(error))
       }

@@ -9,6 +9,7 @@ import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/
 import { damagedBlock } from '../../src/native/engine/records/cold-store.ts'
 import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
 import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
+import { catchUp } from '../../src/testing/simulation/run/catch-up.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const texts = defineMap<string>('texts')
@@ -348,6 +349,18 @@ test('the checks of the simulation report a damaged block that its node has not 
   expect(cluster.failure).toMatchObject({ code: 'DISK_FAILED' })
   expect(groupOf(node).failure).toBeUndefined()
   cluster.failure = undefined
+})
+
+test('the end of a simulated run waits until a node has found a damaged block that no call reads', async () => {
+  await begin({ nodes: 3 })
+  const { cluster } = scene
+  const [node] = scene.followers as [NodeId]
+  await damage(node, flipBlock)
+  await start(node)
+  expect(cluster.hasHiddenDamage).toBe(true)
+  await catchUp(cluster, cluster.nodes)
+  expect(scene.events).toContainEqual({ type: 'repaired', group: 1 })
+  await expectData()
 })
 
 test('a replica frees its old blocks after the comparison of states has found a damaged one', async () => {

@@ -1,0 +1,109 @@
+/** The kinds of data that versions 0.2.0 and 0.3.0 have added, as the archives in test/fixture have them. */
+
+import { expect } from 'vitest'
+import {
+  crdt,
+  defineEntity,
+  defineMap,
+  defineQueue,
+  defineWorkflow,
+  type MapDefinition,
+  type Troupe,
+} from '../../src/index.ts'
+import { gather } from '../../src/testing/conformance/case.ts'
+
+/** The lifetime of keys, histories and runs in the archives. */
+const NINE_YEARS = 9 * 365 * 86_400_000
+
+const basket = defineEntity('basket', {
+  state: () => ({ items: [] as string[] }),
+  handlers: { remind: () => {} },
+  queries: { items: (self) => self.state.items },
+})
+const account = defineEntity('account', {
+  state: () => ({ balance: 0 }),
+  apply: (state, event: { readonly by: number }) => ({ balance: state.balance + event.by }),
+  handlers: {},
+  queries: { balance: (self) => self.state.balance },
+})
+
+/** The steps of workflows that this process has executed. */
+const executed: string[] = []
+const kept = { keep: NINE_YEARS }
+const double = defineWorkflow('double', (run, n: number) => run.step('double', () => n * 2), kept)
+const order = defineWorkflow(
+  'order',
+  async (run, n: number) => {
+    const noting = <Value>(step: string, value: Value): Value => {
+      executed.push(`${run.id} ${step}`)
+      return value
+    }
+    const undo = (): void => noting('undo', undefined)
+    const { at } = await run.step('reserve', () => noting('reserve', { at: new Date(n) }), { undo })
+    const doubled = await run.child(double, n)
+    run.progress('waiting')
+    const answer = await Promise.race([run.signal('confirmed'), run.sleep(NINE_YEARS)])
+    if (answer === 'no') throw new Error('refused')
+    const parcel = [at.getTime(), doubled, answer, await run.signal('early')]
+    return run.step('ship', () => noting('ship', parcel))
+  },
+  kept,
+)
+
+/** The options with which a program runs the entities and workflows of the archives. */
+export const CODE = { entities: [basket, account], workflows: [order, double] } as const
+
+async function valuesOf(troupe: Troupe, map: MapDefinition<unknown>): Promise<unknown[]> {
+  return (await gather(troupe.map(map).scan())).map(({ value }) => value)
+}
+
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, n) => n)
+
+/** Checks the kinds of maps, the entities and the flow that came with 0.2.0. */
+export async function expectDataOfSecond(troupe: Troupe): Promise<void> {
+  expect(await valuesOf(troupe, defineMap('events', { sharding: 'range' }))).toEqual(upTo(300))
+  expect(await valuesOf(troupe, defineMap('visits', { sharding: 'hash-range' }))).toEqual(upTo(300))
+  expect(await valuesOf(troupe, defineMap('carts', { sharding: 'directory' }))).toHaveLength(40)
+  // A map of another kind with the same name is another map.
+  expect(await valuesOf(troupe, defineMap('events'))).toEqual(['hash'])
+  expect(await gather(troupe.map(defineMap('flags', { consensus: 'paxos' })).scan())).toHaveLength(19)
+  const online = troupe.map(defineMap('online', { consistency: 'eventual', merge: 'last-writer-wins' }))
+  expect(await gather(online.scan())).toHaveLength(49)
+  const notes = troupe.map(defineMap<string>('notes', { consistency: 'eventual', merge: 'keep-both' }))
+  expect((await notes.get('todo'))?.values.toSorted()).toEqual(['milk', 'tea'])
+  const merge = crdt.object({ title: crdt.register<string>(), likes: crdt.counter(), tags: crdt.set<string>() })
+  const post = await troupe.map(defineMap('posts', { consistency: 'eventual', merge })).get('first')
+  expect(post?.value).toMatchObject({ title: 'Hello', likes: 21 })
+
+  expect(await troupe.entity(basket, 'basket-3').items()).toEqual(['sku-3', 'sku-13', 'sku-23'])
+  expect(await troupe.queue(basket.timers).stats()).toMatchObject({ delayed: 10 })
+  expect(await troupe.entity(account, 'ann').balance()).toBe((250 * 251) / 2)
+  troupe.queue(defineQueue<number>('pages')).work(({ value }, context) => context.result(value * 10))
+  const results = await new Promise((resolve) => {
+    troupe.queue(defineQueue('books')).work(async (_, context) => resolve(await context.children()))
+  })
+  expect(results).toEqual([10, 20, 30])
+}
+
+/** Checks the expiring keys, counters, transactions, rate limit, history and workflows that came with 0.3.0. */
+export async function expectDataOfThird(troupe: Troupe): Promise<void> {
+  const sessions = await gather(troupe.map(defineMap('sessions', { ttl: NINE_YEARS })).scan())
+  expect(sessions).toHaveLength(30)
+  expect(sessions.filter(({ ttl = Number.POSITIVE_INFINITY }) => ttl < NINE_YEARS)).toHaveLength(20)
+  const stock = troupe.map(defineMap<number>('stock'))
+  expect(await stock.increment('tea')).toMatchObject({ value: 211 })
+  expect(await gather(stock.scan({ prefix: 'item-' }))).toHaveLength(20)
+  expect(await valuesOf(troupe, defineMap('ledger', { sharding: 'range' }))).toEqual([190])
+  expect(await troupe.rateLimit('logins', { limit: 1, per: NINE_YEARS }).take('ann')).toMatchObject({ allowed: false })
+  const reports = troupe.queue(defineQueue('reports', { history: { count: 100, age: NINE_YEARS } }))
+  expect((await gather(reports.history())).map(({ result }) => result).sort()).toEqual([1, 2, 3, 4, 5])
+
+  executed.length = 0
+  const orders = troupe.workflow(order)
+  expect(await orders.run('order-1').result()).toEqual([1, 2, 'yes', 'kept'])
+  await orders.run('order-2').signal('confirmed', 'late')
+  expect(await orders.run('order-2').result()).toEqual([2, 4, 'late', 'kept'])
+  await orders.run('order-3').signal('confirmed', 'no')
+  await expect(orders.run('order-3').result()).rejects.toThrow('refused')
+  expect(executed).toEqual(['order-2 ship', 'order-3 undo'])
+}
