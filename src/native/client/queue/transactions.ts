@@ -30,6 +30,7 @@ import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command
 import { isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
 import { Snapshots } from '../commit/reads.ts'
+import { Deadline } from '../commit/requests.ts'
 import { NativeTurn } from '../commit/turn.ts'
 import { Operation } from '../route/operation.ts'
 import {
@@ -73,6 +74,15 @@ export class NativeTransactions implements Transactions {
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
+    // With a turn, the program's own writes may wait for this transaction.
+    const changed = turnOf(effects) === undefined ? effects.filter(isChange).map(stored) : []
+    const earlier = this.#router.afterWrites(changed, options)
+    if (earlier === undefined) return this.#commit(place, effects, options)
+    const deadline = new Deadline(this.#router, options)
+    return earlier.then(() => this.#commit(place, effects, { ...options, timeout: deadline.left }))
+  }
+
+  #commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
     const isReady = this.#router.shards.length > 0 && effects.length > 0 && effects.length < PARTS_LIMIT
     if (!isReady || !effects.every(isSet)) return this.#commitAll(place, effects, options)
     const home = homeOf(place, effects, options.fence)
@@ -81,7 +91,12 @@ export class NativeTransactions implements Transactions {
       if ((key !== home.key || map !== home.map) && this.#router.shardOf(map, key) !== shard)
         return this.#commitAll(place, effects, options)
     const value = this.#encodeSets(effects, options.fence, shard)
-    return this.#router.submit(new Operation(WRITE, { shard, value }), options)
+    return this.#submit(new Operation(WRITE, { shard, value }), effects, options)
+  }
+
+  #submit(operation: Operation<Written>, changed: readonly Place[], options: CallOptions): Promise<Written> {
+    operation.places = changed
+    return this.#router.submit(operation, options)
   }
 
   async read(keys: readonly Place[], options: CallOptions): Promise<readonly (StoredValue | Absent)[]> {
@@ -133,8 +148,9 @@ export class NativeTransactions implements Transactions {
         await this.#effects.addSent(draft, effect, number, options)
     // The transaction returns the number of its last part: the revision of the last change.
     for (const effect of commit.own) if (effect.type !== 'expect') draft.parts.push(this.#changePart(effect))
+    const changed = commit.own.filter(isChange)
     const submit = (parts: readonly Part[], call: CallOptions): Promise<Written> =>
-      router.submit(new Operation(WRITE, { shard, value: router.bodies.transaction(parts) }), call)
+      this.#submit(new Operation(WRITE, { shard, value: router.bodies.transaction(parts) }), changed, call)
     const turn = turnOf(effects)
     // A turn needs a further part, the decision.
     if (draft.parts.length >= PARTS_LIMIT) turn?.release()
@@ -211,6 +227,10 @@ function namesHome({ map }: Place): boolean {
 /** Whether an effect is a message or record with a key. */
 function isOrdered(effect: TransactionEffect): effect is SentEffect {
   return effect.type === 'send' ? effect.message.key !== '' : effect.type === 'publish' && effect.key !== ''
+}
+
+function isChange(effect: TransactionEffect): effect is ChangeEffect {
+  return effect.type === 'set' || effect.type === 'delete'
 }
 
 function isExpectation(effect: TransactionEffect): effect is Expectation {

@@ -4,7 +4,7 @@ import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import type { SessionId } from '../../../base/identity.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
-import type { Receipt } from '../../../contract/contract.ts'
+import type { Place, Receipt } from '../../../contract/contract.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import type { TracedCall } from '../../../telemetry/span.ts'
 import type { Lifetime } from '../../format/command/key.ts'
@@ -188,6 +188,8 @@ export class Operation<Answer> implements Expiring {
   isBound: boolean
   /** The keys in whose lanes the operation stands, each once; see `WriteOrder`. */
   ordered: readonly string[] | undefined
+  /** The keys that a transaction uses in its home. It stands in no lane, but its cancellation stands in theirs. */
+  places: readonly Place[] | undefined
   /** The places of the operation in its lanes. */
   turns: readonly Turn<Operation<unknown>>[] | undefined
   /** Whether the operation waits for an earlier one in one of its lanes. */

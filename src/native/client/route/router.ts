@@ -4,7 +4,7 @@ import type { TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import type { Clock, Millis, Scheduler, TimePorts } from '../../../base/time.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, Place } from '../../../contract/contract.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import { Invariants } from '../../../telemetry/metric/invariants.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
@@ -208,6 +208,15 @@ export class Router implements LinkHandler, RetryPorts {
     return this.submit(new Operation(READY, {}), options)
   }
 
+  /** Resolves once the writes to these stored keys that are under way now have ended; undefined if there are none. */
+  afterWrites(places: readonly Place[], options: CallOptions): Promise<unknown> | undefined {
+    this.#queue.sendBundles()
+    if (this.#queue.admission.isEmpty || !this.order.hasWrites(places, this.routes)) return undefined
+    const barrier = new Operation(READY, {})
+    this.order.joinLast(barrier, places, this.routes)
+    return this.submit(barrier, options).finally(() => this.order.leave(barrier))
+  }
+
   /** The node that leads the shard, as far as is known; `''` for none. */
   leaderOf(shard: number): string {
     return this.routes.at(shard)?.owner.leader ?? ''
@@ -332,6 +341,7 @@ export class Router implements LinkHandler, RetryPorts {
       if (operation.verb.isStandIn !== true && !(operation.verb.isWrite && operation.isExposed)) continue
       // No copy of the write can reach the new cluster, so later writes need not wait for its cancellation.
       this.order.leave(operation)
+      operation.places = undefined
       this.reject(operation, replacedCluster(operation))
     }
   }

@@ -412,7 +412,9 @@ export class SendQueue {
 
   /** Makes later writes wait until no copy of this one can run any more. */
   #cancel(write: Operation<unknown>): void {
-    if (write.turns === undefined || write.verb.isSentOnce === true || this.#ports.isClosed()) return
+    if (write.verb.isSentOnce === true || this.#ports.isClosed()) return
+    if (write.places !== undefined) this.order.joinLast(write, write.places, this.#ports.routes)
+    if (write.turns === undefined) return
     for (const cancellation of cancellationsOf(write)) {
       this.admission.add(cancellation, CANCEL_MS)
       this.order.standIn(cancellation, write)

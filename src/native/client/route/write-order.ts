@@ -7,12 +7,14 @@
 
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Scheduler } from '../../../base/time.ts'
+import type { Place } from '../../../contract/contract.ts'
 import { FIRST_DATED } from '../../format/command/command.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { Lane } from './lane.ts'
 import { type Carrier, type Operation, takeAll, wait } from './operation.ts'
 import type { Session } from './session.ts'
+import type { ShardRoutes } from './shard-route.ts'
 
 /** Names a key in `Operation.ordered`. */
 export function orderedKey(map: string, key: string): string {
@@ -65,6 +67,25 @@ export class WriteOrder {
     const { verb, map, turns } = operation
     if (verb.isOrdered === true && turns === undefined && !isRanged(map))
       operation.turns = [Lane.of(lanes, map).add(operation)]
+  }
+
+  /** Whether the lane of one of these stored keys has a write to that key, or a cancellation. */
+  hasWrites(places: readonly Place[], routes: ShardRoutes): boolean {
+    return places.some(({ map, key }) => {
+      if (isRanged(map)) return this.hasLane(map, key)
+      let turn = routes.at(routes.shardOf(map, key))?.lanes.get(map)?.last
+      while (turn !== undefined && !mayWrite(turn.operation, key)) turn = turn.previous
+      return turn !== undefined
+    })
+  }
+
+  /** Puts an operation at the ends of the lanes of these stored keys. */
+  joinLast(operation: Operation<unknown>, places: readonly Place[], routes: ShardRoutes): void {
+    const lanes = places.map(({ map, key }) => {
+      const ofShard = isRanged(map) ? undefined : routes.at(routes.shardOf(map, key))?.lanes
+      return ofShard === undefined ? Lane.of(this.#ofKeys, orderedKey(map, key)) : Lane.of(ofShard, map)
+    })
+    operation.turns = [...new Set(lanes)].map((lane) => lane.add(operation, lane.last))
   }
 
   /** Lets an operation wait unless it is first, or may follow a write that is under way. Returns whether it waits. */
@@ -180,6 +201,11 @@ export class WriteOrder {
     if (this.#released.size === 0) this.#scheduler.defer(this.#sendReleased)
     wait(operation, this.#released)
   }
+}
+
+/** An operation without a key, such as a `clear`, may concern any. */
+function mayWrite({ parts, key: own }: Operation<unknown>, key: string): boolean {
+  return parts === undefined ? own === key || own === '' : parts.some((part) => part.key === key)
 }
 
 /** Writes with and without a time to live change the same keys. */

@@ -16,7 +16,7 @@ async function connected(level?: number) {
   const driver = world.driver()
   await world.time.until(driver.maps.set('m', 'a', text('0'), {}))
   const read = async (key = 'a') => (await world.time.until(driver.maps.get('m', key, {}))).value
-  return { world, maps: driver.maps, read }
+  return { world, maps: driver.maps, transactions: driver.transactions, read }
 }
 
 /** A write with a signal is sent alone, and not in a bundle. */
@@ -184,4 +184,25 @@ test('writes that wait behind one for a shard without a leader fail with NO_QUOR
     await world.time.advance(20)
   }
   expect(new Set(await world.time.until(Promise.all(writes)))).toEqual(new Set(['NO_QUORUM']))
+})
+
+test('a transaction does not overtake an earlier write to its key', async () => {
+  const { world, maps, transactions, read } = await connected()
+  treat(world, 'not-leader')
+  const writes = ['1', '2'].map((value) => maps.set('m', 'a', text(value), ALONE))
+  const place = { map: 'm', key: 'a' }
+  writes.push(transactions.commit(place, [{ type: 'set', ...place, value: text('3') }], {}))
+  await world.time.until(Promise.all(writes))
+  expect(await read()).toEqual(text('3'))
+})
+
+test('a late copy of a transaction with an unknown outcome undoes no later write', async () => {
+  const { world, maps, transactions, read } = await connected()
+  const commands = treat(world, 'ignore')
+  const place = { map: 'm', key: 'a' }
+  const lost = transactions.commit(place, [{ type: 'set', ...place, value: text('lost') }], { timeout: 100 })
+  await expect(world.time.until(lost)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await world.time.until(maps.set('m', 'a', text('later'), {}))
+  world.execute(0, required(commands[0], 'the lost command'))
+  expect(await read()).toEqual(text('later'))
 })
