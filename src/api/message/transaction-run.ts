@@ -11,9 +11,11 @@ import type {
   ExpiryOptions,
   Fence,
   Place,
+  Reserved,
   ScannedEntry,
   StoredValue,
   TransactionEffect,
+  Turn,
 } from '../../contract/contract.ts'
 import { NO_OPTIONS, plainFence } from '../data/call.ts'
 import type { MapDefinition, MapEntry, Versioned } from '../data/map/map.ts'
@@ -85,7 +87,7 @@ interface Read extends Place {
   readonly found: StoredValue | Absent
 }
 
-/** Keys as they were at one moment of the call, by their `entryName`. */
+/** Keys by their `entryName`, as they were at one moment of the call or during the run's turn. */
 export type Snapshot = ReadonlyMap<string, Read>
 
 const ANYWHERE: Place = { map: '', key: '' }
@@ -96,10 +98,15 @@ const NO_SNAPSHOT = ['VERSION_SKEW', 'UNSUPPORTED', 'TOO_LARGE', 'CONFLICT'] as 
 export class TransactionRun implements Transaction {
   /** Whether the function must run again, because a key that it has read has changed or is about to. */
   hasConflict = false
+  /** Whether the run has given way to another call of this program, without asking the engine. */
+  hasYielded = false
+  /** How long the function has taken. */
+  durationMs: Millis = 0
   /** The snapshot that has shown the conflict, if one has. */
   newer: Snapshot | undefined
   readonly #call: TransactionCall
   readonly #snapshot: Snapshot | undefined
+  readonly #turn: Turn | undefined
   readonly #effects: EffectBuffer
   readonly #reads = new Map<string, Read>()
   /** The keys that the function has read or changed. */
@@ -111,8 +118,9 @@ export class TransactionRun implements Transaction {
   /** Whether the values of all reads fit into the memory together. */
   #keepsValues = true
 
-  constructor(call: TransactionCall, snapshot: Snapshot | undefined) {
+  constructor(call: TransactionCall, snapshot: Snapshot | undefined, turn: Turn | undefined) {
     this.#call = call
+    this.#turn = turn
     this.#snapshot = snapshot
     this.#effects = new EffectBuffer(call.parts)
   }
@@ -146,6 +154,12 @@ export class TransactionRun implements Transaction {
     return [...this.#keys]
   }
 
+  /** The keys for which the next run needs its turn in the engine, by their names. */
+  get wanted(): ReadonlyMap<string, Reserved> {
+    const changed = new Set(this.changed)
+    return new Map(this.keys.map((name) => [name, { ...placeOfEntry(name), isWritten: changed.has(name) }]))
+  }
+
   /** The names of the keys that the function has changed. */
   get changed(): readonly string[] {
     return this.#effects.changed
@@ -161,6 +175,7 @@ export class TransactionRun implements Transaction {
     isReserved: (name: string) => boolean,
   ): Promise<Result> {
     const { parts, end } = this.#call
+    const began = parts.clock.now()
     let result: Result
     let effects: readonly TransactionEffect[]
     try {
@@ -170,12 +185,15 @@ export class TransactionRun implements Transaction {
       effects = await (this.#effects.isAsync ? within(all, 'the schema of a value', end, parts) : all)
     } catch (error) {
       this.#isOver = true
+      this.durationMs = parts.clock.now() - began
       // The function may have thrown because another client changed two keys between its reads of them.
       if (end.signal?.aborted !== true && parts.clock.now() < end.deadline) await this.#checkReads()
       throw error
     }
+    this.durationMs = parts.clock.now() - began
+    this.hasYielded = this.#turn === undefined && this.#reads.size > 0 && this.changed.some(isReserved)
     if (effects.length === 0) await this.#checkReads()
-    else if (this.#reads.size > 0 && this.changed.some(isReserved)) throw this.#conflict()
+    else if (this.hasYielded) throw this.#conflict()
     else await this.#commit(tracedEffects(parts.tracer, effects))
     return result
   }
@@ -215,13 +233,23 @@ export class TransactionRun implements Transaction {
     }
   }
 
+  /** Reads the keys of this run again in one round, while a turn holds them. Only a commit proves that they fit together. */
+  async readHeld(): Promise<Snapshot | undefined> {
+    if (!this.#keepsValues) return undefined
+    const read = async ([name, { map, key }]: readonly [string, Place]): Promise<readonly [string, Read]> => {
+      const found = await this.#call.parts.driver.maps.get(map, key, { read: 'linearizable', ...this.#left() })
+      return [name, { map, key, found }]
+    }
+    return new Map(await Promise.all(Array.from(this.#reads, read)))
+  }
+
   /** Throws unless all keys had the values that the function has read at one moment. One key alone is always valid. */
   async #checkReads(): Promise<void> {
     if (this.#scans !== undefined && this.#scans.expected.length > 0) return this.#commit([])
     if (this.#reads.size < 2) return
-    const isFenced = this.#call.fence !== undefined
-    if (!isFenced && this.#agreesWith(this.#snapshot)) return
-    const newer = isFenced ? undefined : await this.readAgain()
+    if (this.#call.fence !== undefined || this.#turn !== undefined) return this.#commit([])
+    if (this.#agreesWith(this.#snapshot)) return
+    const newer = await this.readAgain()
     if (newer === undefined) return this.#commit([])
     if (this.#agreesWith(newer)) return
     this.newer = newer
@@ -249,6 +277,7 @@ export class TransactionRun implements Transaction {
       if ('map' in effect && 'key' in effect && !parts.writes.isFree(effect.map, effect.key))
         await this.#afterEarlierWrites(effect)
     }
+    if (this.#turn !== undefined && all[0] !== undefined) all[0] = { ...all[0], turn: this.#turn }
     try {
       const options = fence === undefined ? this.#left() : { ...this.#left(), ...plainFence(fence) }
       if (commit !== undefined && effects.length > 0) await commit(all)
@@ -368,9 +397,7 @@ export class TransactionRun implements Transaction {
   }
 
   #left(): CallOptions {
-    const { signal, deadline } = this.#call.end
-    const timeout = Math.max(1, deadline - this.#call.parts.clock.now())
-    return signal === undefined ? { timeout } : { timeout, signal }
+    return optionsLeft(this.#call)
   }
 
   #forKey<Value, Input>(map: MapDefinition<Value, Input>, key: string): EffectBuffer {
@@ -396,6 +423,18 @@ export class TransactionRun implements Transaction {
       `a transaction may have at most ${TRANSACTION_LIMIT} keys, messages and records together, and each scan counts as a key. It has more: divide it, or read some keys outside it`,
     )
   }
+}
+
+/** Returns the options of a driver's call that ends with the transaction. */
+export function optionsLeft({ parts, end: { signal, deadline } }: TransactionCall): CallOptions {
+  const timeout = Math.max(1, deadline - parts.clock.now())
+  return signal === undefined ? { timeout } : { timeout, signal }
+}
+
+/** The name of a map has no NUL. */
+function placeOfEntry(name: string): Place {
+  const at = name.indexOf('\0')
+  return { map: name.slice(0, at), key: name.slice(at + 1) }
 }
 
 function revisionOf({ found }: Read): bigint {

@@ -1,18 +1,26 @@
 /**
- * The turn of a transaction among the calls of this program that want the same keys. Turns only save runs and keep
- * them fair: the commit checks the revisions in any case.
+ * The turns of a transaction: among the calls of this program that want the same keys, and in the engine among those of
+ * all programs. Turns only save runs and keep them fair: the commit checks the revisions in any case.
  */
 
+import { isTroupeError } from '../../base/error.ts'
+import { TRANSACTION_LIMIT, TURN_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis, Timer } from '../../base/time.ts'
 import { allEnded } from '../../call/steps.ts'
+import type { Reserved, Turn } from '../../contract/contract.ts'
 import type { UpdateSlot } from '../data/map/update-queue.ts'
 import { within } from '../data/waiting.ts'
-import type { TransactionCall } from './transaction-run.ts'
+import { optionsLeft, type TransactionCall, type TransactionRun } from './transaction-run.ts'
 
 /** How long the turn for a key lasts at most, so that neither an endless function nor the line of another key blocks it. */
 const TURN_MS: Millis = 1000
 
-export class Turn {
+/** For how long after a conflict with another program the calls that wait here ask the engine for a turn at once. */
+const RIVAL_MS: Millis = 1000
+/** A turn in the engine lasts this long, and twice as long as the function has taken before. */
+const HOLD_MS: Millis = 1000
+
+export class LocalTurn {
   readonly #call: TransactionCall
   readonly #slots = new Map<string, UpdateSlot>()
   readonly #timers: Timer[] = []
@@ -49,5 +57,44 @@ export class Turn {
     for (const timer of this.#timers.splice(0)) timer.cancel()
     for (const slot of this.#slots.values()) slot.leave()
     this.#slots.clear()
+  }
+}
+
+/** Asks the engine for turns on the keys that the runs of one transaction have used. */
+export class EngineTurns {
+  readonly #call: TransactionCall
+  /** The newest keys first. */
+  #wanted: ReadonlyMap<string, Reserved> = new Map()
+  #longestMs: Millis = 0
+
+  constructor(call: TransactionCall) {
+    this.#call = call
+  }
+
+  /** Waits for a turn after a run has lost. Resolves with undefined if the next run needs none, or can get none. */
+  async after(run: TransactionRun): Promise<Turn | undefined> {
+    const { driver, updates, clock } = this.#call.parts
+    this.#add(run)
+    if (!run.hasYielded) for (const line of run.changed) updates.noteRival(line, clock.now() + RIVAL_MS)
+    else if (!run.changed.some((line) => updates.hasRival(line, clock.now()))) return undefined
+    // A turn that ends before the function would hold up others in vain.
+    if (this.#wanted.size === 0 || run.durationMs >= TURN_LIMIT_MS) return undefined
+    const holdMs = Math.min(Math.ceil(HOLD_MS + 2 * this.#longestMs), TURN_LIMIT_MS)
+    try {
+      return await driver.transactions.reserve?.([...this.#wanted.values()], holdMs, optionsLeft(this.#call))
+    } catch (error) {
+      if (isTroupeError(error, 'TIMEOUT', 'FULL', 'OVERLOADED')) return undefined
+      throw error
+    }
+  }
+
+  /** The keys may depend on the values, so those of earlier runs stay. */
+  #add({ wanted, durationMs }: TransactionRun): void {
+    const all = new Map(wanted)
+    for (const [name, earlier] of this.#wanted) {
+      if (all.has(name) ? earlier.isWritten : all.size < TRANSACTION_LIMIT) all.set(name, earlier)
+    }
+    this.#wanted = all
+    this.#longestMs = Math.max(this.#longestMs, durationMs)
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Transactions of applications: reads and changes of any keys, of which all happen or none. They are optimistic: the
- * function holds no lock, and runs again if a key that it has read changes before the commit.
+ * function first holds no lock, and runs again if a key that it has read changes before the commit. It then gets a turn.
  */
 
 import { checkFunction } from '../../base/argument.ts'
@@ -9,7 +9,7 @@ import { TroupeError } from '../../base/error.ts'
 import { directoryName } from '../../base/key/ranged-name.ts'
 import { intervalOfTenant } from '../../base/key/tenant.ts'
 import { pause } from '../../call/pause.ts'
-import type { CallOptions, Place } from '../../contract/contract.ts'
+import type { CallOptions, Place, Turn } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, type FencedCall } from '../data/call.ts'
 import { checkKey, checkTenant } from '../data/key.ts'
 import { checkName } from '../data/name.ts'
@@ -21,9 +21,9 @@ import {
   type TransactionParts,
   TransactionRun,
 } from './transaction-run.ts'
-import { Turn } from './transaction-turn.ts'
+import { EngineTurns, LocalTurn } from './transaction-turn.ts'
 
-/** The pauses after conflicts stay short, because a transaction that waits longer than its rivals keeps losing. */
+/** The pauses after conflicts without a turn in the engine stay short, because a transaction that waits longer than its rivals keeps losing. */
 const PAUSES: Pauses = { firstMs: 2, longestMs: 32 }
 /** After so many conflicts, a transaction also takes a turn for the keys that it only reads. */
 const MANY_CONFLICTS = 3
@@ -102,7 +102,7 @@ function checkUse(use: Use<unknown>, options: FencedCall): void {
 
 /** Transactions with the same place would only make each other run again, so those of one program take turns. */
 async function inTurn<Result>(call: TransactionCall & { readonly place: Place }, use: Use<Result>): Promise<Result> {
-  const turn = new Turn(call)
+  const turn = new LocalTurn(call)
   try {
     await turn.take([`\0${call.place.map}\0${call.place.key}`])
     return await repeat(call, use)
@@ -113,29 +113,36 @@ async function inTurn<Result>(call: TransactionCall & { readonly place: Place },
 
 async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<Result> {
   const { parts, end } = call
-  const turn = new Turn(call)
+  const [local, turns] = [new LocalTurn(call), new EngineTurns(call)]
   const backoff = new Backoff(PAUSES, parts.random)
+  const hasTime = (): boolean => parts.clock.now() < end.deadline
   let snapshot: Snapshot | undefined
+  let turn: Turn | undefined
   let conflict: unknown
   try {
-    for (let conflicts = 1; parts.clock.now() < end.deadline; conflicts++) {
-      const run = new TransactionRun(call, snapshot)
+    for (let conflicts = 1; hasTime(); conflicts++) {
+      const run = new TransactionRun(call, snapshot, turn)
       try {
-        return await run.run(use, (name) => turn.isOfOthers(name))
+        return await run.run(use, (name) => local.isOfOthers(name))
       } catch (error) {
         if (!run.hasConflict) throw error
         conflict = error
       }
+      turn?.release()
+      turn = undefined
       snapshot = run.newer
       if (snapshot !== undefined && conflicts < MANY_CONFLICTS) continue
+      await local.take(conflicts < MANY_CONFLICTS ? run.changed : run.keys)
+      if (hasTime()) turn = await turns.after(run)
       // Under fake timers, a pause would last until the test advances the time.
-      if (conflicts > 1 && parts.scheduler.isFaked !== true) await pause(parts, backoff.next(), end.signal)
-      await turn.take(conflicts < MANY_CONFLICTS ? run.changed : run.keys)
-      if (parts.clock.now() < end.deadline) snapshot = await run.readAgain()
+      if (turn === undefined && conflicts > 1 && parts.scheduler.isFaked !== true)
+        await pause(parts, backoff.next(), end.signal)
+      if (hasTime()) snapshot = await (turn === undefined ? run.readAgain() : run.readHeld())
     }
     throw outOfTime(conflict)
   } finally {
-    turn.leave()
+    turn?.release()
+    local.leave()
   }
 }
 

@@ -1,6 +1,7 @@
 /** Conformance cases of transactions. */
 
 import { isTroupeError } from '../../base/error.ts'
+import { TURN_LIMIT_MS } from '../../base/limit.ts'
 import type { Hold, Place, TransactionEffect, Written } from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, relaxed, take, WHOLE } from './case.ts'
 import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './scene.ts'
@@ -144,6 +145,25 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
     )
     const seen = found.map((each) => each.value && [each.value, each.revision])
     checkEqual(seen, [undefined, [bytes('1'), revision], undefined], 'the keys')
+  },
+  async 'a write waits for the commit of a turn that holds its key, and a read does not'(context) {
+    const { maps, transactions } = context.driver
+    const map = mapOf(context)
+    const turn = await transactions.reserve([{ map, key: 'k', isWritten: true }], TURN_LIMIT_MS, {})
+    context.needs('transactions.reserve', turn !== undefined)
+    const later = maps.set(map, 'k', bytes('later'), {})
+    checkEqual((await maps.get(map, 'k', {})).value, undefined, 'the value during the turn')
+    await commit(context, [{ ...set(map, 'first', { ifRevision: 0n }), turn }])
+    await later
+    checkEqual((await maps.get(map, 'k', {})).value, bytes('later'), 'the last value')
+  },
+  async 'a turn that nobody ends lapses, and a late commit still checks its conditions'(context) {
+    const { maps, transactions } = context.driver
+    const map = mapOf(context)
+    const turn = await transactions.reserve([{ map, key: 'k', isWritten: true }], 100, {})
+    context.needs('transactions.reserve', turn !== undefined)
+    await Promise.all([maps.set(map, 'k', bytes('other'), {}), context.sleep(200)])
+    await checkRejects(commit(context, [{ ...set(map, 'late', { ifRevision: 0n }), turn }]), 'CONFLICT')
   },
   async '`read` never sees a part of a transaction'(context) {
     const { transactions } = context.driver

@@ -35,7 +35,7 @@ export class MemoryAtomics implements AtomicOperations {
   }
 
   increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.write({ map, key }, options, () => {
       this.#maps.checkWrite(map, key, options)
       const former = this.#maps.find(map, key)
       const count = former === undefined ? 0 : readCounter(former.value)
@@ -49,7 +49,7 @@ export class MemoryAtomics implements AtomicOperations {
   }
 
   swap(map: string, key: string, value: Uint8Array | undefined, options: WriteOptions): Promise<StoredValue | Absent> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.write({ map, key }, options, () => {
       this.#maps.checkWrite(map, key, options)
       const former = this.#maps.find(map, key) ?? { value: undefined }
       if (value === undefined) this.#maps.remove(map, key)

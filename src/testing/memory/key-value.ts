@@ -104,7 +104,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   }
 
   set(map: string, key: string, value: Uint8Array, options: WriteOptions & TracedOptions): Promise<Written> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.write({ map, key }, options, () => {
       this.checkWrite(map, key, options)
       return { revision: this.put(map, key, value, options), receipt: WRITTEN }
     })
@@ -115,7 +115,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     key: string,
     options: WriteOptions & TracedOptions,
   ): Promise<Written & { readonly existed: boolean }> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.write({ map, key }, options, () => {
       this.checkWrite(map, key, options)
       const revision = this.remove(map, key, options.trace)
       return { existed: revision !== undefined, revision: revision ?? this.#revision, receipt: WRITTEN }
@@ -128,7 +128,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     ttl: Millis,
     options: WriteOptions,
   ): Promise<Written & { readonly existed: boolean }> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.write({ map, key }, options, () => {
       this.checkWrite(map, key, options)
       const found = this.find(map, key)
       if (found !== undefined) this.put(map, key, found.value, Number.isFinite(ttl) ? { ttl } : {})
@@ -156,7 +156,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   }
 
   clear(map: string, options: CallOptions): Promise<number> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.write({ map }, options, () => {
       const keys = [...this.#table(map).keys]
       for (const key of keys) this.remove(map, key)
       return keys.length

@@ -143,6 +143,6 @@ function timedFacets(ports: MemoryPorts, calls: MemoryCalls, { locks, keyValue, 
     elections: locks,
     leases: locks,
     peers: new MemoryPeers(ports.scheduler, calls),
-    transactions: new MemoryTransactions(calls, { keyValue, queue: queues, places, checkFence }),
+    transactions: new MemoryTransactions(calls, { ports, keyValue, queue: queues, places, checkFence }),
   }
 }

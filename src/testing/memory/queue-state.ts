@@ -187,7 +187,7 @@ export class MemoryQueueState implements DeliveryOwner {
   }
 
   settle(options: CallOptions, delivery: MemoryDelivery, act: () => void, effects?: readonly Effect[]): Promise<void> {
-    return this.#parts.calls.answer(options, () => {
+    return this.#parts.calls.commit(effects ?? [], options, () => {
       if (delivery.isOver) throw staleDelivery(delivery.id)
       this.#letGo(delivery, effects)
       delivery.end()

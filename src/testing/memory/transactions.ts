@@ -1,18 +1,22 @@
 /** The transactions of the memory driver: checks all effects, then applies them. */
 
 import { checkInteger } from '../../base/argument.ts'
+import { TRANSACTION_LIMIT, TURN_LIMIT_MS } from '../../base/limit.ts'
+import type { Millis, TimePorts } from '../../base/time.ts'
 import type {
   Absent,
   CallOptions,
   Fence,
   KeyRange,
   Place,
+  Reserved,
   ScannedEntry,
   ScanOptions,
   Shards,
   StoredValue,
   TransactionEffect,
   Transactions,
+  Turn,
   Written,
 } from '../../contract/contract.ts'
 import { placedShards } from '../../contract/convention/placed-shards.ts'
@@ -23,6 +27,7 @@ import type { MemoryPlaces } from './places.ts'
 import type { MemoryQueues } from './queue.ts'
 
 interface Stores {
+  readonly ports: TimePorts
   readonly keyValue: MemoryKeyValue
   readonly queue: MemoryQueues
   readonly places: MemoryPlaces
@@ -49,7 +54,7 @@ export class MemoryTransactions implements Transactions {
     effects: readonly TransactionEffect[],
     options: CallOptions & { readonly fence?: Fence },
   ): Promise<Written> {
-    return this.#calls.answer(options, () => {
+    return this.#calls.commit(effects, options, () => {
       const { keyValue, queue, places, checkFence } = this.#stores
       checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
       const shard = places.ofKey(place.map, place.key)
@@ -73,6 +78,15 @@ export class MemoryTransactions implements Transactions {
       queue.apply(changes, origin)
       return { revision: keyValue.revision, receipt: MEMORY_RECEIPT }
     })
+  }
+
+  async reserve(keys: readonly Reserved[], holdMs: Millis, options: CallOptions): Promise<Turn | undefined> {
+    const { ports } = this.#stores
+    this.#calls.check(options)
+    checkInteger('the number of keys', keys.length, 1, TRANSACTION_LIMIT)
+    checkInteger('holdMs', holdMs, 1, TURN_LIMIT_MS)
+    // Under fake timers no turn would lapse, so a function that awaits a plain write of its own key would never end.
+    return ports.scheduler.isFaked === true ? undefined : this.#calls.turns.reserve(ports, keys, holdMs, options)
   }
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {

@@ -3,6 +3,7 @@
  * would fail with a conflict and start again.
  */
 
+import type { Millis } from '../../../base/time.ts'
 import type { StoredValue } from '../../../contract/contract.ts'
 
 /** The value that an update has written. The next update uses it instead of reading the key. */
@@ -51,7 +52,18 @@ export class UpdateQueues {
   /** For Paxos registers, whose reads cost as much as their writes. */
   readonly guesses: Guesses = new Guesses()
   readonly #last = new Map<string, Promise<WrittenValue | undefined>>()
+  /** For busy keys, until when other programs count as wanting them too. */
+  readonly #contended = new Map<string, Millis>()
   #count = 0
+
+  /** Notes that another program has changed a key, as long as updates of the key run or wait here. */
+  noteRival(line: string, until: Millis): void {
+    if (this.isBusy(line)) this.#contended.set(line, until)
+  }
+
+  hasRival(line: string, now: Millis): boolean {
+    return (this.#contended.get(line) ?? now) > now
+  }
 
   /** Whether an update of this key runs or waits. */
   isBusy(line: string): boolean {
@@ -75,7 +87,10 @@ export class UpdateQueues {
     const slot = new OpenSlot(joined, {
       count: () => ++this.#count,
       over: (handed) => {
-        if (this.#last.get(line) === last) this.#last.delete(line)
+        if (this.#last.get(line) === last) {
+          this.#last.delete(line)
+          this.#contended.delete(line)
+        }
         leave(handed)
       },
     })

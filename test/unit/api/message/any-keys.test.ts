@@ -16,6 +16,20 @@ async function move({ get, set }: Transaction, from: string, to: string): Promis
 }
 
 describe('a transaction over any keys', () => {
+  test('a slow function commits in its second run, while increments of its key go on', async () => {
+    const { troupe, pass } = openWorld()
+    const increments: Promise<unknown>[] = []
+    let runs = 0
+    await troupe.transaction(async (t) => {
+      runs++
+      await move(t, 'ann', 'bob')
+      increments.push(troupe.map(accounts).increment('bob'))
+      await pass(100)
+    })
+    await Promise.all(increments)
+    expect([runs, (await troupe.map(accounts).get('bob'))?.value]).toEqual([2, 3])
+  })
+
   test('hundreds of transactions that take two keys in opposite orders all commit, each within three runs', async () => {
     const { troupe, pass } = openWorld()
     const transfer = async (_: unknown, at: number): Promise<number> => {

@@ -1,0 +1,177 @@
+/** Every transaction ends, whoever else wants its keys. */
+
+import { afterEach, expect, test } from 'vitest'
+import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import { TURN_LIMIT_MS } from '../../src/base/limit.ts'
+import type { Millis } from '../../src/base/time.ts'
+import { defineMap, type Transaction } from '../../src/index.ts'
+import type { Computer } from '../../src/testing/simulation/world/computer.ts'
+import { type Application, Scene, type SceneOptions } from './scene.ts'
+
+const accounts = defineMap<number>('accounts')
+const LONG = { tags: 'long' } as const
+let scene: Scene
+let timers: Computer
+
+async function begin(options: SceneOptions = {}): Promise<void> {
+  scene = await Scene.begin({ nodes: 1, shards: 4, ...options })
+  timers = scene.application().computer
+}
+
+afterEach(() => scene.close())
+
+function sleep(duration: Millis): Promise<void> {
+  return new Promise((resolve) => void timers.at(timers.now() + duration, resolve))
+}
+
+async function transfer({ get, set }: Transaction, work?: () => Promise<void>): Promise<void> {
+  const [ann = 0, bob = 0] = await Promise.all([get(accounts, 'ann'), get(accounts, 'bob')])
+  await work?.()
+  set(accounts, 'ann', ann - 1)
+  set(accounts, 'bob', bob + 1)
+}
+
+/** Increments some keys every 40 ms. `stop` resolves with the number of writes and the longest wait of one. */
+function increments(keys: readonly string[]): { stop(): Promise<{ count: number; slowestMs: Millis }> } {
+  const map = scene.application().troupe.map(accounts)
+  const seen = { count: 0, slowestMs: 0 }
+  let isOn = true
+  const running = (async (): Promise<void> => {
+    for (; isOn; seen.count++) {
+      const began = scene.now
+      await map.increment(keys[seen.count % keys.length] ?? '')
+      seen.slowestMs = Math.max(seen.slowestMs, scene.now - began)
+      await sleep(40)
+    }
+  })()
+  const stop = async (): Promise<typeof seen> => {
+    isOn = false
+    await scene.settled(running)
+    return seen
+  }
+  return { stop }
+}
+
+async function balance(troupe: Troupe, key: string): Promise<number | undefined> {
+  return (await scene.settled(troupe.map(accounts).get(key)))?.value
+}
+
+/** Lets a transaction lose once. Resolves when its second run begins, which never ends. */
+async function hangInTurn({ troupe }: Application, firstMs: Millis): Promise<void> {
+  const other = scene.application().troupe.map(accounts)
+  let runs = 0
+  const work = (): Promise<void> =>
+    ++runs === 1 ? other.increment('bob').then(() => sleep(firstMs)) : new Promise(() => {})
+  troupe.transaction((t) => transfer(t, work), { timeout: 60_000 }).catch(() => {})
+  await scene.until(scene.now + 20_000, () => runs === 2)
+}
+
+test.each([1, 4])(
+  'sixteen programs with %i callers each commit in at most three runs on average',
+  LONG,
+  async (callers) => {
+    await begin({ delayMs: 2 })
+    const programs = Array.from({ length: 16 }, () => scene.application().troupe)
+    const calls = 12 / callers
+    let runs = 0
+    const count = async (): Promise<void> => void runs++
+    const loop = async (troupe: Troupe): Promise<void> => {
+      for (let call = 0; call < calls; call++) await troupe.transaction((t) => transfer(t, count))
+    }
+    await scene.settled(Promise.all(programs.flatMap((troupe) => Array.from({ length: callers }, () => loop(troupe)))))
+    expect(await balance(scene.application().troupe, 'bob')).toBe(16 * 12)
+    expect(runs / (16 * 12)).toBeLessThanOrEqual(3)
+  },
+)
+
+test.each([300, 4000])(
+  'a function of %i ms commits in its second run, while increments go on',
+  LONG,
+  async (workMs) => {
+    await begin()
+    const { troupe } = scene.application()
+    const counting = increments(['bob'])
+    let runs = 0
+    const work = (): Promise<void> => {
+      runs++
+      return sleep(workMs)
+    }
+    await scene.settled(troupe.transaction((t) => transfer(t, work)))
+    const { count } = await counting.stop()
+    expect([runs, await balance(troupe, 'bob')]).toEqual([2, count + 1])
+  },
+)
+
+test('a function that writes a new key in each run still commits in its second', LONG, async () => {
+  await begin()
+  const counting = increments(['bob'])
+  let runs = 0
+  const use = async (t: Transaction): Promise<void> => {
+    await transfer(t, () => sleep(200))
+    t.set(accounts, `receipt ${++runs}`, 1)
+  }
+  await scene.settled(scene.application().troupe.transaction(use))
+  await counting.stop()
+  expect(runs).toBe(2)
+})
+
+test.each([
+  ['hangs', 10, 1500],
+  ['dies', 10, 1500],
+  ['hangs', 7000, TURN_LIMIT_MS + 500],
+])(
+  'a program that %s in its turn after a run of %i ms holds up no read, and no write for %i ms',
+  LONG,
+  async (how, firstMs, mostMs) => {
+    await begin()
+    const [holder, { troupe }] = [scene.application(), scene.application()]
+    await hangInTurn(holder, firstMs)
+    if (how === 'dies') holder.computer.powerOff()
+    const began = scene.now
+    expect(await balance(troupe, 'bob')).toBe(1)
+    expect(scene.now - began).toBeLessThan(100)
+    await scene.settled(troupe.map(accounts).increment('bob'))
+    expect(scene.now - began).toBeGreaterThan(900)
+    expect(scene.now - began).toBeLessThan(mostMs)
+  },
+)
+
+test(
+  'a distant program reads keys of sixteen shards at one moment, and holds writers up for two round trips',
+  LONG,
+  async () => {
+    await begin({ shards: 16 })
+    const keys = Array.from({ length: 64 }, (_, at) => `account ${at}`)
+    const { troupe, computer } = scene.application()
+    computer.lagMs = 110
+    const counting = increments(keys)
+    await scene.pass(500)
+    await scene.settled(troupe.transaction((t) => Promise.all(keys.map((key) => t.get(accounts, key)))))
+    const { slowestMs } = await counting.stop()
+    expect(slowestMs).toBeGreaterThan(100)
+    expect(slowestMs).toBeLessThan(500)
+  },
+)
+
+test('a distant program changes keys of sixteen shards in its second run, while increments go on', LONG, async () => {
+  await begin({ shards: 16 })
+  const keys = Array.from({ length: 64 }, (_, at) => `account ${at}`)
+  const { troupe, computer } = scene.application()
+  computer.lagMs = 110
+  const counting = increments(keys)
+  let runs = 0
+  const double = async ({ get, set }: Transaction): Promise<void> => {
+    runs++
+    await Promise.all(keys.map(async (key) => set(accounts, key, 2 * ((await get(accounts, key)) ?? 0))))
+  }
+  await scene.settled(troupe.transaction(double))
+  expect(runs).toBe(2)
+  expect((await counting.stop()).slowestMs).toBeLessThan(1000)
+})
+
+test('transactions still commit on a cluster whose nodes know no turns', LONG, async () => {
+  await begin({ level: 4 })
+  const programs = [0, 1, 2].map(() => scene.application().troupe)
+  await scene.settled(Promise.all(programs.map((troupe) => troupe.transaction((t) => transfer(t)))))
+  expect(await balance(scene.application().troupe, 'bob')).toBe(3)
+})
