@@ -125,6 +125,20 @@ const CASES: Readonly<Record<string, Case>> = {
     await receiving.return?.()
   },
 
+  'a worker whose definition lacks the option `history` records its messages too': async (stage) => {
+    const troupe = await stage.program()
+    const queue = troupe.queue(defineQueue<number>('shared', { history: true }))
+    const plain = (await stage.program()).queue(defineQueue<number>('shared'))
+    await until(stage, () => all(plain.history()).then(Boolean, () => false))
+    await queue.sendAll([1, 2, 3])
+    let handled = 0
+    const worker = plain.work(() => handled++, { concurrency: 3 })
+    await until(stage, () => handled === 3)
+    await worker.drain()
+    for (let round = 0; round < 100 && (await all(queue.history())).length < 3; round++) await stage.pass()
+    expect((await all(queue.history())).map(({ value }) => value).sort()).toEqual([1, 2, 3])
+  },
+
   'a tool without the definition reads the history and the events, and its own work is recorded too': async (stage) => {
     const jobs = defineQueue<{ to: string }, number>('mails', { history: true, maxAttempts: 2, retry: fixedDelay(0) })
     const troupe = await stage.program()

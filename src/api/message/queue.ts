@@ -45,7 +45,7 @@ export interface QueueDefinition<Value, Input = Value, Result = unknown> {
   readonly retry: RetryPolicy
   /** The schema that checks results when they are read; absent if any result is allowed. */
   readonly result?: StandardSchema<unknown, Result>
-  /** The option `history` with its defaults. `'stored'`: workers follow the option that another definition has set. */
+  /** The option `history` with its defaults. Without it, workers follow other definitions; with `'stored'`, at once. */
   readonly history?: Required<HistoryLimits> | false | 'stored'
 }
 
@@ -120,12 +120,12 @@ export interface QueueOptions {
   /**
    * Whether the queue keeps the rules that it has, as with a definition without rules, and the options that would
    * change them are refused. Only `schema`, `result`, `placement`, `retry` and `history` can be combined with this
-   * option. Without `history`, workers record the history if another definition has asked for it.
+   * option.
    */
   readonly keepRules?: boolean
   /**
    * Whether the queue keeps its finished messages for `queue.history`, by default the latest 1,000, and publishes
-   * `queue.events`. The queue's workers need this option too. `false` turns off a history that the queue had.
+   * `queue.events`. Workers without this option record too. `false` turns off a history that the queue had.
    */
   readonly history?: boolean | HistoryLimits
 }

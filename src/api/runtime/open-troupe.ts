@@ -152,7 +152,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       mismatches: new Map(),
       problems: new WorkerProblems(parts.clock),
       engineOfQueue: parts.driver.engineOfQueue,
-      histories: new Histories(() => this.#parts),
+      histories: new Histories(() => this.#parts, untraced),
       returned: new ReturnedValues(parts.log),
       log: parts.log,
       handling: parts.handling,

@@ -6,7 +6,6 @@
 import { RecentNames } from '../../../base/collection/recent-names.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { mapStream } from '../../../call/map-stream.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, Delivery, NamedTopic } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
@@ -18,7 +17,7 @@ import type { TopicDefinition } from '../topic.ts'
 import type { HandlerContext, Worker } from '../worker/handler.ts'
 import type { HandlerRun } from '../worker/handler-run.ts'
 import { type DeadLetter, engineOf, NoticeWorker } from '../worker/notice-worker.ts'
-import { KEPT_BYTES, recorded, type StoredEntry } from './recorded-delivery.ts'
+import { KEPT_BYTES, recorded, recordingAll, type StoredEntry } from './recorded-delivery.ts'
 
 type Limits = Required<HistoryLimits> | false
 
@@ -41,12 +40,15 @@ const MOST_WORKERS = 1000
 
 export class Histories implements QueueHistories {
   readonly #partsOf: () => MessageParts
+  readonly #untraced: MessageParts['driver']
   readonly #read = new RecentNames<Known>()
   readonly #defined = new RecentNames<Known>()
   readonly #options = new KnownRules()
   readonly #workers = new Map<string, { readonly worker: Worker; topics: HistoryTopics }>()
 
-  constructor(partsOf: () => MessageParts) {
+  /** @param untraced reads the catalogue without spans, because no caller has asked for that */
+  constructor(partsOf: () => MessageParts, untraced: MessageParts['driver']) {
+    this.#untraced = untraced
     this.#partsOf = partsOf
   }
 
@@ -67,20 +69,23 @@ export class Histories implements QueueHistories {
 
   /** Lets the deliveries of a consumer record themselves, if its definition or the catalogue says so. */
   record(definition: HistoryOption, consumer: string, consume: () => AsyncIterable<Delivery>): AsyncIterable<Delivery> {
-    if (definition.history === undefined || definition.history === false || !this.#isSupported(definition.name))
-      return consume()
+    const { name, history } = definition
+    if (history === false || !this.#isSupported(name)) return consume()
     const parts = this.#partsOf()
-    const wrap = (delivered: Delivery, topics: HistoryTopics | undefined): Delivery =>
-      topics === undefined ? delivered : recorded(delivered, { ...topics, parts, consumer })
-    if (definition.history !== 'stored') return mapStream(consume, (each) => wrap(each, this.use(definition)))
+    const isOwn = history !== undefined && history !== 'stored'
     // Ask at once, so that the first message need not wait.
-    this.#lookUp(definition.name)
-    return mapStream(consume, (delivered) => {
-      const known = this.#lookUp(definition.name)
-      // During an outage of the catalogue, messages go on with its last answer.
-      if (known.pending === undefined || known.hasFailed) return wrap(delivered, known.topics)
-      return known.pending.then(() => wrap(delivered, known.topics))
-    })
+    if (!isOwn) this.#lookUp(name)
+    const answer = (): Promise<void> | undefined => {
+      if (isOwn) return undefined
+      const { pending, hasFailed, limits } = this.#lookUp(name)
+      // Messages go on with the last answer during an outage. Most queues have no history, so they wait only once.
+      return hasFailed || (history === undefined && limits !== undefined) ? undefined : pending
+    }
+    const wrap = (delivered: Delivery): Delivery => {
+      const topics = isOwn ? this.use(definition) : this.#read.get(name)?.topics
+      return topics === undefined ? delivered : recorded(delivered, { ...topics, parts, consumer })
+    }
+    return { [Symbol.asyncIterator]: () => recordingAll(consume()[Symbol.asyncIterator](), answer, wrap) }
   }
 
   /** Returns the topics that a reader needs. Rejects with `NOT_FOUND` if the queue keeps no history. */
@@ -171,8 +176,8 @@ export class Histories implements QueueHistories {
   }
 
   async #get(name: string, options: CallOptions): Promise<Limits | undefined> {
-    const { driver, codec } = this.#partsOf()
-    const { value } = await driver.maps.get(CATALOGUE, keyOf(name), options)
+    const { codec } = this.#partsOf()
+    const { value } = await this.#untraced.maps.get(CATALOGUE, keyOf(name), options)
     return value && (codec.decode(value) as Limits)
   }
 

@@ -4,6 +4,7 @@ import type { Headers } from '../../../base/binary/headers.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, Delivery, Effect, NamedTopic } from '../../../contract/contract.ts'
+import type { PolledIterator } from '../../../contract/facet/call.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { decodeFailure } from '../failure-record.ts'
 import type { FinishedMessage, HistoryTopics, QueueEventDetails } from '../history.ts'
@@ -20,6 +21,31 @@ export type StoredEntry = Pick<FinishedMessage, 'id' | 'key' | 'state' | 'isTrun
 export interface Recording extends HistoryTopics {
   readonly parts: Pick<MessageParts, 'codec' | 'clock' | 'driver'>
   readonly consumer: string
+}
+
+/**
+ * Passes each delivery through `wrap`.
+ *
+ * @param answer returns a promise while `wrap` does not know yet whether the queue has a history
+ */
+export function recordingAll(
+  deliveries: PolledIterator<Delivery>,
+  answer: () => Promise<void> | undefined,
+  wrap: (delivered: Delivery) => Delivery,
+): PolledIterator<Delivery> {
+  const take = (result: IteratorResult<Delivery>): IteratorResult<Delivery> | Promise<IteratorResult<Delivery>> => {
+    if (result.done === true) return result
+    return answer()?.then(() => ({ value: wrap(result.value) })) ?? { value: wrap(result.value) }
+  }
+  return {
+    next: () => deliveries.next().then(take),
+    // Workers poll only for the rest of a burst, right after `next`, so the answer is still fresh.
+    poll() {
+      const delivered = deliveries.poll?.()
+      return delivered && wrap(delivered)
+    },
+    return: async () => (await deliveries.return?.()) ?? { done: true, value: undefined },
+  }
 }
 
 /** Replaces the methods of a delivery with ones that also record. A delivery without effects stays as it is. */

@@ -130,7 +130,7 @@ export class NoticeWorker<Value> implements Worker {
     const name = noticeQueueOf(this.#listening.definition.name, this.#listening.listener)
     if (!(await this.#register(name))) return
     const retry = exponentialDelay({ jitter: 0.2 })
-    const definition = { kind: 'queue', name, schema: undefined, rules: RULES, retry } as const
+    const definition = { kind: 'queue', name, schema: undefined, rules: RULES, retry, history: false } as const
     const parts = { ...this.#parts, codec: new LenientCodec() }
     this.#worker = new QueueWorker(parts, definition, { handler: this.#handle }, options)
     await this.#worker.ended

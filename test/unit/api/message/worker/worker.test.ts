@@ -65,6 +65,7 @@ describe('a worker', () => {
     }
     queue.work(handler)
     queue.work(handler)
+    await pass(0)
     for (const job of ['film', 'mail 1', 'mail 2', 'mail 3']) await queue.send(job)
     await pass(100)
     expect(begun).toEqual(['film', 'mail 1', 'mail 2', 'mail 3'])
