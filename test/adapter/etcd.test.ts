@@ -28,7 +28,7 @@ const LACKED: readonly Lack[] = [
   ...(['expiry', 'atomics'] as const),
   ...(['queues', 'queueAdmin', 'messages', 'flows', 'schedules'] as const),
   ...(['topics', 'topicAdmin', 'peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
-  ...(['maps.clear', 'maps.changedKeys'] as const),
+  'maps.changedKeys',
 ]
 
 /** Loses the answer to its second transaction, which is the one that takes a free lock. */

@@ -10,6 +10,7 @@ export const METHODS = {
   range: { path: '/etcdserverpb.KV/Range', isWrite: false },
   localRange: { path: '/etcdserverpb.KV/Range', isWrite: false, isLocal: true },
   put: { path: '/etcdserverpb.KV/Put', isWrite: true },
+  deleteRange: { path: '/etcdserverpb.KV/DeleteRange', isWrite: true },
   transaction: { path: '/etcdserverpb.KV/Txn', isWrite: true },
   /** An unused lease ends by itself, so a repeated request does no harm. */
   grantLease: { path: '/etcdserverpb.Lease/LeaseGrant', isWrite: false },
@@ -62,6 +63,18 @@ export function keysOf(answer: Fields): StoredKey[] {
 
 export function countOf(answer: Fields): number {
   return Number(answer.number(4))
+}
+
+export function deleteRequest({ from, until }: Range): Message {
+  return [
+    [1, from],
+    [2, until],
+  ]
+}
+
+/** Returns how many keys a `deleteRequest` has deleted. */
+export function deletedOf(answer: Fields): number {
+  return Number(answer.number(2))
 }
 
 function storedKey(fields: Fields): StoredKey {

@@ -22,6 +22,8 @@ import {
   below,
   condition,
   countOf,
+  deletedOf,
+  deleteRequest,
   keysOf,
   METHODS,
   putRequest,
@@ -85,6 +87,13 @@ export class EtcdMaps implements Maps {
       const { revision, deleted } = await this.#change(at, step.delete(at), options, signal)
       return { existed: deleted[0] === true, revision, receipt: RECEIPT }
     })
+  }
+
+  clear(map: string, options: CallOptions): Promise<number> {
+    const folder = this.#names.mapFolder(map)
+    return this.#write(map, folder, options, async (signal) =>
+      deletedOf(await this.#client.send(METHODS.deleteRange, deleteRequest(below(folder)), signal)),
+    )
   }
 
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {
