@@ -54,6 +54,11 @@ test('if two keys take their turns in another order after a crash, the drivers a
   expect(describeResult(await compare({ seed: 178, calls }))).toBe('no difference')
 })
 
+test('a race between a retry and the end of its worker is no difference between the drivers', async () => {
+  const calls = [1637647440, 2737847981, 438550070, 755300636, 3358161596, 530771584]
+  expect(describeResult(await compare({ seed: 197, calls }))).toBe('no difference')
+})
+
 test('a race between a worker and the duplicate of its message is no difference between the drivers', async () => {
   const found = await compare({ seed: 524, calls: [3169948339, 2634792685, 2273365668] })
   expect(describeResult(found)).toBe('no difference')

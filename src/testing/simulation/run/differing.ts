@@ -59,6 +59,8 @@ interface Timing {
    * message, and either may win.
    */
   readonly burstPauseMs: Millis
+  /** How much longer workers run. Otherwise the same retry could race with a worker's end in each timing. */
+  readonly overtimeMs: Millis
 }
 
 const CALLS_IN_SLOT = 4
@@ -71,9 +73,9 @@ const FIRST_MS: Millis = 10_500
  * with each of these timings.
  */
 const TIMINGS: readonly Timing[] = [
-  { slotMs: 10_000, callEveryMs: 750, crashMs: 6740, burstPauseMs: 0 },
-  { slotMs: 10_000, callEveryMs: 250, crashMs: 5740, burstPauseMs: 0 },
-  { slotMs: 20_000, callEveryMs: 750, crashMs: 6240, burstPauseMs: 20 },
+  { slotMs: 10_000, callEveryMs: 750, crashMs: 6740, burstPauseMs: 0, overtimeMs: 0 },
+  { slotMs: 10_000, callEveryMs: 250, crashMs: 5740, burstPauseMs: 0, overtimeMs: 0 },
+  { slotMs: 20_000, callEveryMs: 750, crashMs: 6240, burstPauseMs: 20, overtimeMs: 125 },
 ]
 /** The share of slots (groups of calls) with a crash. */
 const CRASHES = 0.15
@@ -147,9 +149,9 @@ async function run(
     (ports) => memoryDriver({ shards: 1 }, { ...ports, planCron }),
     (ports) => cluster.connect(ports.clock, cluster.nodes, SIZES),
   ]
-  const { burstPauseMs } = timing
-  const memory = new Side(cluster, 'memory', drivers[0], { consumers: consumers[0], burstPauseMs })
-  const engine = new Side(cluster, 'engine', drivers[1], { consumers: consumers[1], burstPauseMs })
+  const { burstPauseMs, overtimeMs } = timing
+  const memory = new Side(cluster, 'memory', drivers[0], { consumers: consumers[0], burstPauseMs, overtimeMs })
+  const engine = new Side(cluster, 'engine', drivers[1], { consumers: consumers[1], burstPauseMs, overtimeMs })
   const lines: string[] = []
   const news = new News()
   const forgetting = new Forgetting()
@@ -344,7 +346,7 @@ class Side {
     { queue, scenario: { seed } }: SimulatedCluster,
     name: string,
     driverOf: DriverOf,
-    given: Pick<ActorParts, 'consumers' | 'burstPauseMs'>,
+    given: Pick<ActorParts, 'consumers' | 'burstPauseMs' | 'overtimeMs'>,
   ) {
     const computer = new Computer(queue, name)
     computer.hasPromises = true

@@ -73,6 +73,8 @@ export interface ActorParts {
   readonly sleep: (duration: Millis) => Promise<void>
   /** The pause after each message of a burst of duplicates. Default: none. */
   readonly burstPauseMs?: Millis
+  /** How much longer than usual background work runs. Default: 0. */
+  readonly overtimeMs?: Millis
   /** Aborts when background work, such as a watch, must end. */
   readonly ending: AbortSignal
   /** Without a value, records the text of the latest call. With a value, records an event of background work. */
@@ -210,7 +212,8 @@ export class Actor {
   /** Returns a signal that ends background work after a random time. */
   life(): AbortSignal {
     const over = new AbortController()
-    void this.#parts.sleep(this.pick(...LIFE_MS)).then(() => over.abort(new Error('its time is over')))
+    const lifeMs = this.pick(...LIFE_MS) + (this.#parts.overtimeMs ?? 0)
+    void this.#parts.sleep(lifeMs).then(() => over.abort(new Error('its time is over')))
     return AbortSignal.any([over.signal, this.#parts.ending])
   }
 
