@@ -36,7 +36,11 @@ const RELEASES = '6d8b3b8,378361d,1fb6402'
  */
 export const OPTIONS = {
   engine: { value: 'NAME,…', means: 'runs only on these engines' },
-  from: { value: 'COMMIT,…', means: 'one run for each version with which the nodes begin; each is built once', default: RELEASES },
+  from: {
+    value: 'COMMIT,…',
+    means: 'one run for each version with which the nodes begin; each is built once',
+    default: RELEASES,
+  },
   history: { value: 'FILE', means: 'writes all calls to this file; scripts/porcupine/README.md has its format' },
   jaeger: {
     value: 'PROGRAM',

@@ -23,7 +23,12 @@ interface Release {
 }
 
 const FIRST: Release = { version: '0.1.0', commit: '6d8b3b8', writtenAt: '2026-12-18T16:00Z', later: [] }
-const SECOND: Release = { version: '0.2.0', commit: '378361d', writtenAt: '2026-12-30T08:00Z', later: [expectDataOfSecond] }
+const SECOND: Release = {
+  version: '0.2.0',
+  commit: '378361d',
+  writtenAt: '2026-12-30T08:00Z',
+  later: [expectDataOfSecond],
+}
 const THIRD: Release = {
   version: '0.3.0',
   commit: '1fb6402',
@@ -112,13 +117,10 @@ async function expectAll(troupe: Troupe, { later }: Release): Promise<number> {
   return found.length
 }
 
-test.each(RELEASES)(
-  'the data directory of a single node of version %s opens with all its data',
-  async (_, release) => {
-    unpack(release, 'one.br')
-    expect(await expectAll(await started(release, { dataDir: directory }), release)).toBe(450)
-  },
-)
+test.each(RELEASES)('the data directory of a single node of version %s opens with all its data', async (_, release) => {
+  unpack(release, 'one.br')
+  expect(await expectAll(await started(release, { dataDir: directory }), release)).toBe(450)
+})
 
 test('a snapshot of version 0.1.0 opens with all its data', async () => {
   unpack(FIRST, 'snapped.br')

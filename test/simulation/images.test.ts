@@ -8,8 +8,8 @@ import { BALANCE_LIMITS } from '../../src/native/engine/cluster/member/balancer.
 import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
 import { damagedBlock } from '../../src/native/engine/records/cold-store.ts'
 import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
-import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
 import { catchUp } from '../../src/testing/simulation/run/catch-up.ts'
+import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const texts = defineMap<string>('texts')
