@@ -1,10 +1,10 @@
 /**
  * Measures the simulation: plants each bug of test/canary in a copy of dist, and fails if random seeds do not find it.
- * Before that, the seeds must find nothing in the unchanged copy.
+ * Each search stops at the first seed that fails. That seed must pass without the bug.
  *
  *   npm run campaign -- canary                plants all bugs
  *   npm run campaign -- canary vote term      plants the bugs whose name contains one of the words
- *   npm run campaign -- canary --only vote    the same without the run of the unchanged copy
+ *   npm run campaign -- canary --only vote    the same, but trusts that the seeds pass without the bugs
  *   npm run campaign -- canary --check        only checks that each bug fits the code; part of `npm run check`
  */
 
@@ -19,10 +19,8 @@ import { Modules } from '../test/canary/plant.mjs'
 
 /**
  * @typedef {import('../test/canary/canaries.mjs').Canary & { text: string }} Planted `text` is the module with the bug
- * @typedef {{ where: string | undefined, reason: string, output: string }} Finding `where` is undefined if none was found
+ * @typedef {{ seed: string | undefined, reason: string, hasPassed: boolean }} Finding `seed` is the one that failed
  */
-
-const HEALTHY_SEEDS = 60
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const { values, positionals: words } = parseArgs({
@@ -48,11 +46,13 @@ writeFileSync(join(scratch, 'package.json'), '{ "type": "module" }\n')
 // All runs use one copy, so that a build in the meantime changes nothing here.
 cpSync(join(root, 'dist'), unchanged, { recursive: true })
 
-if (!values.only) await refuseFalseAlarms()
-const waiting = [...planted]
+/** @type {Map<string, Promise<Finding>>} The runs without a bug. Many bugs are found by the same seed. */
+const controls = new Map()
+// The longest searches begin first, so that no core is idle at the end.
+const waiting = planted.toSorted((one, other) => other.seeds - one.seeds)
 const counts = await Promise.all(Array.from({ length: availableParallelism() }, (_, job) => searchInTurn(job)))
 const found = counts.reduce((sum, count) => sum + count)
-console.log(`${found} of ${planted.length} bugs found`)
+console.log(`${found} of ${planted.length} bugs found in ${secondsSince(0)}`)
 process.exitCode = found === planted.length ? 0 : 1
 
 /**
@@ -77,16 +77,6 @@ function plantEach(dist) {
   })
 }
 
-async function refuseFalseAlarms() {
-  const programs = Math.max(0, ...planted.map(({ differ, seeds }) => (differ ? seeds : 0)))
-  const findings = [await simulate(unchanged, HEALTHY_SEEDS, ['--jobs', `${availableParallelism()}`])]
-  if (programs > 0) findings.push(await compare(unchanged, programs, []))
-  const alarm = findings.find(({ where }) => where !== undefined)
-  if (alarm === undefined) return
-  console.error(`A seed fails without a planted bug:\n${alarm.output}`)
-  process.exit(1)
-}
-
 /**
  * Searches for one waiting bug after the other, and returns how many were found.
  * @param {number} job
@@ -96,64 +86,68 @@ async function searchInTurn(job) {
   cpSync(unchanged, dist, { recursive: true })
   let count = 0
   for (let bug = waiting.shift(); bug !== undefined; bug = waiting.shift()) {
-    const { name, file, text, differ, seeds, options = [] } = bug
+    const { name, file, text, seeds } = bug
+    const began = performance.now()
     writeFileSync(join(dist, file), text)
-    const workload = options.includes('--workload') ? [] : ['--workload', 'map']
-    const { where, reason } = differ
-      ? await compare(dist, seeds, options)
-      : await simulate(dist, seeds, ['--jobs', '1', ...workload, ...options])
-    console.log(`${(where ?? 'NOT FOUND').padEnd(22)} ${name}: ${reason.slice(0, 110)}`)
-    if (where !== undefined) count++
+    const { seed, reason } = await search(dist, bug, ['--seeds', `${seeds}`])
     cpSync(join(unchanged, file), join(dist, file))
+    const isFound = seed !== undefined && (values.only === true || (await passes(bug, seed)))
+    const where = seed === undefined ? 'NOT FOUND' : isFound ? `seed ${seed} of ${seeds}` : `SEED ${seed} FAILS ANYWAY`
+    console.log(`${where.padEnd(22)} ${secondsSince(began).padStart(6)}  ${name}: ${reason.slice(0, 110)}`)
+    if (isFound) count++
   }
   return count
 }
 
 /**
+ * Whether the seed that has found a bug passes without it.
+ * @param {Planted} bug
+ * @param {string} seed
+ */
+async function passes(bug, seed) {
+  const key = JSON.stringify([bug.differ, bug.options, seed])
+  const control = controls.get(key) ?? search(unchanged, bug, ['--seed', seed])
+  controls.set(key, control)
+  return (await control).hasPassed
+}
+
+/**
+ * Runs seeds with the options of a bug, up to the first that fails.
  * @param {string} dist
- * @param {number} seeds
- * @param {readonly string[]} options
+ * @param {Planted} bug
+ * @param {readonly string[]} seeds the arguments that choose the seeds
  * @returns {Promise<Finding>}
  */
-async function simulate(dist, seeds, options) {
-  const output = await run('sim.mjs', ['--seeds', `${seeds}`, '--dist', dist, '--first-failure', ...options])
-  // A simulation that could not start has not found the bug.
-  const seed = /^seed (\d+) FAILED/m.exec(output)?.[1]
+async function search(dist, { differ, options = [] }, seeds) {
+  const words = [...seeds, '--dist', dist, '--first-failure', ...options]
+  if (differ) {
+    const { output, hasPassed } = await run('differ.mjs', [...words, '--quick'])
+    return { seed: /^seed (\d+), calls/m.exec(output)?.[1], reason: output.split('\n', 1)[0] ?? '', hasPassed }
+  }
+  const workload = options.includes('--workload') ? [] : ['--workload', 'map']
+  const { output, hasPassed } = await run('sim.mjs', [...words, '--jobs', '1', ...workload])
   const reason = /FAILED:[\s\S]*?\n {2}\{.*\n {2}(.*)/.exec(output)?.[1] ?? output.trim().split('\n').at(-1) ?? ''
-  return { where: seed && `seed ${seed} of ${seeds}`, reason, output }
+  // A simulation that could not start has not found the bug.
+  return { seed: /^seed (\d+) FAILED/m.exec(output)?.[1], reason, hasPassed }
+}
+
+/** @param {number} began */
+function secondsSince(began) {
+  return `${Math.round((performance.now() - began) / 1000)} s`
 }
 
 /**
- * Compares the engine with the memory driver.
- * @param {string} dist
- * @param {number} seeds
- * @param {readonly string[]} options
- * @returns {Promise<Finding>}
- */
-async function compare(dist, seeds, options) {
-  const output = await run('differ.mjs', [
-    '--seeds',
-    `${seeds}`,
-    '--dist',
-    dist,
-    '--first-failure',
-    '--quick',
-    ...options,
-  ])
-  const programs = /^(\d+) programs, 1 with a difference$/m.exec(output)?.[1]
-  return { where: programs && `program ${programs} of ${seeds}`, reason: output.split('\n', 1)[0] ?? '', output }
-}
-
-/**
- * Runs a script, and returns all that it has printed.
+ * Runs a script, and returns all that it has printed, and whether its exit code was 0.
  * @param {string} script
  * @param {readonly string[]} words
- * @returns {Promise<string>}
+ * @returns {Promise<{ output: string, hasPassed: boolean }>}
  */
 function run(script, words) {
   const env = { ...process.env, NO_COLOR: '1' }
   const child = spawn(process.execPath, [join(root, 'scripts', script), ...words], { env, signal: ending.signal })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
-  return new Promise((resolve, reject) => child.on('error', reject).on('close', () => resolve(output)))
+  return new Promise((resolve, reject) =>
+    child.on('error', reject).on('close', (code) => resolve({ output, hasPassed: code === 0 })),
+  )
 }
