@@ -2,9 +2,7 @@
  * Checks what draining workers report, and that a drain costs no message an attempt.
  */
 
-import type { GroupId } from '../../../base/identity.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { Election } from './ledger.ts'
 
 export interface JobRecord {
   readonly type: 'job'
@@ -16,8 +14,6 @@ export interface RunRecord {
   readonly type: 'run'
   readonly worker: string
   readonly content: string
-  /** The group of the message's shard. */
-  readonly group: GroupId
   readonly attempt: number
   readonly at: Millis
   /** When the handler returned; Infinity while it has not. */
@@ -46,16 +42,13 @@ const TOLERANCE = 0.9
 /** The time that a drain needs to return messages to the queue, beyond its timeout. */
 const RETURN_MS: Millis = 1000
 
-/** The time within which a consumer learns of a new leader, and an acknowledgement arrives. */
-const ON_ITS_WAY_MS: Millis = 1000
-
 /**
  * Checks the history of draining workers. Returns a sentence for each broken promise. The queue must be empty at the
  * end.
  *
- * @param elections for a run without faults, to which stricter promises apply
+ * @param isQuiet whether nothing has failed, so that stricter promises apply. Leaderships may have moved.
  */
-export function checkDrains(history: readonly DrainEvent[], elections?: readonly Election[]): readonly string[] {
+export function checkDrains(history: readonly DrainEvent[], isQuiet: boolean): readonly string[] {
   const runs = history.filter((event) => event.type === 'run')
   const drains = history.filter((event) => event.type === 'drain')
   const jobs = history.filter((event) => event.type === 'job')
@@ -65,10 +58,10 @@ export function checkDrains(history: readonly DrainEvent[], elections?: readonly
       checkDrain(
         drain,
         runs.filter(({ worker }) => worker === drain.worker),
-        elections !== undefined,
+        isQuiet,
       ),
     ),
-    ...(elections === undefined ? [] : checkCosts(runs, drains, elections)),
+    ...(isQuiet ? checkCosts(runs, drains) : []),
   ]
 }
 
@@ -103,15 +96,8 @@ function checkDrain(drain: DrainRecord, runs: readonly RunRecord[], isQuiet: boo
   return broken
 }
 
-/**
- * Checks a run without faults: a message is delivered again only if a drain abandoned its handler or its shard got
- * another leader. Neither counts as an attempt.
- */
-function checkCosts(
-  runs: readonly RunRecord[],
-  drains: readonly DrainRecord[],
-  elections: readonly Election[],
-): string[] {
+/** Checks a run without faults: a message is delivered again only if a drain abandoned its handler, which is no attempt. */
+function checkCosts(runs: readonly RunRecord[], drains: readonly DrainRecord[]): string[] {
   const ends = new Map(drains.map(({ worker, returnedAt }) => [worker, returnedAt]))
   const last = new Map<string, RunRecord>()
   return runs.flatMap((run) => {
@@ -120,16 +106,6 @@ function checkCosts(
     last.set(content, run)
     if (attempt > 1) return [`${content} was delivered as attempt ${attempt}, and none had failed`]
     if (before === undefined || before.returnedAt > (ends.get(before.worker) ?? Number.POSITIVE_INFINITY)) return []
-    if (elections.some((election) => hasCost(election, before, run))) return []
     return [`${content} was delivered again to ${run.worker} although ${before.worker} had finished it`]
   })
-}
-
-/**
- * Whether a change of leader explains a second delivery. Leaderships also move without faults, to balance the nodes,
- * and the old leader's leases are lost, even if an acknowledgement is on its way.
- */
-function hasCost({ group, at }: Election, before: RunRecord, run: RunRecord): boolean {
-  if (group !== run.group || at > run.at) return false
-  return at >= before.at - ON_ITS_WAY_MS && at <= before.returnedAt + ON_ITS_WAY_MS
 }

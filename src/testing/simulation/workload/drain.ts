@@ -2,13 +2,11 @@
 
 import { defineQueue } from '../../../api/message/queue.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { type GroupId, META_GROUP } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkDrains, type DrainEvent, type DrainRecord, type JobRecord, type RunRecord } from '../check/drain.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { groupsOf } from '../world/scenario.ts'
 import { attempt, auditor, producer, untilEmpty, type Workload, type WorkloadPorts } from './workload.ts'
 
 /** The queue of the workload. Its lease is so long that the run fails if a drain does not return a message at once. */
@@ -27,8 +25,6 @@ interface Shape {
   /** The longest time that a worker runs before it drains. */
   readonly stayMs: Millis
   readonly timeoutMs: Millis
-  /** The number of groups of replicas that own the shards. */
-  readonly groups: number
 }
 
 interface Log {
@@ -38,8 +34,9 @@ interface Log {
   isAudited: boolean
 }
 
-export function drainWorkload({ scenario, random, coverage, elections }: WorkloadPorts): Workload {
-  const shape = { ...drawShape(random), groups: groupsOf(scenario) }
+export function drainWorkload({ scenario, random, coverage }: WorkloadPorts): Workload {
+  const shape = drawShape(random)
+  const isQuiet = scenario.faults.every((fault) => fault === 'transfer')
   const log: Log = { events: [], coverage, working: new Set(), isAudited: false }
   const make = (context: ProgramContext, number: number, troupe: Troupe): Promise<unknown> =>
     send(`${context.name}.${number}`, troupe, log)
@@ -51,12 +48,12 @@ export function drainWorkload({ scenario, random, coverage, elections }: Workloa
     ],
     needsAll: true,
     isDone: () => log.isAudited,
-    judge: () => checkDrains(log.events, scenario.faults.length === 0 ? elections : undefined),
+    judge: () => checkDrains(log.events, isQuiet),
     history: log.events,
   }
 }
 
-function drawShape(random: SeededRandom): Omit<Shape, 'groups'> {
+function drawShape(random: SeededRandom): Shape {
   return {
     pauseMs: 10 + random.below(100),
     concurrency: 1 + random.below(6),
@@ -98,12 +95,11 @@ async function workAndDrain(name: string, { troupe, context, shape, log }: Parts
   const { random, sleep, now, closing } = context
   const { concurrency, prefetch, timeoutMs } = shape
   const worker = troupe.queue(jobs).work(
-    async ({ id, value, attempt: count }) => {
+    async ({ value, attempt: count }) => {
       const run: RunRecord = {
         type: 'run',
         worker: name,
         content: value,
-        group: groupOf(id, shape.groups),
         attempt: count,
         at: now(),
         returnedAt: Number.POSITIVE_INFINITY,
@@ -133,14 +129,6 @@ async function workAndDrain(name: string, { troupe, context, shape, log }: Parts
   record.returnedAt = now()
   if (released > 0) log.coverage.reached('drain-released')
   if (abandoned > 0) log.coverage.reached('drain-abandoned')
-}
-
-/**
- * Returns the group of a message: the message's id begins with the shard, and `createShardMap` deals the shards to the
- * groups.
- */
-function groupOf(id: string, groups: number): GroupId {
-  return (META_GROUP + 1 + (Number.parseInt(id, 10) % groups)) as GroupId
 }
 
 function auditorOf(log: Log): Program {

@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest'
-import type { GroupId } from '../../../../../src/base/identity.ts'
 import {
   checkDrains,
   type DrainEvent,
@@ -7,16 +6,12 @@ import {
   type JobRecord,
   type RunRecord,
 } from '../../../../../src/testing/simulation/check/drain.ts'
-import type { Election } from '../../../../../src/testing/simulation/check/ledger.ts'
 
-const shard = 1 as GroupId
-const other = 2 as GroupId
 const job = (more: Partial<JobRecord> = {}): JobRecord => ({ type: 'job', content: 'a', outcome: 'ok', ...more })
 const run = (at: number, returnedAt: number, more: Partial<RunRecord> = {}): RunRecord => ({
   type: 'run',
   worker: 'w',
   content: 'a',
-  group: shard,
   attempt: 1,
   at,
   returnedAt,
@@ -33,7 +28,7 @@ const drain = (more: Partial<DrainRecord> = {}): DrainRecord => ({
   abandoned: 0,
   ...more,
 })
-const check = (...history: readonly DrainEvent[]): string => checkDrains(history, []).join('\n')
+const check = (...history: readonly DrainEvent[]): string => checkDrains(history, true).join('\n')
 const endless = Number.POSITIVE_INFINITY
 const cut = drain({ returnedAt: 150, abandoned: 1 })
 
@@ -87,36 +82,4 @@ describe('checkDrains reports', () => {
   test.each(cases)('after a simulation, the checker of draining nodes reports %s', (_, broken, history) =>
     expect(check(...history)).toMatch(broken),
   )
-})
-
-describe('a second delivery after the handler has finished', () => {
-  const history = [job(), run(5000, 5100), run(9000, 9010)]
-  const checkWith = (...elections: readonly Election[]): string => checkDrains(history, elections).join('\n')
-
-  test('`checkDrains` accepts a second delivery if the shard got a new leader, which does not know the leases', () => {
-    expect(checkWith({ group: shard, at: 5050 })).toBe('')
-  })
-
-  test('`checkDrains` accepts a second delivery if a new leader was elected during the acknowledgement', () => {
-    expect(checkWith({ group: shard, at: 5110 })).toBe('')
-  })
-
-  const excuses: readonly (readonly [string, Election])[] = [
-    ['long before', { group: shard, at: 1000 }],
-    ['long after it was acknowledged', { group: shard, at: 8000 }],
-    ['in another shard', { group: other, at: 5050 }],
-  ]
-  test.each(excuses)('`checkDrains` reports a second delivery although a new leader began %s', (_, election) => {
-    expect(checkWith(election)).toMatch(/delivered again to w although w had finished it/)
-  })
-
-  test('`checkDrains` reports a second delivery if a new leader began only after it', () => {
-    const soon = [job(), run(5000, 5100), run(5200, 5210)]
-    expect(checkDrains(soon, [{ group: shard, at: 5205 }]).join('\n')).toMatch(/delivered again to w/)
-  })
-
-  test('`checkDrains` reports a second delivery that counts as an attempt, even after a new leader', () => {
-    const counted = [job(), run(5000, 5100), run(5200, 5210, { attempt: 2 })]
-    expect(checkDrains(counted, [{ group: shard, at: 5110 }]).join('\n')).toMatch(/delivered as attempt 2/)
-  })
 })
