@@ -11,7 +11,7 @@ import { ENGINES, type Engine } from './engines.ts'
 /** Cases that run at once. Most of them wait. */
 const CONCURRENCY = 4
 
-/** The cell of each promise: `kept`, `emulated`, or the facet or feature that the engine lacks. */
+/** The cell of each promise: `kept`, `emulated`, or the facet, feature or optional method that the driver lacks. */
 type Results = ReadonlyMap<string, string>
 
 /** Returns the driver without what it emulates, so that a case names the emulation that it needs. */
@@ -82,9 +82,11 @@ function page(columns: readonly (readonly [Engine, Results])[]): string {
   return [
     '# Promises of each engine',
     '',
-    "Troupe's own engine and the memory driver keep all promises of the driver contract. This table says what the",
-    'drivers for other engines keep. Where a cell says *no*, calls that need this facet or feature do not compile, or are',
-    'refused with `UNSUPPORTED`. *Emulated* promises hold too, [at a cost](../guide/engines/overview.md#emulations).',
+    "Troupe's own engine keeps all promises of the driver contract, and the memory driver all that need no nodes or second",
+    'connection. This table says what the drivers for other engines keep. *Kept* means that the check ran to its end. *No*',
+    'names the facet, feature or optional method without which it could not run. Calls that need it do not compile, or are',
+    'refused with `UNSUPPORTED`; for a few optional methods, such as `queueAdmin.overview`, Troupe makes other calls instead.',
+    '*Emulated* promises hold too, [at a cost](../guide/engines/overview.md#emulations).',
     `\`npm run engines -- --table\` ran each line on real engines on ${new Date().toISOString().slice(0, 10)}, and wrote this page.`,
     '',
     `| promise | ${heads.join(' | ')} |`,
