@@ -6,6 +6,7 @@ import { LOCKS } from './locks.mjs'
 import { MAPS } from './maps.mjs'
 import { MESSAGES } from './messages.mjs'
 import { STORAGE } from './storage.mjs'
+import { TOOLS } from './tools.mjs'
 import { WORKFLOWS } from './workflows.mjs'
 
 /**
@@ -20,4 +21,4 @@ import { WORKFLOWS } from './workflows.mjs'
  */
 
 /** @type {readonly Canary[]} */
-export const CANARIES = [...CONSENSUS, ...STORAGE, ...MESSAGES, ...LOCKS, ...MAPS, ...ACTORS, ...WORKFLOWS]
+export const CANARIES = [...CONSENSUS, ...STORAGE, ...MESSAGES, ...LOCKS, ...MAPS, ...ACTORS, ...WORKFLOWS, ...TOOLS]

@@ -3,7 +3,7 @@
 import { expect } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import { PARENT_HEADER } from '../../src/base/binary/headers.ts'
-import type { Delivery, MovedItem, MovedMessage, NamedQueue } from '../../src/contract/contract.ts'
+import type { Delivery, MarkSubject, MovedItem, MovedMessage, NamedQueue } from '../../src/contract/contract.ts'
 import { WAITING_FOR_CHILDREN } from '../../src/contract/convention/flow.ts'
 import {
   all,
@@ -288,6 +288,20 @@ const KEYS: Cases = {
     await world.mark('open')
     expect([await load(2), await load(3)]).toEqual(['FENCED', 'FENCED'])
     expect(await world.keys('plain')).toEqual([])
+  },
+
+  async 'a queue is paused and resumed only at the step of its mark, or that of the engine'(world) {
+    const pause = (isPaused: boolean, subject: MarkSubject, step: number): Promise<string> =>
+      endOf(required(world.migration.pause?.('jobs', isPaused, { ...CALL, subject, step }), 'a pause'))
+    const isPaused = async (): Promise<boolean> => (await world.program.queueAdmin.stats('jobs', CALL)).isPaused
+    await world.program.queues.send(JOBS, outgoing('1'), CALL)
+    for (const subject of ['engine', 'queue jobs'] as const) {
+      await world.mark('open', subject)
+      expect([await pause(true, subject, world.step), await isPaused()]).toEqual(['done', true])
+      await world.mark('open', subject)
+      expect([await pause(false, subject, world.step - 1), await isPaused()]).toEqual(['FENCED', true])
+      expect([await pause(false, subject, world.step), await isPaused()]).toEqual(['done', false])
+    }
   },
 
   async 'a held lock is listed with its remaining time, and a loaded hold keeps others out for that long'(world) {

@@ -6,6 +6,7 @@ import type { Database, Statement } from './database.ts'
 import { AS_ENCODED } from './encoding.ts'
 import { Loading } from './move-loading.ts'
 import { changesOf, findKeys, holdsOf, keysOf, messagesOf } from './move-reading.ts'
+import { type PostgresNotifier, topicOf } from './notifier.ts'
 import { rulesOfRow } from './queue-rules.ts'
 import { BARRED_TABLES } from './schema/mark-tables.ts'
 
@@ -16,6 +17,11 @@ const MARKS: Statement = {
 /** The statements that mark. They have the same effect if they are repeated. */
 const MARK: Statement = { text: 'SELECT @.mark($1, $2, $3, $4, $5) AS "isDone"', isWrite: false }
 const FOLLOW: Statement = { text: 'SELECT @.follow_marks($1)', isWrite: false }
+/** A later mark waits for the lock, so that the run which sets it finds the pause. */
+const PAUSE: Statement = {
+  text: 'SELECT @.pause($1, $2) FROM (SELECT FROM @.marks WHERE subject = $3 AND step = $4 FOR SHARE) AS mark',
+  isWrite: false,
+}
 const QUEUES: Statement = {
   text: `SELECT name, is_paused AS "isPaused", CASE WHEN is_defined THEN to_json(q) END AS rules FROM @.queues q
     WHERE name <> '' ORDER BY name`,
@@ -23,13 +29,17 @@ const QUEUES: Statement = {
 }
 const HIGHEST: Statement = { text: 'SELECT last_value AS number FROM @.numbers', isWrite: false }
 
-export function postgresMigration(database: Database): Migration {
+export function postgresMigration(database: Database, notifier: Pick<PostgresNotifier, 'notify'>): Migration {
   return {
     marks: async (call) => {
       const rows = await database.query<MigrationMark & { subject: MarkSubject }>(call, MARKS, [])
       return new Map(rows.map(({ subject, ...each }) => [subject, each]))
     },
     mark: (subjects, given, call) => mark(database, subjects, given, call),
+    pause: async (queue, isPaused, { subject, step, ...call }) => {
+      if ((await database.query(call, PAUSE, [queue, isPaused, subject, step])).length === 0) throw overtaken()
+      notifier.notify(topicOf('queue', queue))
+    },
     keys: (map, call) => keysOf(database, map, call),
     find: (places, call) => findKeys(database, places, call),
     changes: (since, call) => changesOf(database, since, call),
@@ -59,12 +69,15 @@ async function mark(
     throw new TroupeError('UNSUPPORTED', `${rule}: migrate into a schema without \`codec\``)
   }
   const [row] = await database.query<{ isDone: boolean }>(call, MARK, [subjects, state, step, other, note])
-  if (row?.isDone !== true)
-    throw new TroupeError('FENCED', 'another run has taken the migration over: let that one finish')
+  if (row?.isDone !== true) throw overtaken()
   // Lock one table at a time, because writes lock them in any order.
   for (const table of BARRED_TABLES) {
     // A backup or a long read keeps a trigger from being dropped. It lets all writes pass, so it may stay.
     if (state === 'open') await database.attempt(FOLLOW, [table], database.calls.closing).catch(() => {})
     else await database.query(call, FOLLOW, [table])
   }
+}
+
+function overtaken(): TroupeError {
+  return new TroupeError('FENCED', 'another run has taken the migration over: let that one finish')
 }

@@ -187,7 +187,7 @@ function driverOf(
     schedules,
     topics,
     topicAdmin: new PostgresTopicAdmin(parts),
-    migration: postgresMigration(database),
+    migration: postgresMigration(database, notifier),
     isWithin: () => own.client !== undefined,
     within: (client, call) => own.run(client, call),
     connect: ({ prepares = true, maintains = true, ...call }) =>

@@ -155,6 +155,14 @@ export interface ChangedPlaces {
   readonly isComplete: boolean
 }
 
+/** Options of {@link Migration.pause}. */
+export interface PauseOptions extends CallOptions {
+  /** The engine, or the queue itself. */
+  readonly subject: MarkSubject
+  /** The step of the mark that the caller has given the subject. */
+  readonly step: number
+}
+
 /** Migrations. No mark bars these calls. Reads are linearizable, and `timeout` covers one page of a stream. */
 export interface Migration {
   /** Returns the marks of all subjects that ever had one. */
@@ -167,6 +175,11 @@ export interface Migration {
    * will, and no message is on its way between shards.
    */
   mark(subjects: readonly MarkSubject[], mark: MigrationMark, options: CallOptions): Promise<void>
+  /**
+   * Pauses or resumes a queue. Rejects with `FENCED` unless the mark of the subject has this step. If this method is
+   * omitted, Troupe calls `queueAdmin.pause`.
+   */
+  pause?(queue: string, isPaused: boolean, options: PauseOptions): Promise<void>
   /** Yields the keys of a map that have values, in key order and in pages. */
   keys(map: string, options: CallOptions): AsyncIterable<readonly MovedKey[]>
   /** Reads at most 1,000 keys, and returns them in this order. */

@@ -370,7 +370,7 @@ function dyingAfter(allowed: number): (driver: FacetDriver) => FacetDriver {
       await real.mark(...given)
     }
     const migration = new Proxy(real, {
-      get: (_, name: keyof Migration) => (name === 'mark' ? mark : real[name].bind(real)),
+      get: (_, name: keyof Migration) => (name === 'mark' ? mark : real[name]?.bind(real)),
     })
     return { ...driver, migration }
   }

@@ -26,7 +26,7 @@ function terminalWith(replace: (real: Migration) => Partial<Migration>): Migrati
   terminal.change = (driver): FacetDriver => {
     const real = driver.migration as Migration
     const own = replace(real)
-    const get = (_: unknown, name: keyof Migration): unknown => own[name] ?? real[name].bind(real)
+    const get = (_: unknown, name: keyof Migration): unknown => own[name] ?? real[name]?.bind(real)
     return { ...driver, migration: new Proxy<Migration>(real, { get }) }
   }
   return terminal

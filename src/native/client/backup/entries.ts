@@ -2,15 +2,15 @@
 
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { ignoreConflict } from '../../../base/error.ts'
-import { SLOT_BYTES } from '../../../base/key/hash-range.ts'
-import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { Clock } from '../../../base/time.ts'
+import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, EventualEntry, EventualOptions, Maps } from '../../../contract/contract.ts'
 import { checkWhole } from '../../../contract/model/eventual/page.ts'
 import { readItems, writeItems } from '../../format/wire/eventual.ts'
 import type { NativeEventualMaps } from '../map/eventual.ts'
 import type { NativeRegisters } from '../map/registers.ts'
 import type { BackupBlock, BackupEntries } from './format.ts'
+import type { RestoreTurn } from './turn.ts'
 
 /** The kinds of entries. Backups contain these numbers. `expiring` is `ranged` with `[end u53]` after the value. */
 const KIND = { register: 1, eventual: 2, ranged: 3, expiring: 4 } as const
@@ -22,7 +22,7 @@ const ALL = { from: '', until: '' }
 
 /** The facets that take the entries of a backup. */
 export interface RestoredMaps extends LeaderlessMaps {
-  readonly maps: Required<Pick<Maps, 'set' | 'clear' | 'mark'>>
+  readonly maps: Required<Pick<Maps, 'mark'>>
   readonly clock: Clock
 }
 
@@ -76,8 +76,9 @@ export async function* leaderlessBlocks(
 interface Loading {
   /** Whether an interrupted restoration may have got this far; false after the first key that was new. */
   readonly mayExist: boolean
-  /** Awaited before each key without a leader is written. */
-  readonly claim: () => Promise<void>
+  readonly turn: RestoreTurn
+  /** Awaited before each key without a leader is written. Resolves with the guard of the write. */
+  readonly claim: () => Promise<string | undefined>
 }
 
 /**
@@ -85,9 +86,9 @@ interface Loading {
  * Returns `mayExist` for the next block.
  */
 export async function loadEntries(
-  { eventualMaps, registers, maps, clock }: RestoredMaps,
+  { eventualMaps, registers, clock }: RestoredMaps,
   { entries }: BackupEntries,
-  { mayExist, claim }: Loading,
+  { mayExist, turn, claim }: Loading,
   options: CallOptions,
 ): Promise<boolean> {
   const reader = new ByteReader(entries)
@@ -97,23 +98,22 @@ export async function loadEntries(
     const kind = reader.u8()
     const [map, key] = [reader.text(), reader.text()]
     const isRanged = kind === KIND.ranged || kind === KIND.expiring
-    if (!isRanged) await claim()
+    const guarded = { ...options, guard: isRanged ? undefined : await claim() }
     if (kind === KIND.register) {
-      await registers.set(map, key, reader.blob(), { ...options, ifRevision: 0n }).catch(ignoreConflict)
+      await registers.set(map, key, reader.blob(), { ...guarded, ifRevision: 0n }).catch(ignoreConflict)
     } else if (isRanged) {
-      const given = isHashRanged(map) ? key.slice(SLOT_BYTES) : key
       const value = reader.blob()
       const end = kind === KIND.expiring ? reader.u53() / 1000 : Number.POSITIVE_INFINITY
       ranged.push(async () => {
         const ttl = end - clock.wallTime()
-        if (ttl > 0) await maps.set(map, given, value, { ...options, ttl })
+        if (ttl > 0) await turn.write({ type: 'set', map, key, value, ttl })
       })
     } else if (kind === KIND.eventual) {
-      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, options)
+      isKnown = await eventualMaps.load(map, { key, items: readItems(reader) }, isKnown, guarded)
     } else throw malformed(`an entry has the unknown kind ${kind}`)
   }
   for (let at = 0; at < ranged.length; at += AT_ONCE)
-    await Promise.all(ranged.slice(at, at + AT_ONCE).map((write) => write()))
+    await allEnded(ranged.slice(at, at + AT_ONCE).map((write) => write()))
   return isKnown
 }
 

@@ -1,25 +1,18 @@
 /** Restores a backup into a cluster without data. */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { COMMAND, type CommandReply, decodeCommandReply } from '../../format/command/command.ts'
-import { encodeRestore, type RestoreStep } from '../../format/command/restore.ts'
+import type { CommandReply } from '../../format/command/command.ts'
 import { listRangedMaps } from '../map/list.ts'
-import { encodeValue, idempotentVerb } from '../route/body.ts'
-import { refusal } from '../route/failure.ts'
-import { SendAgain } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { blocksOf, type CheckedBackup, checkBackup, type OpenBackup } from './check.ts'
 import { loadEntries, type RestoredMaps } from './entries.ts'
 import type { BackupHeader } from './format.ts'
+import { overtaken, RestoreTurn } from './turn.ts'
 
-/** A step of the restoration. Each may be sent again, so it needs no session. */
-const RESTORE = idempotentVerb(COMMAND.restore, encodeValue, (bytes): CommandReply => {
-  const reply = decodeCommandReply(bytes)
-  if (reply.status === 'overloaded') throw new SendAgain(false)
-  if (reply.status === 'unsupported' || reply.status === 'malformed') throw refusal(reply.status, 0)
-  return reply
-})
+/** The name of the guard under which restorations write registers and eventually consistent keys. */
+const GUARDED = 'troupe/restore'
 
 export interface RestoreOptions extends CallOptions {
   /** Whether queues begin paused. */
@@ -63,45 +56,64 @@ export class Restoration {
     const { header, parts } = checked
     const { backup } = header
     await this.#checkCluster(header, options)
-    const begun = await this.#begin(backup, options)
+    const turn = await RestoreTurn.next(this.#router, options)
+    const begun = await this.#begin(turn, backup, options)
     if (begun === undefined) return { ...checked, isRepeated: true }
     // A shard is opened after all entries are loaded, and programs may have changed them since.
     const hasEntries = begun.includes(Infinity)
     let mayExist = true
-    let claimed: Promise<void> | undefined
-    const claim = (): Promise<void> => {
-      claimed ??= this.#claim(backup, options)
+    let claimed: Promise<string | undefined> | undefined
+    const claim = (): Promise<string | undefined> => {
+      claimed ??= this.#claim(turn, backup, options)
       return claimed
     }
     for await (const { block, end } of blocksOf(open)) {
       if (block.type === 'entries' && !hasEntries && end >= checked.entriesFrom && end > checked.from) {
-        mayExist = await loadEntries(this.#maps, block, { mayExist, claim }, options)
+        mayExist = await loadEntries(this.#maps, block, { mayExist, turn, claim }, options)
         options.onProgress?.(end)
       }
       const isNeeded = block.type === 'part' && end > checked.from && block.part >= (begun[block.shard] ?? 0)
       if (!isNeeded) continue
-      await this.#step(block.shard, { ...block, type: 'load', backup }, options)
+      expectOwn(await turn.step(block.shard, { ...block, type: 'load', backup }))
       options.onProgress?.(end)
     }
-    await Promise.all(parts.map((count, shard) => this.#step(shard, { type: 'open', backup, parts: count }, options)))
+    await this.#release(await claimed, options)
+    await allEnded(
+      parts.map((count, shard) => turn.step(shard, { type: 'open', backup, parts: count }).then(expectOwn)),
+    )
     return { ...checked, isRepeated: false }
   }
 
   /** Deletes what an interrupted restoration has stored, except for registers and eventually consistent keys. */
   async cancel(options: CallOptions = {}): Promise<Cancellation> {
-    const shards = await this.#router.whenReady(options)
-    const checked = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'check', backup: 1 }, options)))
+    const turn = await RestoreTurn.next(this.#router, options)
+    const checked = await turn.take({ type: 'check', backup: 1 })
+    const hasKeysLeft = checked.some(isClaimed)
+    if (hasKeysLeft) await this.#release(await this.#guard(turn, options), options)
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
-    if (checked.every(isClosed)) await this.#clearRanges(options)
-    const all = await Promise.all(shards.map((shard) => this.#step(shard, { type: 'cancel', backup: 0 }, options)))
-    return { isCancelled: all.some(({ status }) => status === 'ok'), hasKeysLeft: checked.some(isClaimed) }
+    if (checked.every(isClosed)) await turn.clearRanges()
+    const all = await turn.inAll({ type: 'cancel', backup: 0 })
+    return { isCancelled: all.some(({ status }) => status === 'ok'), hasKeysLeft }
   }
 
-  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. */
-  async #claim(backup: number, options: CallOptions): Promise<void> {
-    const { status } = await this.#step(0, { type: 'claim', backup }, options)
-    if (status !== 'conflict') return
-    throw new TroupeError('CONFLICT', 'another command has cancelled or replaced this restoration: restore again')
+  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. Resolves with a guard. */
+  async #claim(turn: RestoreTurn, backup: number, options: CallOptions): Promise<string | undefined> {
+    expectOwn(await turn.step(0, { type: 'claim', backup }))
+    return this.#guard(turn, options)
+  }
+
+  /** Ends the writes of earlier runs to maps without a leader. */
+  async #guard(turn: RestoreTurn, options: CallOptions): Promise<string | undefined> {
+    const guard = await this.#maps.eventualMaps.guard(GUARDED, turn.number, options)
+    await turn.confirm().catch(async (error: unknown) => {
+      await this.#release(guard, options).catch(() => {})
+      throw error
+    })
+    return guard
+  }
+
+  async #release(guard: string | undefined, options: CallOptions): Promise<void> {
+    if (guard !== undefined) await this.#maps.eventualMaps.release(guard, options)
   }
 
   async #checkCluster({ shards, level }: BackupHeader, options: CallOptions): Promise<void> {
@@ -127,37 +139,38 @@ export class Restoration {
    * Closes all shards, unless one has data. Returns how many parts each of them has; undefined if an earlier call has
    * restored this backup.
    */
-  async #begin(backup: number, options: RestoreOptions): Promise<readonly number[] | undefined> {
+  async #begin(turn: RestoreTurn, backup: number, options: RestoreOptions): Promise<readonly number[] | undefined> {
     const { pausesQueues = false } = options
-    const shards = await this.#router.whenReady(options)
-    const inAll = (step: RestoreStep): Promise<readonly CommandReply[]> =>
-      Promise.all(shards.map((shard) => this.#step(shard, step, options)))
-    const checked = await inAll({ type: 'check', backup })
-    if (checked.some(isClaimed)) throw hasOtherBackup()
-    if (checked.some(isFull)) throw hasData(checked.findIndex(isFull))
-    const isComplete = checked.some(isLoaded) && checked.every(({ revision }) => revision === 0)
-    if (isComplete) return undefined
-    const [ranged] = checked.some(isClosed) ? [] : await listRangedMaps(this.#router, options)
-    if (ranged !== undefined) throw hasData(this.#router.shardOf(ranged.name, ''))
-    const begun = await inAll({ type: 'begin', backup, pausesQueues })
+    // Check before the turn is taken, too, so that a refused run does not end another one.
+    if (await this.#isRestored(await turn.inAll({ type: 'check', backup }), options)) return undefined
+    const checked = await turn.take({ type: 'check', backup })
+    if (await this.#isRestored(checked, options)) return undefined
+    const begun = await turn.inAll({ type: 'begin', backup, pausesQueues })
     if (begun.some(isClaimed)) throw hasOtherBackup()
     // Entries follow the parts of all shards. So while a shard has none, keys in range shards are from another backup.
     const isNew = begun.every(({ status }) => status === 'ok') && begun.some(({ revision }) => revision === 0)
-    if (isNew && checked.some(isClosed)) await this.#clearRanges(options)
+    if (isNew && checked.some(isClosed)) await turn.clearRanges()
     // `Infinity` means that a shard has all parts of the backup already.
     if (!begun.some(isFull)) return begun.map((reply) => (isLoaded(reply) ? Infinity : reply.revision))
     // A program has written since the check, so undo the restoration.
-    await inAll({ type: 'cancel', backup })
+    await turn.inAll({ type: 'cancel', backup })
     throw hasData(begun.findIndex(isFull))
   }
 
-  async #clearRanges(options: CallOptions): Promise<void> {
-    for (const { name } of await listRangedMaps(this.#router, options)) await this.#maps.maps.clear(name, options)
+  /** Whether the cluster has the whole backup already. Rejects if it has other data. */
+  async #isRestored(checked: readonly CommandReply[], options: CallOptions): Promise<boolean> {
+    if (checked.some(isClaimed)) throw hasOtherBackup()
+    if (checked.some(isFull)) throw hasData(checked.findIndex(isFull))
+    if (checked.some(isLoaded) && checked.every(({ revision }) => revision === 0)) return true
+    const [ranged] = checked.some(isClosed) ? [] : await listRangedMaps(this.#router, options)
+    if (ranged !== undefined) throw hasData(this.#router.shardOf(ranged.name, ''))
+    return false
   }
+}
 
-  #step(shard: number, step: RestoreStep, options: CallOptions): Promise<CommandReply> {
-    return this.#router.ask(RESTORE, shard, options, (writer) => encodeRestore(writer, step))
-  }
+/** The shard expects other steps if a command of an earlier version, which takes no turn, has come in between. */
+function expectOwn({ status }: CommandReply): void {
+  if (status === 'conflict') throw overtaken()
 }
 
 /** A conversion in this cluster has given the map a later mark, which counts. */

@@ -28,5 +28,8 @@ export async function listRangedMaps(router: Router, options: CallOptions): Prom
 function summed(parts: readonly MapSize[]): readonly MapSize[] {
   const sizes = new Map<string, number>()
   for (const { name, keys } of parts) sizes.set(name, (sizes.get(name) ?? 0) + keys)
-  return Array.from(sizes, ([name, keys]) => ({ name, keys })).sort((a, b) => (a.name < b.name ? -1 : 1))
+  // A range shard also names the maps of which it has only keys that are moving.
+  return Array.from(sizes, ([name, keys]) => ({ name, keys }))
+    .filter(({ keys }) => keys > 0)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
 }

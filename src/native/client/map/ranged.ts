@@ -10,6 +10,7 @@ import type { RetryPorts } from '../../../call/retry.ts'
 import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { COMMAND, type Page, type ScanQuery } from '../../format/command/command.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import { askForChange } from '../route/nodes.ts'
@@ -17,6 +18,7 @@ import { Moved, Operation, RANGES_READY, READY, type Verb } from '../route/opera
 import { PAUSES } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
+import { clearRanges } from './clear.ts'
 import { DELETE } from './record.ts'
 import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type Pages, type RangePage, readPage } from './scan.ts'
 
@@ -78,6 +80,13 @@ export class RangedMaps {
   async clear(map: string, options: CallOptions): Promise<number> {
     await this.#afterWrites(map, options)
     await this.whenReady(options)
+    const router = this.#router
+    if (router.sessions.level < STRICT_LEVEL) return this.#clearWhole(map, options)
+    return clearRanges(router, map, options, (round) => despiteMoves(router, options, round))
+  }
+
+  /** Shards of version 0.3.0 delete and count all keys that they have, also those that are moving. */
+  async #clearWhole(map: string, options: CallOptions): Promise<number> {
     const parts = await despiteMoves(this.#router, options, () =>
       Promise.all(
         partsOf(this.#router.routes.ranges, { map, ...ALL }).map(async (part) => {

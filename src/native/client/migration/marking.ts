@@ -2,13 +2,14 @@
 
 import { badArgument, checkInteger } from '../../../base/argument.ts'
 import { ByteReader } from '../../../base/binary/bytes.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, PauseOptions } from '../../../contract/contract.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import {
   isSubject,
   MARK_LIMITS,
@@ -17,7 +18,8 @@ import {
   MIGRATION_QUERY,
   writeMarking,
 } from '../../format/command/migration.ts'
-import { encodeValue, idempotentVerb } from '../route/body.ts'
+import { encodePause, QUEUE_COMMAND } from '../../format/command/queue.ts'
+import { commandVerb, encodeValue, idempotentVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import type { MigrationShards } from './shards.ts'
 
@@ -31,6 +33,9 @@ const MARK = idempotentVerb(MIGRATION_COMMAND.mark, encodeValue, (bytes): void =
     throw new TroupeError('TOO_LARGE', 'the cluster has migrated too many single queues and topics')
   if (status !== 'ok') throw refusal(status, revision)
 })
+
+const PAUSE = commandVerb(MIGRATION_COMMAND.pause)
+const PLAIN_PAUSE = commandVerb(QUEUE_COMMAND.pause)
 
 /** The answer to the query `progress`. */
 interface Progress {
@@ -58,6 +63,27 @@ export async function markAll(shards: MigrationShards, marking: Marking, options
     ...(isEngine ? [inRanges()] : []),
   ])
   if (mark.state !== 'open') await drain(shards, isEngine, options)
+}
+
+/** Nothing fences the pause until all nodes run version 0.4.0. */
+export async function pauseAll(
+  shards: MigrationShards,
+  queue: string,
+  isPaused: boolean,
+  options: PauseOptions,
+): Promise<void> {
+  const { router } = shards
+  const hashed = await shards.hashed(options)
+  const isFenced = router.sessions.level >= STRICT_LEVEL
+  const pauseIn = (shard: number): Promise<unknown> =>
+    router.ask(isFenced ? PAUSE : PLAIN_PAUSE, shard, options, (writer) => {
+      if (isFenced) writer.text(options.subject)
+      if (isFenced) writer.u53(options.step)
+      encodePause(writer, queue, isPaused)
+    })
+  await allEnded(hashed.map(pauseIn)).catch((error: unknown) => {
+    throw isTroupeError(error, 'FENCED') ? overtaken() : error
+  })
 }
 
 /**

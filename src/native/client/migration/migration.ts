@@ -14,6 +14,7 @@ import type {
   MovedMessage,
   MovedQueue,
   MovedWindow,
+  PauseOptions,
   Place,
 } from '../../../contract/contract.ts'
 import { type Marking, MIGRATION_QUERY, readMarking } from '../../format/command/migration.ts'
@@ -21,7 +22,7 @@ import { LargePayloads, type PieceSizes } from '../queue/large.ts'
 import type { Router } from '../route/router.ts'
 import { findKeys, readChanges, readKeys } from './keys.ts'
 import { Load } from './load.ts'
-import { askProgress, markAll } from './marking.ts'
+import { askProgress, markAll, pauseAll } from './marking.ts'
 import { QueueReader, type ReaderPorts, readQueues } from './messages.ts'
 import { type Listing, MigrationShards } from './shards.ts'
 
@@ -60,6 +61,10 @@ export class NativeMigration implements Migration {
 
   mark(subjects: readonly MarkSubject[], mark: MigrationMark, options: CallOptions): Promise<void> {
     return markAll(this.#shards, { subjects, mark }, options)
+  }
+
+  pause(queue: string, isPaused: boolean, options: PauseOptions): Promise<void> {
+    return pauseAll(this.#shards, queue, isPaused, options)
   }
 
   keys(map: string, options: CallOptions): AsyncIterable<readonly MovedKey[]> {

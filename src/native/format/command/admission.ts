@@ -11,7 +11,7 @@ import { LEASE_COMMAND } from './lease.ts'
 import { MARK_COMMAND } from './mark.ts'
 import { LOAD_PART, MIGRATION_COMMAND } from './migration.ts'
 import { QUEUE_COMMAND, TIMES_BYTES } from './queue.ts'
-import { RESTORE_STEP } from './restore.ts'
+import { isLoading } from './restore.ts'
 import { SCHEDULE_COMMAND } from './schedule.ts'
 import { TOPIC_COMMAND } from './topic.ts'
 import { forEachPart } from './transaction.ts'
@@ -66,7 +66,7 @@ const GROWING: ReadonlySet<number> = new Set([
 
 export function needsMemory(command: Uint8Array): boolean {
   const kind = command[0] ?? 0
-  if (kind === COMMAND.restore) return command[COMMAND_HEAD_BYTES] === RESTORE_STEP.load
+  if (kind === COMMAND.restore) return isLoading(command, COMMAND_HEAD_BYTES)
   const hasParts = kind === COMMAND.transaction || kind === INTENT_COMMAND.prepare || kind === MIGRATION_COMMAND.load
   if (!hasParts) return GROWING.has(kind)
   let isGrowing = false

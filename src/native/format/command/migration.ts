@@ -1,4 +1,4 @@
-/** The commands and queries by which `troupe migrate` bars, reads and fills a shard. All need level 4. */
+/** The commands and queries by which `troupe migrate` bars, reads and fills a shard. They need level 4. */
 
 import { ByteReader, ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
@@ -13,8 +13,10 @@ import { oneOf } from './queue.ts'
  * - `load` has `[step u53]`, then the body of a transaction, whose parts run one by one. They are {@link LOAD_PART}s,
  *   or ordinary commands. `fenced` unless the engine is `filling` at this step. `moved`: the shard lacks one of the keys,
  *   and nothing was done. `conflict`: a part has failed after the earlier ones ran, and the number is its status.
+ * - `pause` has `[subject text, step u53]`, then the body of a queue's `pause`. `fenced` unless the subject has this step,
+ *   and the engine is open. From level 5 on.
  */
-export const MIGRATION_COMMAND = { mark: 10, load: 11 } as const
+export const MIGRATION_COMMAND = { mark: 10, load: 11, pause: 31 } as const
 
 /**
  * The parts that only a `load` can have.
@@ -118,7 +120,7 @@ export function isSubject(text: string): text is MarkSubject {
   return /^(engine$|(queue|topic) .)/s.test(text)
 }
 
-function readSubject(reader: ByteReader): MarkSubject {
+export function readSubject(reader: ByteReader): MarkSubject {
   const subject = reader.text(KEY_LIMIT_BYTES + 'queue '.length)
   if (!isSubject(subject)) throw malformed('the subject of a mark must be the engine, a queue or a topic')
   return subject

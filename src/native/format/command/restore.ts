@@ -14,10 +14,42 @@ import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
  * - `claim` notes for ever that the cluster gets registers or eventually consistent keys of this backup.
  * - `open` `[parts u32]` lets the shard serve, once it has this many parts.
  * - `cancel` deletes the parts, and opens the shard; of whatever backup if its id is 0.
+ *
+ * Two more steps need level 5:
+ *
+ * - `lastTurn` changes nothing. Its number is the shard's {@link Turn}.
+ * - `inTurn` `[turn u53]`, then a whole other step. It gives the shard this turn, and executes that step. `busy`: the
+ *   shard has another turn of the same round or a later one, and nothing was done.
  */
-export const RESTORE_STEP = { begin: 1, load: 2, open: 3, cancel: 4, check: 5, claim: 6 } as const
+export const RESTORE_STEP = {
+  begin: 1,
+  load: 2,
+  open: 3,
+  cancel: 4,
+  check: 5,
+  claim: 6,
+  lastTurn: 7,
+  inTurn: 8,
+} as const
 
-export type RestoreStep =
+/** Names one run of a restoration or a cancellation: its round times {@link TURNS_IN_ROUND}, plus a random part. */
+export type Turn = number
+export const NO_TURN: Turn = 0
+export const TURNS_IN_ROUND: number = 2 ** 30
+
+export function roundOf(turn: Turn): number {
+  return Math.floor(turn / TURNS_IN_ROUND)
+}
+
+/** Whether the body of a `restore` that begins at this position loads a part. */
+export function isLoading(command: Uint8Array, at: number): boolean {
+  return command[command[at] === RESTORE_STEP.inTurn ? at + 9 : at] === RESTORE_STEP.load
+}
+
+export type RestoreStep = PlainStep & { readonly turn?: Turn }
+
+type PlainStep =
+  | { readonly type: 'lastTurn'; readonly backup: number }
   | { readonly type: 'begin'; readonly backup: number; readonly pausesQueues: boolean }
   | { readonly type: 'load'; readonly backup: number; readonly part: number; readonly frames: Uint8Array }
   | { readonly type: 'open'; readonly backup: number; readonly parts: number }
@@ -26,6 +58,10 @@ export type RestoreStep =
   | { readonly type: 'claim'; readonly backup: number }
 
 export function encodeRestore(writer: ByteWriter, step: RestoreStep): void {
+  if (step.turn !== undefined && step.turn !== NO_TURN) {
+    writer.u8(RESTORE_STEP.inTurn)
+    writer.u53(step.turn)
+  }
   writer.u8(RESTORE_STEP[step.type])
   writer.u53(step.backup)
   if (step.type === 'begin') writer.u8(step.pausesQueues ? 1 : 0)
@@ -39,7 +75,14 @@ export function encodeRestore(writer: ByteWriter, step: RestoreStep): void {
 /** Reads a step; undefined for one that this version does not know. */
 export function readRestore(reader: ByteReader, end: number): RestoreStep | undefined {
   const step = reader.u8()
-  const backup = reader.u53()
+  const number = reader.u53()
+  if (step !== RESTORE_STEP.inTurn) return readStep(step, number, reader, end)
+  const inner = readStep(reader.u8(), reader.u53(), reader, end)
+  return inner && { ...inner, turn: number }
+}
+
+function readStep(step: number, backup: number, reader: ByteReader, end: number): PlainStep | undefined {
+  if (step === RESTORE_STEP.lastTurn) return { type: 'lastTurn', backup }
   if (step === RESTORE_STEP.begin) return { type: 'begin', backup, pausesQueues: reader.u8() === 1 }
   if (step === RESTORE_STEP.load) {
     return { type: 'load', backup, part: reader.u32(), frames: reader.raw(Math.max(0, end - reader.at)) }

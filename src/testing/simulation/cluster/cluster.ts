@@ -65,16 +65,17 @@ export class SimulatedCluster implements Victim {
   readonly #sites: ReadonlyMap<NodeId, Site>
   readonly #owners = new Map<Computer, Site>()
   readonly #clients: ClientConnections
+  readonly #neighbours: SimulatedCluster[] = []
   readonly #microtasks = new MacrotaskTurn()
 
   /** Counts the calls of programs that connect from now on. */
   meters: Meters | undefined
 
-  constructor(scenario: Scenario, print?: (line: string) => void) {
+  constructor(scenario: Scenario, print?: (line: string) => void, events: EventQueue = new EventQueue()) {
     this.scenario = scenario
     this.balance = scenario.seed % 2 === 0 ? undefined : EAGER_BALANCE
     this.#random = new SeededRandom(scenario.seed)
-    this.queue = new EventQueue()
+    this.queue = events
     this.trace = new Trace(this.queue, print)
     this.coverage = new Coverage()
     this.#invariants = new Invariants(this.coverage, this.queue, scenario)
@@ -196,7 +197,16 @@ export class SimulatedCluster implements Victim {
     this.#guard(() => this.#invariants.checkEmptiness())
   }
 
+  /** Starts another cluster, which runs and closes with this one. */
+  beside(scenario: Scenario): SimulatedCluster {
+    const neighbour = new SimulatedCluster(scenario, undefined, this.queue)
+    this.#neighbours.push(neighbour)
+    neighbour.start()
+    return neighbour
+  }
+
   close(): void {
+    for (const neighbour of this.#neighbours) neighbour.close()
     for (const site of this.#sites.values()) site.computer.powerOff()
     this.#microtasks.close()
   }

@@ -33,6 +33,7 @@ export interface Program {
 export interface ProgramContext {
   /** The name of the program with the number of its start: unique in a simulation. */
   readonly name: string
+  readonly computer: Computer
   readonly driver: NativeDriver
   readonly random: SeededRandom
   /** Aborts when the faults are over: the program must start no new work. */
@@ -153,6 +154,7 @@ export class SimulatedPrograms {
     })
     const context: ProgramContext = {
       name: computer.name,
+      computer,
       driver,
       random,
       closing: state.closing.signal,

@@ -30,6 +30,8 @@ import { scheduleWorkload } from '../workload/schedule.ts'
 import { shareWorkload } from '../workload/share.ts'
 import { spaceWorkload, withSmallDisks } from '../workload/space.ts'
 import { tenantWorkload } from '../workload/tenant.ts'
+import { conversionWorkload } from '../workload/tools/conversion.ts'
+import { migrationWorkload } from '../workload/tools/migration.ts'
 import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
@@ -84,6 +86,8 @@ export const WORKLOADS = [
   'accounts',
   'expiry',
   'workflows',
+  'conversion',
+  'migration',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -116,6 +120,8 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   accounts: accountsWorkload,
   expiry: expiryWorkload,
   workflows: workflowsWorkload,
+  conversion: conversionWorkload,
+  migration: migrationWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */

@@ -1,11 +1,12 @@
 /** Finds the problems that the status, the queues and the log of a cluster show by themselves. */
 
 import { namesOf, writeProblems } from '../../../api/runtime/health.ts'
+import { workflowOfQueue } from '../../../api/workflow/queue-name.ts'
 import type { ClusterStatus, NamedQueueStats } from '../../../contract/contract.ts'
 import { isServing } from '../../../contract/model/status.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
-import { isWorkflowData, workflowOfQueue } from '../workflow/data.ts'
+import { isWorkflowData } from '../workflow/data.ts'
 import { migrationProblems } from './migration.ts'
 import { zoneProblems } from './zones.ts'
 

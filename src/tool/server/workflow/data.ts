@@ -1,10 +1,10 @@
 /** Recognises the maps, queues and locks in which Troupe keeps the runs of workflows, also by full names. */
 
+import { workflowOfQueue } from '../../../api/workflow/queue-name.ts'
 import type { NamedQueueStats } from '../../../contract/contract.ts'
 
 const DATA = /^(?:[\w.-]+~)?troupe\/workflow\//
 const LOCK = /^(?:~[\w.-]+~)?entity\/workflow /
-const QUEUE = /^([\w.-]+~)?troupe\/workflow\/(start|mail)\/([^@]+)/
 
 /** Whether this map or queue belongs to workflows. */
 export function isWorkflowData(name: string): boolean {
@@ -14,12 +14,6 @@ export function isWorkflowData(name: string): boolean {
 /** Whether the holder of this lock executes some of the runs of a workflow. */
 export function isWorkflowLock(name: string): boolean {
   return LOCK.test(name)
-}
-
-/** Returns the workflow of a queue. Users send to its queue of starts; the other one has its timers and commands. */
-export function workflowOfQueue(name: string): { readonly workflow: string; readonly hasStarts: boolean } | undefined {
-  const [, namespace = '', role, workflow] = QUEUE.exec(name) ?? []
-  return workflow === undefined ? undefined : { workflow: namespace + workflow, hasStarts: role === 'start' }
 }
 
 /** Whether this map or queue makes sense only together with the others of its runs. */

@@ -130,10 +130,13 @@ export class RangeChanges {
       const borders = [...shards, ...moves].flatMap(({ from }) => (from.map === request.map ? from.key : []))
       return { isDone: shardMap.ranges !== undefined, replicas: 0, borders }
     }
-    const point = checkPoint(request, shardMap)
+    const point = checkPoint(request)
+    if (shardMap.ranges === undefined) {
+      if (request.type === 'split') propose(meta, shardMap, withFirstRange(shardMap, this.#room()))
+      return { isDone: request.type === 'merge', replicas: 0 }
+    }
     const border = borderAt(shardMap, point)
-    const isMoving =
-      shardMap.ranges?.moves.some(({ from }) => comparePoints(from, outsideTenants(point)) === 0) === true
+    const isMoving = shardMap.ranges.moves.some(({ from }) => comparePoints(from, outsideTenants(point)) === 0)
     const isMerge = request.type === 'merge'
     if (isMerge) refuseHomes(border === undefined ? [] : [border.left, border.right])
     const isDone =
@@ -260,9 +263,9 @@ export class RangeChanges {
 }
 
 /** Returns the point at which an operator wants a border or none. */
-function checkPoint({ map, key }: KeyPoint, shardMap: ShardMap): KeyPoint {
-  if (!isRanged(map) || shardMap.ranges === undefined) {
-    const remedy = "define it with `sharding: 'range'`, and write to it first"
+function checkPoint({ map, key }: KeyPoint): KeyPoint {
+  if (!isRanged(map)) {
+    const remedy = "define it with `sharding: 'range'`"
     throw new TroupeError('NOT_FOUND', `only a map that is sharded by ranges can be split and merged: ${remedy}`)
   }
   checkBound('map', map, KEY_LIMIT_BYTES)

@@ -4,7 +4,7 @@ import { assert } from '../../../../base/assert.ts'
 import { type ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
-import { readIntervals } from '../../../../base/key/key-interval.ts'
+import { readIntervals, withInterval } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -19,15 +19,18 @@ import {
 } from '../../../format/command/command.ts'
 import type { CopiedRecord } from '../../../format/command/interval.ts'
 import { type End, hasLifetime, KEY_COMMAND, NO_END, ttlAt, writeUsage } from '../../../format/command/key.ts'
+import { STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type ExpectedRanges, readExpectedRanges } from '../../../format/command/range.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
+import type { IntervalView } from '../table/leader-view.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
+import { keysIn, type MapPart, recordsIn } from './count.ts'
 import type { NextBlock } from './image.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
@@ -298,14 +301,23 @@ export class KeyValue {
    * Executes the body of a `clear`, which must end at `end`. Drops the whole table at once, however large. Watches get
    * the deletion of each key, or end with `COMPACTED` if these are too many.
    */
-  clear(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
+  clear({ reader, end, time, outcome, level }: Task): void {
     const map = this.#openMap(reader, true)
+    const intervals = level < STRICT_LEVEL ? [] : readIntervals(reader, end).reduce(withInterval, [])
     expectEnd(reader, end)
     const { table } = map
     const size = table?.size ?? 0
     outcome.status = size === 0 ? STATUS.absent : STATUS.ok
     outcome.revision = size
     if (table === undefined || size === 0) return
+    if (intervals.length > 0) {
+      const part = { map: map.name, table, intervals }
+      outcome.revision = this.#count(part, (record) => table.endOf(record) === NO_END || table.endOf(record) > time)
+      if (keysIn(part) < size) {
+        this.#clearPart(map, part, time)
+        return
+      }
+    }
     if (size <= ANNOUNCED_KEYS) this.#noteDeletions(map.name, table, time)
     else {
       this.revise(time)
@@ -313,6 +325,23 @@ export class KeyValue {
     }
     this.#drop(map)
     this.mapCleared(map.name)
+  }
+
+  /** Deletes only some keys of a map, because the others move to this shard or away from it. */
+  #clearPart(map: NamedMap, part: MapPart, time: LeaderMicros): void {
+    const records = recordsIn(part)
+    if (records.length <= ANNOUNCED_KEYS) for (const record of records) this.#remove(map, record, COMMAND.delete, time)
+    else {
+      const revision = this.revise(time)
+      for (const record of records) part.table.delete(record, revision)
+      this.#changes.forget(map.name)
+      this.#review(map)
+    }
+  }
+
+  /** A shard keeps its expired keys during a move. They do not count. */
+  #count(part: MapPart, isLive: (record: RecordNumber) => boolean): number {
+    return keysIn(part, this.isMoving() && part.table.expires ? isLive : undefined)
   }
 
   /** Drops a map whose keys live on elsewhere. Its watches end with `COMPACTED`, because no key was deleted. */
@@ -512,18 +541,21 @@ export class KeyValue {
     return this.#cold?.overdueMs ?? 0
   }
 
-  /** Answers a `maps` query, without counting the keys that another shard owns. Returns false if its body is malformed. */
-  list(reader: ByteReader, reply: ByteWriter, owner: { foreignKeys(map: string, table: Memtable): number }): boolean {
+  /** Answers a `maps` query, in which a range shard counts only the asked intervals. Returns false if its body is malformed. */
+  list(reader: ByteReader, reply: ByteWriter, owner: Pick<IntervalView, 'owned' | 'version'>): boolean {
     const after = reader.text(KEY_LIMIT_BYTES)
     const limit = Math.min(reader.u32(), MOST_PAGE_ENTRIES)
-    // Only check the form of the intervals. A range shard has checked before that it owns them.
-    readIntervals(reader)
+    // A range shard has checked that it owns them. It may have taken more, which another shard has counted.
+    const asked = readIntervals(reader).reduce(withInterval, [])
+    const intervals = asked.length > 0 ? asked : owner.owned
     this.#sorted ??= new SortedNames(this.#maps.keys())
     // Read one name more than asked, because at most one of the maps is empty.
     const names = this.#sorted.after(after, limit + 1)
     const sizes = names.flatMap((name) => {
       const table = this.#maps.get(name)?.table
-      return table === undefined || table.size === 0 ? [] : { name, keys: table.size - owner.foreignKeys(name, table) }
+      if (table === undefined || table.size === 0) return []
+      const isLive = (record: RecordNumber): boolean => this.#ttlOf(table, record) !== undefined
+      return { name, keys: owner.version === 0 ? table.size : this.#count({ map: name, table, intervals }, isLive) }
     })
     const page = sizes.slice(0, limit)
     reply.u8(STATUS.ok)

@@ -1,4 +1,4 @@
-/** Executes the command by which a migration stores data in a shard that is filling: see `MIGRATION_COMMAND.load`. */
+/** Executes the commands by which a migration changes data, as long as its mark counts: see `MIGRATION_COMMAND`. */
 
 import { type ByteReader, malformed } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
@@ -7,7 +7,7 @@ import { readStoredLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, isCommitted, STATUS } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import { HIGHEST_FLOOR, LOAD_PART } from '../../../format/command/migration.ts'
+import { HIGHEST_FLOOR, LOAD_PART, readSubject } from '../../../format/command/migration.ts'
 import { readBody, readWholeMessage } from '../../../format/command/moved-message.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { decodeScheduleStatuses } from '../../../format/command/schedule.ts'
@@ -71,6 +71,13 @@ export function runLoad(tables: MigratedTables, { reader, end, time, outcome, le
   // The session keeps a `conflict`, so that no copy of the command repeats the parts that have run.
   outcome.revision = outcome.status
   if (outcome.status !== STATUS.ok) outcome.status = STATUS.conflict
+}
+
+export function runPause({ migration }: MigratedTables, { reader, end, outcome }: Task, run: Run): void {
+  const isMeant = migration.stepOf(readSubject(reader)) === reader.u53() && migration.engine === undefined
+  outcome.status = STATUS.fenced
+  outcome.revision = 0
+  if (isMeant) run(QUEUE_COMMAND.pause, reader, end)
 }
 
 /** A lock that is taken already needs no further holder. */

@@ -40,6 +40,10 @@ export class MigrationMarks implements Table, MigrationView {
     return this.#marks.get('engine')
   }
 
+  stepOf(subject: MarkSubject): number | undefined {
+    return this.#marks.get(subject)?.step
+  }
+
   /** Whether a queue or topic is not open. */
   get hasSubjects(): boolean {
     return this.#bars.size > 0

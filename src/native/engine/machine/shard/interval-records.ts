@@ -3,11 +3,12 @@
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { hashNumber } from '../../../../base/binary/hash.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
-import { boundsOf, intervalOf, type KeyInterval, overlaps } from '../../../../base/key/key-interval.ts'
+import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { readRecord, writeRecord } from '../../../format/command/interval.ts'
 import { NO_END } from '../../../format/command/key.ts'
+import { commonRange, rangeOf } from '../key-value/count.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { Memtable } from '../key-value/memtable.ts'
 import type { IntervalView, MapKey } from '../table/leader-view.ts'
@@ -96,14 +97,6 @@ export class IntervalRecords {
     return found
   }
 
-  /** Counts the keys of one map that lie in an interval. */
-  protected count(map: string, table: Memtable, interval: KeyInterval): number {
-    const range = commonRange(map, interval)
-    let keys = 0
-    if (range !== undefined) table.scan(range, false, () => ++keys > 0)
-    return keys
-  }
-
   /** Stores the records of the command `load`. */
   protected store({ reader, end, time }: Task): void {
     while (reader.at < end) {
@@ -152,15 +145,4 @@ function copyRecords(
     return next === undefined
   })
   return next
-}
-
-function rangeOf(from: string, until: string): { readonly from: Span; readonly until: Span } {
-  return { from: spanOf(ENCODER.encode(from)), until: spanOf(ENCODER.encode(until)) }
-}
-
-/** The keys of a map that lie in an interval, as a range; undefined if there cannot be any. */
-function commonRange(map: string, interval: KeyInterval): ReturnType<typeof rangeOf> | undefined {
-  if (!overlaps(intervalOf(map, '', ''), interval)) return undefined
-  const { from, until } = boundsOf(map, interval)
-  return rangeOf(from, until)
 }

@@ -31,9 +31,9 @@ import {
   writeHandover,
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
+import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { readExpectedRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
-import type { Memtable } from '../key-value/memtable.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
 import { expectVersion, type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
 import type { DatedSessions } from './dated-sessions.ts'
@@ -53,10 +53,14 @@ const NO_STEP: CopyStep = { handover: 0, attempt: 0, step: 0 }
 /** The commands about sessions, which a shard keeps even after it has handed all its keys over. */
 const OF_SESSIONS: ReadonlySet<number> = new Set([COMMAND.resolve, COMMAND.endSession])
 /** The commands that are for the whole shard, and not for a single key. */
-const KEYLESS: ReadonlySet<number> = new Set([COMMAND.refuse, COMMAND.clear, KEY_COMMAND.evict])
+const KEYLESS: ReadonlySet<number> = new Set([COMMAND.refuse, KEY_COMMAND.evict])
 
 /** The parts of a transaction that only accompany the change of a key. */
-const BESIDE_KEYS: ReadonlySet<number> = new Set([INTENT_COMMAND.redeem, BINDING_COMMAND.leased])
+const BESIDE_KEYS: ReadonlySet<number> = new Set([
+  INTENT_COMMAND.redeem,
+  BINDING_COMMAND.leased,
+  MARK_COMMAND.expectStep,
+])
 
 /** An interval that the shard has taken at its revision `at`. It had not changed since the other's revision `sealed`. */
 interface Arrival {
@@ -178,6 +182,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     }
     if (kind === INTENT_COMMAND.prepare) readPreparation(reader)
     if (kind === COMMAND.transaction || kind === INTENT_COMMAND.prepare) forEachPart(reader, end, check)
+    else if (kind === COMMAND.clear) status = this.#ownsCleared(reader, end) ? status : STATUS.moved
     else if (!KEYLESS.has(kind) && !OF_SESSIONS.has(kind)) check(kind, end)
     reader.at = start
     return status
@@ -198,13 +203,6 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   owns(interval: KeyInterval): boolean {
     const one = this.#intervalAt(interval.from)
     return one !== undefined && includesInterval(one, interval)
-  }
-
-  /** Counts the keys of a map that this shard has and does not own, because they are moving to it or away from it. */
-  foreignKeys(map: string, table: Memtable): number {
-    if (this.version === 0) return 0
-    const gaps = this.owned.reduce(withoutInterval, [intervalOf(map, '', '')] as readonly KeyInterval[])
-    return gaps.reduce((keys, gap) => keys + this.count(map, table, gap), 0)
   }
 
   resumeAt(selected: KeyInterval, revision: number): number | undefined {
@@ -338,6 +336,11 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   #ownsRanges(reader: ByteReader, end: number): boolean {
     const { map, ranges } = readExpectedRanges(reader, end)
     return ranges.every(({ from, until }) => this.owns(intervalOf(map, from, until)))
+  }
+
+  #ownsCleared(reader: ByteReader, end: number): boolean {
+    reader.skipText()
+    return readIntervals(reader, end).every((interval) => this.owns(interval))
   }
 
   #ownsNextKey(reader: ByteReader): boolean {

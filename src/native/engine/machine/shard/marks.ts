@@ -13,7 +13,7 @@ import {
   STATUS,
 } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
-import { LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { BARRED, MARK_COMMAND, type NamedMark, PEEK_QUERY, readMarks, writeMark } from '../../../format/command/mark.ts'
 import { Barred } from '../key-value/barred.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
@@ -52,11 +52,15 @@ export class MarkTable implements Table {
     const { kind, level } = task
     if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.mark) this.#mark(task)
     else if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.convey) this.#convey(task)
-    else this.check(task)
+    else answer(task.outcome, STATUS.unsupported)
   }
 
-  check({ outcome }: Task): void {
+  check({ kind, level, reader, end, outcome }: Task): void {
     answer(outcome, STATUS.unsupported)
+    if (kind !== MARK_COMMAND.expectStep || level < STRICT_LEVEL) return
+    const [map, step] = [reader.text(KEY_LIMIT_BYTES), reader.u53()]
+    expectEnd(reader, end)
+    answer(outcome, this.#marks.get(map)?.step === step ? STATUS.ok : STATUS.fenced)
   }
 
   apply(task: Task): void {

@@ -2,6 +2,7 @@
 
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { NO_TURN, type Turn } from '../../../format/command/restore.ts'
 
 export interface RestoreState {
   /** The id of the backup that is being restored; 0 for none. */
@@ -18,27 +19,39 @@ export interface RestoreState {
    * them from the keys of programs, so they stay, and the shard refuses all other backups.
    */
   readonly claimed: number
+  /** The run that may restore the shard, or cancel that. */
+  readonly turn: Turn
 }
 
-export const NOT_RESTORED: RestoreState = { backup: 0, parts: 0, savedAt: 0, pausesQueues: false, done: 0, claimed: 0 }
+export const NOT_RESTORED: RestoreState = {
+  backup: 0,
+  parts: 0,
+  savedAt: 0,
+  pausesQueues: false,
+  done: 0,
+  claimed: 0,
+  turn: NO_TURN,
+}
 
 /**
  * Writes how far a restoration has come. Writes nothing for a shard that was never restored, so that earlier versions
  * can read its snapshots.
  */
 export function writeRestoreState(writer: ByteWriter, state: RestoreState): void {
-  if (state.backup === 0 && state.done === 0 && state.claimed === 0) return
+  if (state.backup === 0 && state.done === 0 && state.claimed === 0 && state.turn === NO_TURN) return
   writer.u53(state.backup)
   writer.u32(state.parts)
   writer.u53(state.savedAt)
   writer.u8(state.pausesQueues ? 1 : 0)
   writer.u53(state.done)
-  if (state.claimed !== 0) writer.u53(state.claimed)
+  if (state.claimed !== 0 || state.turn !== NO_TURN) writer.u53(state.claimed)
+  if (state.turn !== NO_TURN) writer.u53(state.turn)
 }
 
 export function readRestoreState(reader: ByteReader): RestoreState {
   if (reader.remaining === 0) return NOT_RESTORED
   const [backup, parts, savedAt] = [reader.u53(), reader.u32(), reader.u53()]
   const [pausesQueues, done] = [reader.u8() === 1, reader.u53()]
-  return { backup, parts, savedAt, pausesQueues, done, claimed: reader.remaining === 0 ? 0 : reader.u53() }
+  const optional = (): number => (reader.remaining === 0 ? 0 : reader.u53())
+  return { backup, parts, savedAt, pausesQueues, done, claimed: optional(), turn: optional() }
 }

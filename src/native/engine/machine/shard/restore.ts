@@ -8,8 +8,8 @@ import { isCatalogue } from '../../../../contract/convention/catalogue.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
 import { NO_END } from '../../../format/command/key.ts'
-import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
-import type { RestoreStep } from '../../../format/command/restore.ts'
+import { type Level, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { type RestoreStep, roundOf } from '../../../format/command/restore.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { PieceStore } from '../table/pieces.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
@@ -59,8 +59,20 @@ export class ShardRestore {
     return this.state.backup !== 0
   }
 
-  run(step: RestoreStep, { time, level }: At): Outcome {
-    const { done } = this.state
+  run(step: RestoreStep, at: At): Outcome {
+    const present = this.state.turn
+    const { turn = present } = step
+    if ((step.turn !== undefined || step.type === 'lastTurn') && at.level < STRICT_LEVEL)
+      return answer(STATUS.unsupported, 0)
+    if (turn !== present && roundOf(turn) <= roundOf(present)) return answer(STATUS.busy, 0)
+    const outcome = this.#execute(step, at)
+    this.state = { ...this.state, turn }
+    return outcome
+  }
+
+  #execute(step: RestoreStep, { time, level }: At): Outcome {
+    const { done, turn } = this.state
+    if (step.type === 'lastTurn') return answer(STATUS.ok, turn)
     if (step.type === 'cancel') return this.#cancel(step.backup)
     if (step.backup === 0) throw malformed('the id of a backup must not be 0')
     const isDone = !this.isClosed && step.backup === done

@@ -46,7 +46,7 @@ import { KeyValue } from '../key-value/key-value.ts'
 import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
 import { isAboutShard, isMigrationQuery, MigrationAnswers } from '../migration/answers.ts'
 import { barsCommand, barsQuery, isAwaited } from '../migration/gate.ts'
-import { runLoad } from '../migration/load.ts'
+import { runLoad, runPause } from '../migration/load.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
@@ -530,7 +530,7 @@ export class Shard implements Machine {
     else if (kind === COMMAND.splice && this.#task.level >= CORRECTED_LEVEL)
       this.#keyValue.splice(reader, end, this.#time, this.#outcome)
     else if (kind === COMMAND.clear && this.#task.level >= CORRECTED_LEVEL)
-      this.#keyValue.clear(reader, end, this.#time, this.#outcome)
+      this.#keyValue.clear(this.#taskOf(kind, reader, end))
     else if (hasLifetime(kind) && this.#task.level >= LOSSLESS_LEVEL)
       this.#keyValue.operate(this.#taskOf(kind, reader, end))
     else if (kind === KEY_COMMAND.evict && this.#task.level >= LOSSLESS_LEVEL)
@@ -556,6 +556,8 @@ export class Shard implements Machine {
     if (kind === MIGRATION_COMMAND.mark && level >= LOSSLESS_LEVEL) this.#tables.migration.run(task)
     else if (kind === MIGRATION_COMMAND.load && level >= LOSSLESS_LEVEL)
       runLoad(this.#tables, task, (part, reader, end) => this.#run(part, reader, end))
+    else if (kind === MIGRATION_COMMAND.pause && level >= STRICT_LEVEL)
+      runPause(this.#tables, task, (part, reader, end) => this.#run(part, reader, end))
     else this.#tables.outbox.run(task)
   }
 

@@ -1,15 +1,15 @@
 /** `troupe migrate`: moves the data of an application to another engine while it runs. */
 
+import { BrokerMove, choose, type Selection, subjectsOf } from '../../../../api/runtime/migration/broker-move.ts'
+import { isEqual } from '../../../../api/runtime/migration/digest.ts'
+import { EngineMove, type Moved } from '../../../../api/runtime/migration/engine-move.ts'
+import { Marks } from '../../../../api/runtime/migration/marks.ts'
+import { type Plan, planOf } from '../../../../api/runtime/migration/plan.ts'
+import type { MigrationPorts, Side } from '../../../../api/runtime/migration/side.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import type { FacetDriver } from '../../../../contract/contract.ts'
 import { completeDriver } from '../../../../contract/middleware/complete.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
-import { BrokerMove, choose, type Selection, subjectsOf } from '../../../migration/broker-move.ts'
-import { isEqual } from '../../../migration/digest.ts'
-import { EngineMove, type Moved } from '../../../migration/engine-move.ts'
-import { Marks } from '../../../migration/marks.ts'
-import { type Plan, planOf } from '../../../migration/plan.ts'
-import type { MigrationPorts, Side } from '../../../migration/side.ts'
 import { CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, HELP_FLAG } from '../../client/client-command.ts'
 import { parseEngineAddress } from '../../client/engine-address.ts'
 import { driverOfUrl } from '../../client/engine-url.ts'
@@ -111,13 +111,7 @@ async function* migrate(ports: MigrationPorts, line: CommandLine): AsyncGenerato
   const selection = selectionOf(line)
   const move = await (selection === undefined ? EngineMove.read(ports) : BrokerMove.read(ports, selection))
   if (line.has('cancel')) {
-    const reopened = await reopen(ports, line)
-    yield reopened
-    // The target has the only copy of what was written after a switch.
-    if (reopened.exitCode !== undefined || move.hasMoved) return
-    if (move instanceof BrokerMove)
-      yield { jsonLines: [], text: `any copies stay in ${target.label}: delete them there` }
-    else if (await move.cancel()) yield { jsonLines: [], text: `deleted the copies in ${target.label}` }
+    yield* cancel(move, ports, line)
     return
   }
   if (move.hasMoved) {
@@ -138,20 +132,44 @@ async function* migrate(ports: MigrationPorts, line: CommandLine): AsyncGenerato
   } else if (!line.has('check')) yield switched(await move.run(false), ports)
 }
 
+async function* cancel(
+  move: EngineMove | BrokerMove,
+  ports: MigrationPorts,
+  line: CommandLine,
+): AsyncGenerator<Result> {
+  const { source, target } = ports
+  const refusal = refusalToReopen(move.marks, source, line)
+  if (refusal !== undefined) yield refusal
+  else if (move instanceof EngineMove) {
+    const hasDeleted = await move.cancel()
+    yield reopened(source)
+    if (hasDeleted) yield { jsonLines: [], text: `deleted the copies in ${target.label}` }
+  } else {
+    await move.marks.reopen()
+    yield reopened(source)
+    if (!move.hasMoved) yield { jsonLines: [], text: `any copies stay in ${target.label}: delete them there` }
+  }
+}
+
 async function reopen(ports: Omit<MigrationPorts, 'target'>, line: CommandLine): Promise<Result> {
   const { source } = ports
   const selection = selectionOf(line)
   const subjects = selection === undefined ? (['engine'] as const) : subjectsOf(await choose(source, selection, ports))
   const marks = await Marks.read(source, subjects, ports)
-  const states = subjects.flatMap((subject) => marks.all.get(subject) ?? [])
-  const moved = states.find(({ state }) => state === 'moved')
-  if (states.length === 0) return failed(`no migration has begun in ${source.label}`)
-  if (marks.mark.state === 'filling')
-    return failed(`${source.label} is the target of a migration from ${marks.mark.other}: name that source first`)
-  if (moved !== undefined && !line.has('force'))
-    return failed(`the data has moved to ${moved.other}: migrate it back, or add --force to go on with the old data`)
-  await marks.reopen()
-  return { json: { isCancelled: true }, text: `${source.label} takes writes` }
+  return refusalToReopen(marks, source, line) ?? marks.reopen().then(() => reopened(source))
+}
+
+function refusalToReopen({ found, mark }: Marks, { label }: Side, line: CommandLine): Result | undefined {
+  const moved = found.find(({ state }) => state === 'moved')
+  if (found.length === 0) return failed(`no migration has begun in ${label}`)
+  if (mark.state === 'filling')
+    return failed(`${label} is the target of a migration from ${mark.other}: name that source first`)
+  if (moved === undefined || line.has('force')) return undefined
+  return failed(`the data has moved to ${moved.other}: migrate it back, or add --force to go on with the old data`)
+}
+
+function reopened({ label }: Side): Result {
+  return { json: { isCancelled: true }, text: `${label} takes writes` }
 }
 
 function planned({ amounts, losses, changes }: Plan, { source, target }: MigrationPorts): Result {

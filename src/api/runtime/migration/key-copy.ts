@@ -1,10 +1,10 @@
 /** Makes the keys of the target equal to those of the source. It writes only those that differ, and reads them back. */
 
-import { shown } from '../../base/argument.ts'
-import { equalBytes } from '../../base/binary/bytes.ts'
-import { compareKeys } from '../../base/key/key-order.ts'
-import type { Millis } from '../../base/time.ts'
-import type { MapSize, Migration, MovedKey } from '../../contract/contract.ts'
+import { shown } from '../../../base/argument.ts'
+import { equalBytes } from '../../../base/binary/bytes.ts'
+import { compareKeys } from '../../../base/key/key-order.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { MapSize, Migration, MovedKey } from '../../../contract/contract.ts'
 import type { Changes } from './changed-keys.ts'
 import { type Comparison, Digest } from './digest.ts'
 import { batchesOf, differs, type Load, type MigrationPorts, migrationOf, PageSize, type Side } from './side.ts'

@@ -1,8 +1,8 @@
 /** Finds out what a migration of a whole engine would move, and what its target cannot keep. */
 
-import { TroupeError } from '../../base/error.ts'
-import type { CallOptions, MapSize } from '../../contract/contract.ts'
-import { isCatalogue } from '../../contract/convention/catalogue.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { CallOptions, MapSize } from '../../../contract/contract.ts'
+import { isCatalogue } from '../../../contract/convention/catalogue.ts'
 import { hasFacet, type MigrationPorts, migrationOf, type Side } from './side.ts'
 
 export interface Plan {
@@ -61,7 +61,7 @@ async function leaderless(
 }
 
 /** The marks of a conversion belong to the engine, so they cannot move. */
-async function refuseConversions(source: Side, call: CallOptions): Promise<void> {
+export async function refuseConversions(source: Side, call: CallOptions): Promise<void> {
   for (const { name } of (await source.driver.maps.list?.(call)) ?? []) {
     if (!isCatalogue(name)) continue
     for await (const page of migrationOf(source).keys(name, call)) {

@@ -3,16 +3,16 @@
  * decides: before it, a migration can be cancelled; after it, it can only be finished. See decision 74.
  */
 
-import { invalidArgument } from '../../base/argument.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
-import { allEnded } from '../../call/steps.ts'
-import type { MovedItem } from '../../contract/contract.ts'
+import { invalidArgument } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { allEnded } from '../../../call/steps.ts'
+import type { MovedItem } from '../../../contract/contract.ts'
 import { ChangedKeys } from './changed-keys.ts'
 import { type Comparison, isEqual } from './digest.ts'
 import { KeyCopy } from './key-copy.ts'
 import { Marks } from './marks.ts'
-import { amountsOf } from './plan.ts'
+import { amountsOf, refuseConversions } from './plan.ts'
 import { copyQueues } from './queue-copy.ts'
 import { batchesOf, differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
 import { TopicCopy } from './topic-copy.ts'
@@ -43,13 +43,20 @@ export class EngineMove {
 
   static async read(ports: MigrationPorts): Promise<EngineMove> {
     const marksOf = (side: 'source' | 'target'): Promise<Marks> => Marks.read(ports[side], ['engine'], ports)
-    return new EngineMove(ports, await marksOf('source'), await marksOf('target'))
+    // With a newer mark of the target, an old 'moved' of the source would open the copies of a later migration.
+    const target = await marksOf('target')
+    return new EngineMove(ports, await marksOf('source'), target)
   }
 
   constructor(ports: MigrationPorts, source: Marks, target: Marks) {
     this.#ports = ports
     this.#source = source
     this.#target = target
+  }
+
+  /** The marks of the source. */
+  get marks(): Marks {
+    return this.#source
   }
 
   /** Whether an earlier run has marked the source as moved to this target. */
@@ -90,28 +97,76 @@ export class EngineMove {
       await this.#catchUp(async () => {
         await keys.copy(await changed.take())
         await topics.copy()
+      }).catch(async (error: unknown) => {
+        throw await this.#causeOf(error)
       })
       if (isPrepared) return { pauseMs: undefined, comparisons: [] }
       const { pauseMs, comparisons } = await this.#switch(changed, keys, topics)
       changed.end()
-      return { pauseMs, comparisons: [await keys.compare(), ...comparisons] }
+      return { pauseMs, comparisons: [...(await this.#compareKeys(keys)), ...comparisons] }
     } finally {
       changed.end()
     }
   }
 
-  /** Deletes the copies, and leaves the target open or moved, as it was before. The source must be open. */
+  /**
+   * Opens the source, also if it has moved. Unless the target was opened, deletes the copies, and leaves the target open
+   * or moved, as it was before. Resolves with whether it has deleted copies.
+   */
   async cancel(): Promise<boolean> {
-    if (!this.#isBegun) return this.#target.repeat().then(() => false)
-    const { target, call } = this.#ports
+    const { hasMoved } = this
+    await this.#source.reopen()
+    if (!this.#isBegun) {
+      if (!hasMoved) await this.#fenceTarget()
+      return false
+    }
     await this.#target.set('filling')
+    if (this.#target.note.isUnchecked !== true) await this.#dropAll()
+    await this.#leaveTarget()
+    return true
+  }
+
+  /** A run may have marked the source, and be about to mark the target. */
+  #fenceTarget(): Promise<void> {
+    const { state, step } = this.#target.mark
+    const isMeant = step === 0 || this.#source.note.partner === this.#target.note.self
+    return isMeant && (state === 'open' || state === 'moved') ? this.#target.set(state) : this.#target.repeat()
+  }
+
+  #leaveTarget(): Promise<void> {
+    const { movedTo } = this.#target.note
+    const note = { partner: undefined, isUnchecked: undefined }
+    return movedTo === undefined
+      ? this.#target.set('open', note)
+      : this.#target.set('moved', { ...note, other: movedTo })
+  }
+
+  async #dropAll(): Promise<void> {
+    const { target, call } = this.#ports
     const maps = (await target.driver.maps.list?.(call)) ?? []
     await this.#load([...drops('map', maps), ...drops('topic', await target.driver.topicAdmin.topics(call))])
     await this.#dropQueues()
-    const { movedTo } = this.#target.note
-    if (movedTo === undefined) await this.#target.set('open', { partner: undefined })
-    else await this.#target.set('moved', { partner: undefined, other: movedTo })
-    return true
+  }
+
+  /** The data differs, too, if another run has changed it. */
+  async #causeOf(error: unknown): Promise<unknown> {
+    if (!isTroupeError(error, 'DATA_DAMAGED')) return error
+    return allEnded([this.#source.confirm(), this.#target.confirm()]).then(
+      () => error,
+      (cause: unknown) => cause,
+    )
+  }
+
+  /** The keys of the source tell nothing once a later run has opened it, or is filling it. */
+  async #compareKeys(keys: KeyCopy): Promise<readonly Comparison[]> {
+    const comparison = await keys.compare()
+    try {
+      await this.#source.confirm()
+      return [comparison]
+    } catch (error) {
+      if (isTroupeError(error, 'FENCED')) return []
+      throw error
+    }
   }
 
   readonly #load: Load = async (items) => {
@@ -125,8 +180,9 @@ export class EngineMove {
     const { state, other } = this.#target.mark
     const wasOpen = state === 'open'
     const movedTo = wasOpen ? undefined : state === 'moved' ? other : this.#target.note.movedTo
+    const isUnchecked = wasOpen || this.#target.note.isUnchecked
     // An interrupted run may have left the source frozen.
-    await this.#source.reopen()
+    await this.#source.reopen({ partner: this.#target.note.self })
     if ((await Marks.read(target, ['engine'], this.#ports)).note.self === this.#source.note.self)
       throw sameEngine(this.#ports)
     await this.#target.set('filling', {
@@ -134,12 +190,15 @@ export class EngineMove {
       other: source.label,
       paused: undefined,
       movedTo,
+      isUnchecked,
     })
-    if (wasOpen)
+    if (isUnchecked === true) {
       await this.#checkEmpty().catch(async (error: unknown) => {
-        await this.#target.set('open', { partner: undefined })
+        await this.#leaveTarget()
         throw error
       })
+      await this.#target.set('filling', { isUnchecked: undefined })
+    }
     await this.#dropQueues()
   }
 
@@ -189,6 +248,7 @@ export class EngineMove {
       onProgress('switching: writes wait')
       const began = clock.now()
       await this.#source.set('frozen', { partner: this.#target.note.self, other: target.label })
+      await this.#checkAgain()
       const queues = copyQueues(this.#ports, this.#load, this.#source.note.paused ?? [])
       const comparisons = (await allEnded([copyKeys(), queues, topics.finish()])).flat()
       const unequal = comparisons.find((comparison) => !isEqual(comparison))
@@ -198,10 +258,20 @@ export class EngineMove {
       await this.#openTarget()
       return { pauseMs: clock.now() - began, comparisons }
     } catch (error) {
+      const cause = await this.#causeOf(error)
       // The command's message says what to do if the source stays barred.
       await this.#source.retreat().catch(() => {})
-      throw error
+      throw cause
     }
+  }
+
+  /** A conversion, or a migration to a broker, may have begun since the first check. None can in a frozen source. */
+  async #checkAgain(): Promise<void> {
+    const { source, call } = this.#ports
+    for (const [subject, { state, other }] of await this.#source.confirm())
+      if (subject !== 'engine' && state !== (this.#source.all.get(subject)?.state ?? 'open'))
+        throw new TroupeError('CONFLICT', `a migration with ${other} has changed the ${subject} meanwhile`)
+    await refuseConversions(source, call)
   }
 
   async #copyLocks(): Promise<void> {
@@ -215,7 +285,8 @@ export class EngineMove {
   async #openTarget(): Promise<void> {
     const { target, call } = this.#ports
     for (const subject of new Set([...this.#source.all.keys(), ...this.#target.all.keys()])) {
-      const { state = 'open', other = '' } = this.#source.all.get(subject) ?? {}
+      const { state: found, other = '' } = this.#source.all.get(subject) ?? {}
+      const state = found === 'moved' ? found : 'open'
       if (subject === 'engine' || (state === 'open' && !this.#target.all.has(subject))) continue
       await new Marks(target, [subject], { ...this.#ports, call }, this.#target.all).set(state, { other })
     }

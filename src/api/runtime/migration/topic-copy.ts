@@ -1,7 +1,7 @@
 /** Copies the records of topics with their offsets and times, reads them back, and goes on where it has stopped. */
 
-import { equalBytes } from '../../base/binary/bytes.ts'
-import type { GroupOffsets, MovedItem, NamedTopic, ReadRecord } from '../../contract/contract.ts'
+import { equalBytes } from '../../../base/binary/bytes.ts'
+import type { GroupOffsets, MovedItem, NamedTopic, ReadRecord } from '../../../contract/contract.ts'
 import { type Comparison, Digest, spelled } from './digest.ts'
 import { finalGroups, recordsOf, type Stretch } from './records.ts'
 import { differs, type Load, type MigrationPorts } from './side.ts'

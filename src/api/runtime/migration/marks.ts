@@ -1,9 +1,11 @@
 /** Keeps the progress of a migration in the marks of an engine, so that any later run can go on or cancel. */
 
-import { randomId } from '../../base/random.ts'
-import type { Millis } from '../../base/time.ts'
-import { pause } from '../../call/pause.ts'
-import type { CallOptions, MarkSubject, MigrationMark } from '../../contract/contract.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { randomId } from '../../../base/random.ts'
+import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
+import { allEnded } from '../../../call/steps.ts'
+import type { CallOptions, MarkSubject, MigrationMark } from '../../../contract/contract.ts'
 import { type MigrationPorts, migrationOf, type Side } from './side.ts'
 
 /** How long handlers may take to finish their messages before the source is frozen. */
@@ -20,6 +22,8 @@ interface Note {
   readonly run?: string
   /** Set while an engine is filling whose own data had moved: the `other` of that mark. */
   readonly movedTo?: string | undefined
+  /** Set while an engine is filling that may have data of its own, because no run has checked that since the mark. */
+  readonly isUnchecked?: boolean | undefined
   /** Set while the migration has paused the queues: those that were paused before. */
   readonly paused?: readonly string[] | undefined
 }
@@ -37,6 +41,8 @@ export class Marks {
   readonly #ports: Ports
   readonly #run: string
   #mark: MigrationMark
+  /** Runs may share only some of their queues and topics, so each begins above the steps of all of them. */
+  readonly #floor: number
   /** The marks of all subjects of the engine, as they were at first. */
   readonly all: ReadonlyMap<MarkSubject, MigrationMark>
 
@@ -50,12 +56,19 @@ export class Marks {
     this.#ports = ports
     this.#run = randomId(ports.random).toString(36)
     this.all = all
-    const [newest] = subjects.flatMap((subject) => all.get(subject) ?? []).sort((one, other) => other.step - one.step)
+    const others = subjects.includes('engine') ? [] : [...all].filter(([subject]) => subject !== 'engine')
+    this.#floor = others.reduce((floor, [, { step }]) => Math.max(floor, step), 0)
+    const [newest] = this.found.toSorted((one, other) => other.step - one.step)
     this.#mark = newest ?? { state: 'open', step: 0, other: '', note: JSON.stringify({ self: this.#run }) }
   }
 
   get mark(): MigrationMark {
     return this.#mark
+  }
+
+  /** The marks that the subjects had at first. */
+  get found(): readonly MigrationMark[] {
+    return this.#subjects.flatMap((subject) => this.all.get(subject) ?? [])
   }
 
   get note(): Note {
@@ -66,7 +79,7 @@ export class Marks {
   async set(state: MigrationMark['state'], change: Partial<Note> & { readonly other?: string } = {}): Promise<void> {
     const { other = this.#mark.other, ...changed } = change
     const note = JSON.stringify({ ...this.note, ...changed, run: this.#run })
-    const next = { state, step: this.#mark.step + 1, other: other.slice(0, 64), note }
+    const next = { state, step: Math.max(this.#mark.step, this.#floor) + 1, other: other.slice(0, 64), note }
     await migrationOf(this.#side).mark(this.#subjects, next, this.#patient)
     this.#mark = next
   }
@@ -74,6 +87,15 @@ export class Marks {
   /** Sets the present mark again, because a run that died may have given it to only some shards. */
   async repeat(): Promise<void> {
     if (this.#mark.step > 0) await migrationOf(this.#side).mark(this.#subjects, this.#mark, this.#patient)
+  }
+
+  /** Rejects with `FENCED` if another run has taken over, or moves the whole engine. Resolves with the present marks. */
+  async confirm(): Promise<Marks['all']> {
+    const all = await migrationOf(this.#side).marks(this.#ports.call)
+    const isOwn = (subject: MarkSubject): boolean => all.get(subject)?.step === this.#mark.step
+    const isLeft = this.#subjects.includes('engine') || (all.get('engine')?.state ?? 'open') === 'open'
+    if (isLeft && this.#subjects.every(isOwn)) return all
+    throw new TroupeError('FENCED', 'another run has taken this migration over, or has ended it: let that one finish')
   }
 
   /** Stops the deliveries, and gives the handlers some time, so that few messages are handled in both engines. */
@@ -85,21 +107,21 @@ export class Marks {
     const queues = await states()
     await this.set('open', { paused: queues.filter(({ isPaused }) => isPaused).map(({ name }) => name) })
     onProgress('waiting for the handlers of messages')
-    await Promise.all(queues.map(({ name }) => queueAdmin.pause(name, true, call)))
+    await allEnded(queues.map(({ name }) => this.#pause(name, true, call)))
     const deadline = clock.now() + DRAIN_MS
     while (clock.now() < deadline && (await states()).some(({ leased }) => leased > 0))
       await pause(this.#ports, POLL_MS, call.signal)
   }
 
   /** Lets programs use the data as before the migration. */
-  async reopen(): Promise<void> {
+  async reopen(change: Pick<Note, 'partner'> = {}): Promise<void> {
     const { paused } = this.note
     const { queueAdmin } = this.#side.driver
-    await this.set('open')
+    await this.set('open', change)
     if (paused === undefined) return
     const queues = (await queueAdmin.queues(this.#patient)).map(({ name }) => name)
     const resumed = queues.filter((name) => this.#covers(name) && !paused.includes(name))
-    await Promise.all(resumed.map((name) => queueAdmin.pause(name, false, this.#patient)))
+    await allEnded(resumed.map((name) => this.#pause(name, false, this.#patient)))
     await this.set('open', { paused: undefined })
   }
 
@@ -107,6 +129,12 @@ export class Marks {
   async retreat(): Promise<void> {
     const present = await Marks.read(this.#side, this.#subjects, { ...this.#ports, call: this.#patient })
     if (present.note.run === this.#run && present.mark.state !== 'moved') await present.reopen()
+  }
+
+  #pause(queue: string, isPaused: boolean, call: CallOptions): Promise<void> {
+    const subject = this.#subjects.includes('engine') ? 'engine' : (`queue ${queue}` as const)
+    const fenced = migrationOf(this.#side).pause?.(queue, isPaused, { ...call, subject, step: this.#mark.step })
+    return fenced ?? this.#side.driver.queueAdmin.pause(queue, isPaused, call)
   }
 
   /** An interruption must not end a change of marks, which would leave the programs barred. */

@@ -1,8 +1,8 @@
 /** Collects the keys that programs change in the source while they are being copied. */
 
-import type { Millis } from '../../base/time.ts'
-import { repeat } from '../../call/pause.ts'
-import type { Migration } from '../../contract/contract.ts'
+import type { Millis } from '../../../base/time.ts'
+import { repeat } from '../../../call/pause.ts'
+import type { Migration } from '../../../contract/contract.ts'
 import type { MigrationPorts } from './side.ts'
 
 /** An engine keeps only its latest changes, so they are fetched often. */

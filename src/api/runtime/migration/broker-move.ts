@@ -1,9 +1,9 @@
 /** Moves some queues and topics to a broker. The source bars only these, and goes on with its other data. */
 
-import { invalidArgument, unknownName } from '../../base/argument.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { MarkSubject, NamedQueue, NamedTopic } from '../../contract/contract.ts'
-import { abilityOf, usedBy } from '../../contract/middleware/lacking.ts'
+import { invalidArgument, unknownName } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { MarkSubject, NamedQueue, NamedTopic } from '../../../contract/contract.ts'
+import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
 import { lossesOfListeners, lossesOfQueue, sendQueue, usersOfQueue } from './broker-queues.ts'
 import { BrokerTopic } from './broker-topic.ts'
 import { isEqual } from './digest.ts'
@@ -11,7 +11,7 @@ import type { Moved } from './engine-move.ts'
 import { Marks, noteOf } from './marks.ts'
 import type { Plan } from './plan.ts'
 import { finalGroups } from './records.ts'
-import { differs, type MigrationPorts, migrationOf, type Side } from './side.ts'
+import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side } from './side.ts'
 
 /** The full names of queues and topics. `'*'` stands for all, except for Troupe's own queues. */
 export interface Selection {
@@ -65,7 +65,7 @@ export function subjectsOf({ queues, topics }: Chosen): MarkSubject[] {
 }
 
 export class BrokerMove {
-  readonly #ports: MigrationPorts
+  readonly #ports: BrokerPorts
   readonly #chosen: Chosen
   readonly #marks: Marks
 
@@ -75,9 +75,14 @@ export class BrokerMove {
   }
 
   constructor(ports: MigrationPorts, chosen: Chosen, marks: Marks) {
-    this.#ports = ports
+    this.#ports = { ...ports, confirm: () => marks.confirm() }
     this.#chosen = chosen
     this.#marks = marks
+  }
+
+  /** The marks of the queues and topics in the source. */
+  get marks(): Marks {
+    return this.#marks
   }
 
   /** Whether an earlier run has marked them as moved to this broker. */
@@ -156,6 +161,7 @@ export class BrokerMove {
     onProgress('switching: writes wait')
     const began = clock.now()
     await this.#marks.set('frozen')
+    await this.#marks.confirm()
     let messages = 0
     for (const queue of this.#chosen.queues) {
       // Another run or a program may have begun since the plan.

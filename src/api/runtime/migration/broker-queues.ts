@@ -1,16 +1,22 @@
 /** Sends the messages of queues to a broker, by the ordinary calls of its driver. */
 
-import { NO_BYTES } from '../../base/binary/bytes.ts'
-import { PARENT_HEADER } from '../../base/binary/headers.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
-import { orAborted, pause } from '../../call/pause.ts'
-import { allEnded } from '../../call/steps.ts'
-import type { Feature, InspectedMessage, MovedMessage, NamedQueue, OutgoingMessage } from '../../contract/contract.ts'
-import { noticeQueueOf, sourceOf } from '../../contract/convention/death-notice.ts'
-import { WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
-import { abilityOf, usedBy } from '../../contract/middleware/lacking.ts'
-import { batchesOf, hasFacet, type MigrationPorts, migrationOf } from './side.ts'
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { PARENT_HEADER } from '../../../base/binary/headers.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { orAborted, pause } from '../../../call/pause.ts'
+import { allEnded } from '../../../call/steps.ts'
+import type {
+  Feature,
+  InspectedMessage,
+  MovedMessage,
+  NamedQueue,
+  OutgoingMessage,
+} from '../../../contract/contract.ts'
+import { noticeQueueOf, sourceOf } from '../../../contract/convention/death-notice.ts'
+import { WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
+import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
+import { type BrokerPorts, batchesOf, hasFacet, type MigrationPorts, migrationOf } from './side.ts'
 
 /** How long a broker may take to deliver a dead letter, so that it can be rejected there. */
 const DELIVERY_MS: Millis = 60_000
@@ -67,7 +73,7 @@ export async function lossesOfListeners(
 }
 
 /** Sends all messages of a frozen queue. Resolves with their number, once the broker has acknowledged each. */
-export async function sendQueue(ports: MigrationPorts, queue: NamedQueue): Promise<number> {
+export async function sendQueue(ports: BrokerPorts, queue: NamedQueue): Promise<number> {
   const { source, target, call, clock, onProgress } = ports
   let sent = 0
   // Dead letters go first, while the queue has no other message that could be rejected in their place.
@@ -82,7 +88,7 @@ export async function sendQueue(ports: MigrationPorts, queue: NamedQueue): Promi
           return target.driver.queues.send(queue, outgoingOf(message, clock.wallTime(), target.driver.lacks), call)
         }
         if (isDead) await bury(ports, queue, batch, send)
-        else await allEnded(batch.map(send))
+        else await ports.confirm().then(() => allEnded(batch.map(send)))
         sent += batch.length
         onProgress(`sending the queue '${queue.name}': ${sent} messages`)
       }
@@ -100,7 +106,7 @@ export async function usersOfQueue({ target, call }: MigrationPorts, name: strin
 
 /** A broker gets a dead letter only from a worker. So each one is sent, received and rejected. */
 async function bury(
-  ports: MigrationPorts,
+  ports: BrokerPorts,
   queue: NamedQueue,
   letters: readonly MovedMessage[],
   send: (message: MovedMessage) => Promise<unknown>,
@@ -111,6 +117,7 @@ async function bury(
   const deliveries = target.driver.queues.consume(queue, options)[Symbol.asyncIterator]()
   try {
     for (const letter of letters) {
+      await ports.confirm()
       const late = new AbortController()
       const rule = `${target.label} did not deliver a dead letter of '${queue.name}' to this command`
       const timeout = new TroupeError('TIMEOUT', `${rule}: stop the workers of that queue`)

@@ -4,14 +4,14 @@
  * that the broker's topic has before its first unread record.
  */
 
-import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
-import { pause } from '../../call/pause.ts'
-import { allEnded } from '../../call/steps.ts'
-import type { GroupOffsets, NamedTopic, OutgoingRecord, Position } from '../../contract/contract.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
+import { allEnded } from '../../../call/steps.ts'
+import type { GroupOffsets, NamedTopic, OutgoingRecord, Position } from '../../../contract/contract.ts'
 import { type Comparison, Digest, spelled } from './digest.ts'
 import { recordsOf, type Stretch } from './records.ts'
-import type { MigrationPorts } from './side.ts'
+import type { BrokerPorts } from './side.ts'
 
 /** How long the broker may stay silent about records that it has acknowledged. */
 const SILENCE_MS: Millis = 30_000
@@ -23,7 +23,7 @@ interface Unread extends Stretch {
 }
 
 export class BrokerTopic {
-  readonly #ports: MigrationPorts
+  readonly #ports: BrokerPorts
   readonly #topic: NamedTopic
   /** The offset of each partition of the source up to which the broker has the records. */
   readonly #next: bigint[] = []
@@ -34,7 +34,7 @@ export class BrokerTopic {
   readonly #end = new AbortController()
   #failure: { readonly error: unknown } | undefined
 
-  constructor(ports: MigrationPorts, topic: NamedTopic) {
+  constructor(ports: BrokerPorts, topic: NamedTopic) {
     this.#ports = ports
     this.#topic = topic
     this.#readBack().catch((error: unknown) => {
@@ -72,8 +72,10 @@ export class BrokerTopic {
     }
     const end = await this.#position()
     const { target, call } = this.#ports
-    for (const { group } of groups)
+    for (const { group } of groups) {
+      await this.#ports.confirm()
       await target.driver.topicAdmin.reset(this.#topic, group, starts.get(group) ?? end, call)
+    }
     return { what: `records of '${this.name}'`, source: this.#sent.sum, target: this.#found.sum, repeats }
   }
 
@@ -99,6 +101,7 @@ export class BrokerTopic {
     for await (const records of recordsOf(source, stretch, call)) {
       const publish = ({ key, payload, headers }: OutgoingRecord): Promise<unknown> =>
         target.driver.topics.publish(this.#topic, { key, payload, headers }, call)
+      await this.#ports.confirm()
       await allEnded(records.map(publish))
       for (const record of records) add(this.#sent, record)
       onProgress(`publishing the topic '${this.name}': ${this.#sent.sum.count} records`)

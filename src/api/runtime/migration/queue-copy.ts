@@ -1,7 +1,7 @@
 /** Copies the queues of a frozen source with their messages and schedules, and reads them back. */
 
-import type { MovedItem, MovedMessage, MovedWindow, ScheduleStatus } from '../../contract/contract.ts'
-import { workflowOfQueue } from '../server/workflow/data.ts'
+import type { MovedItem, MovedMessage, MovedWindow, ScheduleStatus } from '../../../contract/contract.ts'
+import { workflowOfQueue } from '../../workflow/queue-name.ts'
 import { type Comparison, Digest, type Sum, spelled } from './digest.ts'
 import { type Load, type MigrationPorts, migrationOf } from './side.ts'
 

@@ -1,6 +1,6 @@
 /** Counts items, and sums up their hashes. The order of the items does not matter, and each can be taken out again. */
 
-import { hashBytes, hashText } from '../../base/binary/hash.ts'
+import { hashBytes, hashText } from '../../../base/binary/hash.ts'
 
 export interface Sum {
   readonly count: number

@@ -1,10 +1,10 @@
 /** The source and the target of a migration, and what all its steps share. */
 
-import { TroupeError } from '../../base/error.ts'
-import type { Random } from '../../base/random.ts'
-import type { TimePorts } from '../../base/time.ts'
-import type { CallOptions, FacetName, Migration, MovedItem } from '../../contract/contract.ts'
-import type { CompleteDriver } from '../../contract/middleware/complete.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Random } from '../../../base/random.ts'
+import type { TimePorts } from '../../../base/time.ts'
+import type { CallOptions, FacetName, Migration, MovedItem } from '../../../contract/contract.ts'
+import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 
 /** An engine, with a driver that knows full names. */
 export interface Side {
@@ -20,6 +20,11 @@ export interface MigrationPorts extends TimePorts {
   /** The options of each call. An abort of their signal ends the migration. */
   readonly call: CallOptions
   readonly onProgress: (text: string, share?: { readonly done: number; readonly total: number }) => void
+}
+
+export interface BrokerPorts extends MigrationPorts {
+  /** Rejects if another run has taken over. A broker knows no marks, so this precedes each batch of writes to it. */
+  readonly confirm: () => Promise<unknown>
 }
 
 /** Stores items in the target. */

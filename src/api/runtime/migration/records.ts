@@ -1,10 +1,10 @@
 /** Reads the records of topics and the offsets of their groups, for any kind of target. */
 
-import { TroupeError } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
-import { pause } from '../../call/pause.ts'
-import type { CallOptions, GroupOffsets, ReadRecord } from '../../contract/contract.ts'
-import { recordsBehind } from '../../contract/convention/topic.ts'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
+import type { CallOptions, GroupOffsets, ReadRecord } from '../../../contract/contract.ts'
+import { recordsBehind } from '../../../contract/convention/topic.ts'
 import { type MigrationPorts, PageSize, type Side } from './side.ts'
 
 /** How long the members of groups may take to commit the last records of a frozen source. */

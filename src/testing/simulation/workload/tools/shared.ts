@@ -1,0 +1,69 @@
+/** The parts that the workloads of conversions and migrations share. */
+
+import type { Millis } from '../../../../base/time.ts'
+import type { ProgramContext } from '../../cluster/program.ts'
+import { type Attempt, attempt } from '../workload.ts'
+
+/** The codes with which a tool refuses, or loses against another run. The last two come before the nodes agree on a level. */
+export const REFUSALS = [
+  'FENCED',
+  'CONFLICT',
+  'NOT_FOUND',
+  'CONVERTED',
+  'MIGRATED',
+  'UNSUPPORTED',
+  'VERSION_SKEW',
+] as const
+
+/** Stalls are shorter than the timeout of a call, so that a stalled run goes on. */
+const LONGEST_STALL_MS: Millis = 6000
+const RETRY_MS: Millis = 200
+
+/** Suspends a program after a delay, each order of magnitude of which is equally likely. */
+export function stallSoon({ random, interrupt }: ProgramContext, withinMs: Millis): void {
+  interrupt('stall', withinMs ** random.next() - 1, random.next() * LONGEST_STALL_MS)
+}
+
+/** Repeats a call until it succeeds. */
+export async function insist<Value>({ sleep }: ProgramContext, call: () => Promise<Value>): Promise<Value> {
+  for (;;) {
+    const result = await attempt(call(), ...REFUSALS)
+    if (result.outcome === 'ok') return result.value
+    await sleep(RETRY_MS)
+  }
+}
+
+/** The values that the keys of one writer may have. Undefined stands for an absent key. */
+export class PossibleValues {
+  readonly #acknowledged = new Map<string, number | undefined>()
+  /** A write with an unknown outcome may take effect at any later time. */
+  readonly #unknown = new Map<string, readonly (number | undefined)[]>()
+
+  async write(key: string, value: number | undefined, call: Promise<unknown>): Promise<Attempt<unknown>> {
+    const result = await attempt(call, ...REFUSALS)
+    if (result.outcome === 'ok') this.#acknowledged.set(key, value)
+    if (result.outcome === 'unknown') this.#unknown.set(key, [...(this.#unknown.get(key) ?? []), value])
+    return result
+  }
+
+  isInDoubt(key: string): boolean {
+    return this.#unknown.has(key)
+  }
+
+  /** Returns a sentence for each key that has another value. */
+  judge(map: string, found: ReadonlyMap<string, unknown>): readonly string[] {
+    return [...new Set([...this.#acknowledged.keys(), ...found.keys()])].flatMap((key) => {
+      const [value, expected] = [found.get(key), this.#acknowledged.get(key)]
+      const isPossible = value === expected || this.#unknown.get(key)?.some((one) => one === value) === true
+      return isPossible ? [] : `the key ${key} of ${map} is ${value ?? 'absent'}, and should be ${expected ?? 'absent'}`
+    })
+  }
+}
+
+export async function entriesOf(
+  scanned: AsyncIterable<{ readonly key: string; readonly value: unknown }>,
+): Promise<ReadonlyMap<string, unknown>> {
+  const found = new Map<string, unknown>()
+  for await (const { key, value } of scanned) found.set(key, value)
+  return found
+}

@@ -1,0 +1,67 @@
+/** Counts and clears the keys of a map while they move between range shards. */
+
+import { expect, onTestFinished, test } from 'vitest'
+import { defineMap, type Troupe } from '../../src/index.ts'
+import { Scene } from './scene.ts'
+
+const ranged = defineMap<string>('items', { sharding: 'range' })
+const ofTenants = defineMap<string>('items', { sharding: 'directory' })
+const KEYS = Array.from({ length: 12 }, (_, at) => `t${at % 3}/${at}`)
+
+async function begin(): Promise<{ readonly scene: Scene; readonly troupe: Troupe }> {
+  const scene = await Scene.begin({ nodes: 1, delayMs: 1 })
+  onTestFinished(() => scene.close())
+  return { scene, troupe: scene.application().troupe }
+}
+
+test('a range map can be split and merged before its first write', async () => {
+  const { scene, troupe } = await begin()
+  await scene.settled(troupe.cluster.merge(ranged, 'm'))
+  await scene.settled(troupe.cluster.split(ranged, 'm'))
+  const written = await scene.settled(Promise.all(['a', 'z'].map((key) => troupe.map(ranged).set(key, ''))))
+  expect(written[0]?.receipt.shard).not.toBe(written[1]?.receipt.shard)
+})
+
+test.each([ranged, ofTenants])(
+  '`clear` and the list of maps count each key of $name once, at each moment of a split and a merge',
+  { tags: 'long' },
+  async (definition) => {
+    const { scene, troupe } = await begin()
+    const map = troupe.map(definition)
+    const { troupe: distant, computer } = scene.application()
+    computer.lagMs = 2
+    for (let round = 0; round < 60; round++) {
+      await scene.settled(map.setMany(KEYS.map((key) => [key, ''])))
+      const moved = troupe.cluster[round % 2 === 0 ? 'split' : 'merge'](definition, 't1/')
+      const lists = Array.from({ length: 30 }, (_, at) =>
+        new Promise<void>((resolve) => void computer.at(computer.now() + at * 2, resolve)).then(() =>
+          distant.cluster.maps(),
+        ),
+      )
+      if (round < 4)
+        for (const list of await scene.settled(Promise.all(lists))) expect(list).toMatchObject([{ keys: 12 }])
+      else await scene.pass(round >>> 1)
+      expect(await scene.settled(map.clear()), `round ${round}`).toBe(KEYS.length)
+      expect(await scene.settled(troupe.cluster.maps())).toEqual([])
+      await scene.settled(Promise.all([moved, ...lists]))
+      expect(await scene.count(definition)).toBe(0)
+    }
+  },
+)
+
+test('neither copies nor expired keys count during a slow merge', { tags: 'long' }, async () => {
+  const { scene, troupe } = await begin()
+  const map = troupe.map(ranged)
+  await scene.settled(troupe.cluster.split(ranged, 'b'))
+  await scene.settled(map.setMany(Array.from({ length: 1100 }, (_, at) => [`a${at}`, ''])))
+  await scene.settled(map.setMany(Array.from({ length: 10 }, (_, at) => [`z${at}`, 'x'.repeat(150_000)])))
+  await scene.settled(map.set('a', '', { ttl: 4000 }))
+  await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 65_536 }))
+  const merged = troupe.cluster.merge(ranged, 'b', { timeout: 600_000 })
+  await scene.pass(6000)
+  expect((await scene.settled(troupe.cluster.moves())).moves).toHaveLength(1)
+  expect(await scene.settled(troupe.cluster.maps())).toMatchObject([{ keys: 1110 }])
+  expect(await scene.settled(map.clear())).toBe(1110)
+  await scene.settled(merged)
+  expect(await scene.count(ranged)).toBe(0)
+})

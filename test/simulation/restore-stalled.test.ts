@@ -1,0 +1,76 @@
+/** Stalls a restoration or its cancellation at one point after the other, and lets it go on after another run. */
+
+import { beforeAll, expect, test } from 'vitest'
+import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { backUp, reading } from './backup-scene.ts'
+import { Scene } from './scene.ts'
+import { PATIENT, stall, type Tool, toolOf } from './stalled-run.ts'
+
+const SIZE = { nodes: 1, shards: 2 }
+/** About the number of tasks that one round trip takes. */
+const STRIDE = 2
+const MAPS = [
+  defineMap<number>('plain'),
+  defineMap<number>('sorted', { sharding: 'range' }),
+  defineMap<number>('flags', { consensus: 'paxos' }),
+  defineMap<number>('carts', { consistency: 'eventual', merge: 'last-writer-wins' }),
+] as readonly MapDefinition<number>[]
+const KEYS = ['a', 'b', 'c']
+let backup: readonly Uint8Array[] = []
+
+const restore = ({ driver }: Tool): Promise<unknown> => driver.backups.restore(reading(backup), PATIENT)
+const cancel = ({ driver }: Tool): Promise<unknown> => driver.backups.cancel(PATIENT)
+
+beforeAll(async () => {
+  const scene = await Scene.begin(SIZE)
+  const { troupe } = scene.application()
+  await scene.settled(Promise.all(MAPS.flatMap((map) => KEYS.map((key) => troupe.map(map).set(key, 1)))))
+  backup = await backUp(scene)
+  scene.close()
+})
+
+function valuesOf(scene: Scene, troupe: Troupe): Promise<readonly (number | undefined)[]> {
+  const read = async (map: MapDefinition<number>, key: string) => (await troupe.map(map).get(key))?.value
+  return scene.settled(Promise.all(MAPS.flatMap((map) => KEYS.map((key) => read(map, key)))))
+}
+
+/** Stops a restoration for good after its last write, before it opens the shards. */
+async function interrupt(scene: Scene): Promise<void> {
+  const { troupe } = scene.application()
+  const { driver, computer } = toolOf(scene)
+  const onProgress = (): void => void (++reports > SIZE.shards && scene.cluster.abandon(computer))
+  let reports = 0
+  void driver.backups.restore(reading(backup), { ...PATIENT, onProgress })
+  await scene.pass(3000)
+  await expect(valuesOf(scene, troupe)).rejects.toThrow()
+}
+
+test.each([
+  { stalled: 'restoration', run: restore, after: 'has finished', other: restore },
+  { stalled: 'restoration', run: restore, after: 'has cancelled it', other: cancel },
+  { stalled: 'cancellation', run: cancel, after: 'has finished', other: restore },
+])('a stalled $stalled changes nothing after another run $after', { tags: 'long' }, async ({ run, other }) => {
+  let fenced = 0
+  for (let [tasks, isOver] = [1, false]; !isOver; tasks += STRIDE) {
+    const scene = await Scene.begin(SIZE)
+    const { troupe } = scene.application()
+    if (run === cancel) await interrupt(scene)
+    const resume = await stall(scene, tasks, run)
+    isOver = resume === undefined
+    await scene.settled(other(toolOf(scene)))
+    if (other === restore) {
+      expect(await valuesOf(scene, troupe)).toEqual(Array(MAPS.length * KEYS.length).fill(1))
+      await scene.settled(
+        Promise.all(MAPS.flatMap((map) => [troupe.map(map).delete('a'), troupe.map(map).set('b', 2)])),
+      )
+    }
+    const before = await valuesOf(scene, troupe)
+    const end = await resume?.()
+    if (end === 'FENCED') fenced++
+    // A restoration that has read nothing yet is like one that begins after the cancellation.
+    const beginsLater = other === cancel && end === 'done' && fenced === 0
+    if (!beginsLater) expect(await valuesOf(scene, troupe), `after ${tasks} tasks, with ${end}`).toEqual(before)
+    scene.close()
+  }
+  expect(fenced).toBeGreaterThan(3)
+})
