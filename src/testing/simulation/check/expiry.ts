@@ -12,8 +12,6 @@ export interface Span {
 export interface Timed extends Span {
   /** 0 if a touch has found no key. */
   ttl: Millis
-  /** Whether the time may begin after the call: each shard of a transaction counts it from when it applies its part. */
-  isDeferred?: boolean
 }
 
 export interface Sighting extends Span {
@@ -54,6 +52,7 @@ export function checkExpiry(lives: readonly Life[], watches: readonly Watched[],
       ...checkReturn(life),
       ...life.sightings.flatMap((one) => checkTime(life, one, slackMs)),
     ]),
+    ...checkTogether(lives, slackMs),
     ...watches.flatMap((watch) => checkWatch(watch, byKey, slackMs)),
   ]
 }
@@ -69,12 +68,8 @@ function isLinearizable({ by }: Sighting): boolean {
 }
 
 /** The time by which the write has certainly happened. */
-function writtenBy(life: Life): Millis {
-  return Math.min(life.write.ended, seenBy(life))
-}
-
-function seenBy({ sightings }: Life): Millis {
-  return Math.min(...sightings.filter(({ isPresent }) => isPresent).map(({ ended }) => ended))
+function writtenBy({ write, sightings }: Life): Millis {
+  return Math.min(write.ended, ...sightings.filter(({ isPresent }) => isPresent).map(({ ended }) => ended))
 }
 
 /** The earliest end of the key for a call that begins at this time. */
@@ -85,7 +80,7 @@ function earliestEnd({ write, touch }: Life, at: Millis): Millis {
 
 function latestEnd(life: Life): Millis {
   const { write, touch } = life
-  const first = (write.isDeferred === true ? seenBy(life) : writtenBy(life)) + write.ttl * (1 + DRIFT)
+  const first = writtenBy(life) + write.ttl * (1 + DRIFT)
   // A touch of unknown outcome may still happen, but only while the key lives.
   return touch === undefined ? first : Math.max(first, Math.min(first, touch.ended) + touch.ttl * (1 + DRIFT))
 }
@@ -113,6 +108,25 @@ function checkTime(life: Life, sighting: Sighting, slackMs: Millis): readonly st
   if (ttl === undefined) return []
   if (!(ttl > 0) || begun + ttl > latest) return told(`has ${ttl} ms left`, latest)
   return isCurrent && ended + ttl < earliest ? told(`has ${ttl} ms left`, earliest) : []
+}
+
+/** The keys of one transaction share their write, and must end together. Each of their shards may be off by `slackMs`. */
+function checkTogether(lives: readonly Life[], slackMs: Millis): readonly string[] {
+  const ends = new Map<Timed, { readonly key: string; readonly from: Millis; readonly until: Millis }[]>()
+  for (const { key, write, touch, sightings } of lives) {
+    const told = touch === undefined ? sightings.filter(isLinearizable) : []
+    const own = told.flatMap(({ begun, ended, ttl }) =>
+      ttl === undefined ? [] : { key, from: begun + ttl, until: ended + ttl },
+    )
+    ends.set(write, [...(ends.get(write) ?? []), ...own])
+  }
+  return [...ends].flatMap(([{ ttl }, all]) => {
+    const most = 2 * (slackMs + ttl * DRIFT)
+    const late = all.find(({ key, from }) => all.some((other) => other.key !== key && from - other.until > most))
+    return late === undefined
+      ? []
+      : [`${late.key} ends at ${Math.round(late.from)} ms, after another key of its transaction`]
+  })
 }
 
 function checkWatch({ changes }: Watched, lives: ReadonlyMap<string, Life>, slackMs: Millis): readonly string[] {

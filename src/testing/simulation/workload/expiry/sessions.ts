@@ -79,7 +79,6 @@ export class Sessions {
     const { ttl } = write
     const first = this.#add(context, write)
     const both = random.below(4) === 0 ? [first, this.#add(context, write)] : undefined
-    write.isDeferred = both !== undefined
     const call =
       both === undefined
         ? troupe.map(first.map).set(first.key, 1, { ttl, ...CALL })

@@ -30,13 +30,14 @@ test('the check of expiry accepts keys that end on time', () => {
   expect(checkExpiry([touched(present(2400), absent(2600))], [], 0)).toEqual([])
 })
 
-test('the check of expiry counts the time of a key from a transaction from when somebody has first seen it', () => {
-  const deferred = (...sightings: Sighting[]): Life => ({
-    ...life(...sightings),
-    write: { ...life().write, isDeferred: true },
-  })
-  expect(checkExpiry([deferred(present(300), present(1200))], [], 0)).toEqual([])
-  expect(checkExpiry([deferred(present(300), present(1400))], [], 0)).toEqual([expect.stringMatching(/is present/)])
+test('the check of expiry finds keys of one slow transaction that end apart', () => {
+  const write = { begun: 0, ended: 500, ttl: 1000 }
+  const pair = (ttl: number): Life[] => [
+    { ...life(present(600, 450)), write },
+    { ...life(present(700, ttl)), write, key: 'other' },
+  ]
+  expect(checkExpiry(pair(350), [], 0)).toEqual([])
+  expect(checkExpiry(pair(700), [], 0)).toEqual([expect.stringMatching(/after another key of its transaction/)])
 })
 
 test.each<[string, Life, Watched, RegExp]>([
