@@ -107,6 +107,8 @@ export class TransactionRun implements Transaction {
   readonly #call: TransactionCall
   readonly #snapshot: Snapshot | undefined
   readonly #turn: Turn | undefined
+  /** The `count` of the program's queued writes when the transaction began. */
+  readonly #writeCount: number
   readonly #effects: EffectBuffer
   readonly #reads = new Map<string, Read>()
   /** The keys that the function has read or changed. */
@@ -118,7 +120,8 @@ export class TransactionRun implements Transaction {
   /** Whether the values of all reads fit into the memory together. */
   #keepsValues = true
 
-  constructor(call: TransactionCall, snapshot: Snapshot | undefined, turn: Turn | undefined) {
+  constructor(call: TransactionCall, snapshot: Snapshot | undefined, turn: Turn | undefined, writeCount: number) {
+    this.#writeCount = writeCount
     this.#call = call
     this.#turn = turn
     this.#snapshot = snapshot
@@ -378,10 +381,11 @@ export class TransactionRun implements Transaction {
     return read
   }
 
-  /** Waits until this program's earlier writes of a key have reached the driver. */
-  #afterEarlierWrites({ map, key }: Place): Promise<void> {
-    const { parts } = this.#call
-    return parts.writes.enter({ map, key, value: undefined, options: this.#left() }, parts, () => Promise.resolve())
+  /** Waits until this program's earlier writes of a key have reached the driver. Later ones may wait for this transaction. */
+  async #afterEarlierWrites({ map, key }: Place): Promise<void> {
+    const { parts, end } = this.#call
+    const earlier = parts.writes.earlier(map, key, this.#writeCount)
+    if (earlier !== undefined) await within(earlier, `an earlier write to '${map}'`, end, parts)
   }
 
   /** Adds the revision that the function has read to the change of a key. */

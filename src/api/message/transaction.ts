@@ -116,12 +116,13 @@ async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<
   const [local, turns] = [new LocalTurn(call), new EngineTurns(call)]
   const backoff = new Backoff(PAUSES, parts.random)
   const hasTime = (): boolean => parts.clock.now() < end.deadline
+  const writeCount = parts.writes.count
   let snapshot: Snapshot | undefined
   let turn: Turn | undefined
   let conflict: unknown
   try {
     for (let conflicts = 1; hasTime(); conflicts++) {
-      const run = new TransactionRun(call, snapshot, turn)
+      const run = new TransactionRun(call, snapshot, turn, writeCount)
       try {
         return await run.run(use, (name) => local.isOfOthers(name))
       } catch (error) {

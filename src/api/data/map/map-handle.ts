@@ -66,7 +66,7 @@ import {
 import type { Computations } from './remember.ts'
 import type { Trimmer } from './trimmer.ts'
 import type { UpdateQueues, UpdateSlot } from './update-queue.ts'
-import { ALL_KEYS, type WriteQueues } from './write-queue.ts'
+import { ALL_KEYS, type HeldLine, type WriteQueues } from './write-queue.ts'
 
 const GET_OPTIONS: ReadonlySet<string> = new Set([...READ_OPTIONS, 'receipt'])
 const SCAN_OPTIONS: ReadonlySet<string> = new Set([
@@ -284,24 +284,38 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     checkKeyOf(this.name, key)
     checkFunction('change', change)
     checkWrite('map.update', given)
+    const held = this.#parts.writes.hold(this.name, key)
+    try {
+      return await this.#update(key, change, given, held)
+    } finally {
+      held.leave()
+    }
+  }
+
+  async #update(
+    key: string,
+    change: (value: Value | undefined) => Input | Promise<Input>,
+    given: UpdateOptions,
+    held: HeldLine,
+  ): Promise<Versioned<Value>> {
     const { fence, ttl, ...options } = given
     const fresh = expiryOf(this.#definition, given, this.#parts.driver)
     const end = endOfCall(this.#parts, options)
     const guesses = this.#parts.isGuessing === true ? this.#parts.updates.guesses : undefined
     const line = `${this.name}\0${key}`
     let conflict: unknown
-    const { writes } = this.#parts
-    if (!writes.isFree(this.name, key))
-      await writes.enter({ map: this.name, key, value: undefined, options }, this.#parts, () => Promise.resolve())
     let slot = await this.#slot(key, end)
     try {
+      if (held.earlier !== undefined) await within(held.earlier, `an earlier write to '${this.name}'`, end, this.#parts)
+      // The value of the previous update is outdated after a write in between.
+      if (held.followsWrite) slot.take()
       for (;;) {
         const [handed, guess] = [slot.take(), guesses?.take(line)]
         const found = handed ?? guess
         const left = this.#remaining(options, end, conflict)
         const attempt = async (): Promise<Changed<Value> & { readonly current: Versioned<Value> | undefined }> => {
           const current = await (found === undefined ? this.get(key, left) : this.#versioned(key, found, end))
-          const changed = await this.#changedValue(key, change(current?.value), { ...end, slot })
+          const changed = await this.#changedValue(key, change(current?.value), { ...end, slot, held })
           return { ...changed, current }
         }
         // An error that comes from a guess does not count, because the key may have another value.
@@ -454,10 +468,15 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   async #changedValue(
     key: string,
     made: Input | PromiseLike<Input>,
-    end: CallEnd & { readonly slot: UpdateSlot },
+    end: CallEnd & { readonly slot: UpdateSlot; readonly held: HeldLine },
   ): Promise<Changed<Value>> {
     const { clock, scheduler } = this.#parts
-    const timer = isPromise(made) ? scheduler.at(clock.now() + SLOT_MS, () => end.slot.leave()) : undefined
+    // The function may itself wait for a later write of its key.
+    const letPass = (): void => {
+      end.slot.leave()
+      end.held.leave()
+    }
+    const timer = isPromise(made) ? scheduler.at(clock.now() + SLOT_MS, letPass) : undefined
     try {
       const value = isPromise(made) ? await within(made, `the change of '${key}'`, end, this.#parts) : made
       if (value === undefined)

@@ -522,8 +522,8 @@ export interface TroupeMap<Value, Input = Value> {
    * that a forgotten `return` erases nothing; use `delete` to remove a key.
    *
    * The `timeout` and `signal` of `update` cover all attempts together. When they end the call, a later result of
-   * `change` is not written. Updates of one key within a process run one after the other, but a `change` that takes
-   * longer than a second no longer delays the others.
+   * `change` is not written. Later writes of the key within this program wait for the update, but a `change` that takes
+   * longer than a second no longer delays them.
    *
    * @example
    * await map.update('visits', (count = 0) => count + 1, { timeout: 2_000 })

@@ -1,6 +1,6 @@
 /**
  * Passes the writes of a key to the driver in the order of their calls. A write waits here only for an asynchronous
- * schema, for an earlier write that does so, or for a `clear` of its map.
+ * schema, for an `update` of its key, for a `clear` of its map, or for an earlier write that waits.
  */
 
 import { TroupeError } from '../../../base/error.ts'
@@ -20,9 +20,31 @@ export interface QueuedWrite<Value, Options> {
   readonly options: Options
 }
 
+/** The place of an update among the writes of its key. */
+export interface HeldLine {
+  /** Resolves when the earlier writes have left; undefined if there are none. */
+  readonly earlier: Promise<unknown> | undefined
+  /** Whether a write that is no update comes directly before this one. */
+  readonly followsWrite: boolean
+  /** Lets the later writes go. Further calls do nothing. */
+  leave(): void
+}
+
+interface Waiting {
+  /** The value of `count` when the write was called. */
+  readonly number: number
+  readonly isUpdate: boolean
+  /** Resolves once this write and all earlier ones have left. */
+  readonly left: Promise<unknown>
+  /** The write before this one in its line, until this one has left. */
+  previous: Waiting | undefined
+}
+
 export class WriteQueues {
-  /** For each key with waiting writes, a promise that resolves once the last of them has left. */
-  readonly #last = new Map<string, Promise<unknown>>()
+  /** The number of writes that have joined a line so far. */
+  count = 0
+  /** The last write of each key with waiting writes. */
+  readonly #last = new Map<string, Waiting>()
   #waiting = 0
 
   /** Whether a write of this key can go to the driver at once. */
@@ -37,9 +59,9 @@ export class WriteQueues {
     send: (value: Value, options: Options) => Promise<Result>,
   ): Promise<Result> {
     const before = this.#before(map, key)
-    const promised = Promise.all([value, ...before])
+    const promised = Promise.all([value, allLeft(before)])
     promised.catch(() => {})
-    const leave = this.#join(lineOf(map, key), before)
+    const leave = this.#join(lineOf(map, key), before, false)
     const sendNow = ([checked]: readonly [Value, ...unknown[]], left: Options): Promise<Result> => {
       if (key !== ALL_KEYS) leave()
       return send(checked, left)
@@ -53,31 +75,58 @@ export class WriteQueues {
     }
   }
 
+  /** Holds back the later writes of a key, until an update has read the key and written it. */
+  hold(map: string, key: string): HeldLine {
+    const before = this.#before(map, key)
+    return {
+      earlier: allLeft(before),
+      followsWrite: before.some(({ isUpdate }) => !isUpdate),
+      leave: this.#join(lineOf(map, key), before, true),
+    }
+  }
+
+  /** Resolves when the writes of a key have left that were called before `count` had this value; undefined if they have. */
+  earlier(map: string, key: string, count: number): Promise<unknown> | undefined {
+    return allLeft(this.#before(map, key).flatMap((last) => lastBefore(last, count) ?? []))
+  }
+
   /** Adds a write to the end of a line. Returns the function by which it leaves. */
-  #join(line: string, before: readonly Promise<unknown>[]): () => void {
+  #join(line: string, before: readonly Waiting[], isUpdate: boolean): () => void {
     if (this.#waiting >= WAITING_LIMIT) {
-      const message = `${WAITING_LIMIT} writes wait for a schema or for a \`clear\` already: wait until some have finished`
+      const message = `${WAITING_LIMIT} writes wait for a schema, an \`update\` or a \`clear\` already: wait until some have finished`
       throw new TroupeError('OVERLOADED', message)
     }
     let leave = (): void => {}
-    const left = new Promise<void>((resolve) => {
+    const own = new Promise<void>((resolve) => {
       leave = resolve
     })
-    const last = Promise.all([...before, left]).then(() => {
+    const left = Promise.all([allLeft(before), own]).then(() => {
       this.#waiting--
-      if (this.#last.get(line) === last) this.#last.delete(line)
+      write.previous = undefined
+      if (this.#last.get(line) === write) this.#last.delete(line)
     })
+    const write: Waiting = { number: this.count++, isUpdate, left, previous: this.#last.get(line) }
     this.#waiting++
-    this.#last.set(line, last)
+    this.#last.set(line, write)
     return leave
   }
 
-  #before(map: string, key: string): readonly Promise<unknown>[] {
+  #before(map: string, key: string): readonly Waiting[] {
     const all = lineOf(map, ALL_KEYS)
     const lines =
       key === ALL_KEYS ? [...this.#last.keys()].filter((line) => line.startsWith(all)) : [all, lineOf(map, key)]
     return lines.flatMap((line) => this.#last.get(line) ?? [])
   }
+}
+
+function allLeft(writes: readonly Waiting[]): Promise<unknown> | undefined {
+  return writes.length > 1 ? Promise.all(writes.map(({ left }) => left)) : writes[0]?.left
+}
+
+function lastBefore(last: Waiting, count: number): Waiting | undefined {
+  let write: Waiting | undefined = last
+  while (write !== undefined && write.number >= count) write = write.previous
+  return write
 }
 
 function lineOf(map: string, key: string): string {
