@@ -132,6 +132,9 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     methods: {
       touch: { args: ['name', 'plain', 'plain', 'options'], label: 'map.touch', needs: ['maps.fence'] },
       trim: { args: ['name', 'plain', 'options'], isOptional: true },
+      use: { args: ['name', 'plain', 'options'], isOptional: true },
+      guard: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
+      fill: { args: ['name', 'plain', 'plain', 'options'], label: 'map.set', isOptional: true },
     },
   },
   atomics: {

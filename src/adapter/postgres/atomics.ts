@@ -9,13 +9,16 @@ import type {
   CountOptions,
   Demand,
   Expiry,
+  FillOptions,
   MapLimit,
+  Revision,
   StoredValue,
   Verdict,
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
-import { mostDebt, notCounter, outOfBounds, verdictOf } from '../../contract/convention/counter.ts'
+import { notCounter, outOfBounds } from '../../contract/convention/counter.ts'
+import { rateOf, verdictOf } from '../../contract/convention/rate.ts'
 import type { PostgresParts } from './parts.ts'
 import { wholeOf } from './sending.ts'
 import type { PostgresWrites } from './writes.ts'
@@ -41,6 +44,15 @@ export class PostgresAtomics implements Expiry, AtomicOperations {
 
   trim(map: string, limit: MapLimit, options: CallOptions): Promise<number> {
     return this.#parts.caches.trim(map, limit, options)
+  }
+
+  async guard(map: string, key: string, ttl: Millis, options: CallOptions): Promise<Revision | undefined> {
+    return (await this.#writes.run(map, { kind: 'guard', key }, { ...options, ttl })).number ?? undefined
+  }
+
+  async fill(map: string, key: string, value: Uint8Array, options: FillOptions): Promise<boolean> {
+    const sum = { amount: Number(options.guard) }
+    return (await this.#writes.run(map, { kind: 'fill', key, value, sum }, options)).revision !== null
   }
 
   async increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
@@ -75,8 +87,9 @@ export class PostgresAtomics implements Expiry, AtomicOperations {
   }
 
   async throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
-    const sum = { amount: demand.cost * demand.intervalMicros, high: mostDebt(demand) }
-    const { number } = await this.#writes.run(map, { kind: 'throttle', key, sum }, options)
-    return verdictOf(Number(number), demand)
+    const { units, micros } = rateOf(demand)
+    const sum = { amount: demand.cost, low: units, high: demand.burst }
+    const { number, ttl } = await this.#writes.run(map, { kind: 'take', key, sum }, { ...options, ttl: micros })
+    return verdictOf({ whole: Number(number), part: Number(ttl) }, demand)
   }
 }

@@ -5,6 +5,7 @@ import { badArgument } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import { type Database, inSchema } from './database.ts'
 import { failureOf } from './failure.ts'
+import { CACHE_LIMITS } from './schema/cache-limits.ts'
 import { CACHE_TABLES } from './schema/cache-tables.ts'
 import { COMMIT_FUNCTIONS } from './schema/commit-functions.ts'
 import { CONFIRMATION } from './schema/confirmation.ts'
@@ -12,6 +13,7 @@ import { COUNTER_VALUES } from './schema/counter-values.ts'
 import { DEATH_NOTICES } from './schema/death-notices.ts'
 import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
+import { GUARD_TABLES } from './schema/guard-tables.ts'
 import { LOAD_OPERATIONS } from './schema/load-operations.ts'
 import { LOCK_TABLES } from './schema/lock-tables.ts'
 import { LOCK_WAITING } from './schema/lock-waiting.ts'
@@ -25,6 +27,7 @@ import { QUEUE_SETTLING } from './schema/queue-settling.ts'
 import { QUEUE_TABLES } from './schema/queue-tables.ts'
 import { QUEUE_TAKING } from './schema/queue-taking.ts'
 import { RANGE_CHECKS } from './schema/range-checks.ts'
+import { RATE_FUNCTIONS } from './schema/rate-functions.ts'
 import { SCHEDULE_TABLES } from './schema/schedule-tables.ts'
 import { TOPIC_READING } from './schema/topic-reading.ts'
 import { TOPIC_RETENTION } from './schema/topic-retention.ts'
@@ -72,7 +75,7 @@ export const VERSIONS: readonly string[] = [
     LOAD_OPERATIONS,
     QUEUE_LIMITS,
   ].join('\n'),
-  [RANGE_CHECKS].join('\n'),
+  [RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES].join('\n'),
 ]
 
 /**

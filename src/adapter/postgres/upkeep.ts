@@ -13,7 +13,7 @@ const ROUND_MS: Millis = 1000
 const REMOVAL_GAP_MS: Millis = 10
 const CLEAN: Statement = {
   text: `SELECT @.end_leases(), @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches(),
-    (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
+    @.forget_guards(), (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
   isWrite: false,
 }
 const TEND_TOPICS: Statement = { text: 'SELECT WHERE @.tend_topics()', isWrite: false }

@@ -23,14 +23,17 @@ const APPLY: Statement = {
 
 /** An operation on a key. */
 export interface Operation {
-  readonly kind: 'write' | 'swap' | 'touch' | 'increment' | 'throttle' | 'expect'
+  readonly kind: 'write' | 'swap' | 'touch' | 'increment' | 'take' | 'guard' | 'fill' | 'expect'
   readonly key: string
   /** The new value of a write or swap; undefined to delete the key. */
   readonly value?: Uint8Array | undefined
   /** The lease that owns the key after a plain write. */
   readonly lease?: bigint | undefined
-  /** The number that is added to a counter, or to the debt of a rate limit, and the bounds of the sum. */
-  readonly sum?: { readonly amount: number; readonly low?: number; readonly high: number } | undefined
+  /**
+   * The number that is added to a counter, and the bounds of the sum. `fill` has its guard as the amount. `take` has the
+   * cost, the units of the rate and the burst here, and the microseconds of the rate as its `ttl`.
+   */
+  readonly sum?: { readonly amount: number; readonly low?: number; readonly high?: number } | undefined
 }
 
 /** An operation with its options, and with its value as the tables have it. */
@@ -52,9 +55,9 @@ export interface Applied {
   readonly present: bigint | null
   /** The value before a swap. */
   readonly value?: Uint8Array | null
-  /** The remaining time before the operation. */
+  /** The remaining time before the operation. For `take`: the `part` of the used units. */
   readonly ttl?: Millis | null
-  /** The count before an increment, which is null for another value; or the debt after a request to a rate limit. */
+  /** The count before an increment, which is null for another value; the whole used units; or the guard. */
   readonly number?: bigint | null
 }
 

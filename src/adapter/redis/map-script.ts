@@ -7,10 +7,15 @@
  *   revision, so a write of a driver that knows no expiry makes it void.
  * - `log`: the latest changes, a stream whose ids are revisions
  * - `parts`: for each full part of the log its last revision, its changes and its bytes. The log loses whole parts.
- * - `meta`: the last revision, the size of the log and of its newest part, and the last revision that the log has lost
+ * - `meta`: the last revision, the size of the log and of its newest part, and the last revision that the log has lost.
+ *   `seen` is the last revision of a driver that knows guards, and `unseen` that of an older one.
+ * - `notes`: for `g` and a key, the guard of that absent key. It counts only if it is above `unseen`, because older
+ *   drivers end no guards. For `r` and a key, see `rate-script.ts`.
+ * - `noteEnds`: the notes by the time from which they can go
  */
 
 import { COUNTERS } from './counter-script.ts'
+import { RATES } from './rate-script.ts'
 import { CALLS, COMMANDS, forEachCall, type Script, scriptOf, WHOLE } from './script.ts'
 
 /** The number of digits of a revision, which is a time in microseconds. They are enough until the year 2286. */
@@ -53,7 +58,8 @@ end`
 
 /** The beginning of the scripts that write. They read the counters once for all calls. */
 const WRITING = `
-local counters = call('HMGET', meta, 'last', 'size', 'partBytes', 'partChanges')
+local counters = call('HMGET', meta, 'last', 'size', 'partBytes', 'partChanges', 'seen', 'unseen')
+local unseen = counters[1] ~= counters[5] and counters[1] or counters[6] or '0'
 local first = math.max(tonumber(counters[1] or 0), now - 1)
 local last = first
 local bytes, partBytes, partChanges = tonumber(counters[2] or 0), tonumber(counters[3] or 0), tonumber(counters[4] or 0)
@@ -95,21 +101,50 @@ local function drop(name, letter)
   return revision
 end
 
+local notes, noteEnds = key('notes'), key('noteEnds')
+local function dropNotes(most)
+  local due = call('ZRANGEBYSCORE', noteEnds, '-inf', whole(now), 'LIMIT', 0, most)
+  if #due == 0 then return end
+  allowWrites()
+  call('HDEL', notes, unpack(due))
+  call('ZREM', noteEnds, unpack(due))
+end
+
 local function done(answers)
   flush()
   if last == first then return answers end
-  call('HSET', meta, 'last', whole(last), 'size', bytes, 'partBytes', partBytes, 'partChanges', partChanges)
+  call('HSET', meta, 'last', whole(last), 'size', bytes, 'partBytes', partBytes, 'partChanges', partChanges,
+    'seen', whole(last), 'unseen', unseen)
   if isChanged and call('EXISTS', key('watched')) == 1 then call('PUBLISH', key('bell'), 'w') end
   return answers
 end`
 
 /** The operations of the script `write`. Each gets the arguments of its call, and the stored value and end of its key. */
-const OPERATIONS = `${COUNTERS}
+const OPERATIONS = `${COUNTERS}${RATES}
+local isNoted, hasNotes = false, nil
+local function note(name, text, ending)
+  later('HSET', notes, name, text)
+  later('ZADD', noteEnds, whole(ending), name)
+  isNoted, hasNotes = true, true
+end
+
+local function guardOf(name)
+  local guard = call('HGET', notes, 'g' .. name)
+  return guard and tonumber(guard) > tonumber(unseen) and guard
+end
+
+local function endGuard(name)
+  if live(name) then return end
+  if hasNotes == nil then hasNotes = call('EXISTS', notes) == 1 end
+  if hasNotes and call('HDEL', notes, 'g' .. name) == 1 then later('ZREM', noteEnds, 'g' .. name) end
+end
+
 local function forgetEnd(name)
   if endings[name] then later('ZREM', ends, revisionOf(present[name]) .. name) end
 end
 
 local function put(name, value, ending)
+  endGuard(name)
   local revision = newRevision()
   local stored = revision .. value
   record(revision, name, 's' .. value)
@@ -134,6 +169,7 @@ function operations.set(given, stored, ending)
 end
 
 function operations.delete(given, stored)
+  endGuard(given[1])
   if not stored then return 'a' .. newRevision() end
   forgetEnd(given[1])
   present[given[1]], endings[given[1]] = false, nil
@@ -162,8 +198,24 @@ function operations.increment(given, stored, ending)
 end
 
 function operations.throttle(given, stored)
-  local debt = math.max(0, (stored and readCounter(valueOf(stored)) or 0) - now) + tonumber(given[4])
-  return { debt <= tonumber(given[5]) and put(given[1], counterBytes(now + debt), now + debt) or 'a0', whole(debt) }
+  local name = 'r' .. given[1]
+  local rule = { units = tonumber(given[4]), micros = tonumber(given[5]), burst = tonumber(given[6]), cost = tonumber(given[7]) }
+  local state = stored and readState(call('HGET', notes, name), revisionOf(stored))
+  local count, part, fullAt, next = spend(state, stored and fullAtOf(valueOf(stored)) or 0, rule)
+  local answer = next and put(given[1], counterBytes(fullAt), fullAt) or 'a0'
+  if next then note(name, string.sub(answer, 2) .. next, fullAt) end
+  return { answer, whole(count), whole(part) }
+end
+
+function operations.guard(given, stored)
+  if stored then return 'a0' end
+  local guard = guardOf(given[1]) or newRevision()
+  note('g' .. given[1], guard, endAfter(given[4]))
+  return 'w' .. guard
+end
+
+function operations.fill(given)
+  return guardOf(given[1]) == given[6] and put(given[1], given[4], endAfter(given[5])) or 'a0'
 end
 
 -- Deletions must work at the memory limit, but must not let the other calls of their run pass it.
@@ -191,6 +243,7 @@ local stored, ending = live(given[1])
 if given[3] ~= '' and given[3] ~= revisionOf(stored) then return 'c' .. revisionOf(stored) end
 if isFull and not FREEING[given[2]] then return 'm0' end
 return operations[given[2]](given, stored, ending)`)}
+if isNoted then dropNotes(math.min(2 * #calls, ${REMOVAL_KEYS})) end
 return done(answers)`,
 
   /** Reads a key: `key`. Answers with its stored value, or with a list of that and its remaining time. */
@@ -201,6 +254,7 @@ return answers`,
 
   /** Removes the keys that have expired first. Returns the milliseconds until the next end, or nothing if there is none. */
   expire: `${WRITING}
+dropNotes(${REMOVAL_KEYS})
 local due = call('ZRANGEBYSCORE', ends, '-inf', whole(now), 'LIMIT', 0, ${REMOVAL_KEYS})
 if #due > 0 then
   allowWrites()

@@ -10,10 +10,12 @@ import type {
   CountOptions,
   Demand,
   Expiry,
+  FillOptions,
   KeyRange,
   Maps,
   ReadOptions,
   Receipt,
+  Revision,
   ScannedEntry,
   ScanOptions,
   StoredValue,
@@ -21,7 +23,8 @@ import type {
   WriteOptions,
   Written,
 } from '../../contract/contract.ts'
-import { mostDebt, notCounter, outOfBounds, verdictOf } from '../../contract/convention/counter.ts'
+import { notCounter, outOfBounds } from '../../contract/convention/counter.ts'
+import { rateOf, verdictOf } from '../../contract/convention/rate.ts'
 import { wrongRevision } from '../../contract/errors.ts'
 import type { Absent } from '../../contract/facet/map.ts'
 import type { Argument } from './link.ts'
@@ -76,6 +79,16 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
     return { revision, receipt: this.#parts.receipt(), existed: isChange }
   }
 
+  async guard(map: string, key: string, ttl: Millis, options: CallOptions): Promise<Revision | undefined> {
+    const { revision, isChange } = await this.#write(map, [key, 'guard', '', microsOf(ttl)], options)
+    return isChange ? revision : undefined
+  }
+
+  async fill(map: string, key: string, value: Uint8Array, options: FillOptions): Promise<boolean> {
+    const given = [key, 'fill', '', value, microsOf(options.ttl), `${options.guard}`]
+    return (await this.#write(map, given, options)).isChange
+  }
+
   async increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
     const given = [key, 'increment', '', by, options.min, options.max, microsOf(options.ttl)]
     const { revision, isChange, more } = await this.#write(map, given, options)
@@ -98,9 +111,10 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
   }
 
   async throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
-    const given = [key, 'throttle', '', demand.cost * demand.intervalMicros, mostDebt(demand)]
-    const [debt] = (await this.#write(map, given, options, true)).more
-    return verdictOf(numberOf(debt), demand)
+    const { units, micros } = rateOf(demand)
+    const given = [key, 'throttle', '', units, micros, demand.burst, demand.cost]
+    const [whole, part] = (await this.#write(map, given, options, true)).more
+    return verdictOf({ whole: numberOf(whole), part: numberOf(part) }, demand)
   }
 
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry, void> {

@@ -3,7 +3,7 @@
 import { badArgument, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
-import type { CallOptions, Verdict } from '../../contract/contract.ts'
+import type { CallOptions, Demand, Verdict } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
 import { checkBound } from './key.ts'
@@ -18,7 +18,7 @@ const TAKE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'cost'])
 export interface RateLimitOptions {
   /** How many units a key gets in each period. At most a million a second. */
   readonly limit: number
-  /** The length of a period in milliseconds. */
+  /** The length of a period in milliseconds, exact to a microsecond. */
   readonly per: Millis
   /** The most units that a key can save, and then take at once. Default: `limit`. */
   readonly burst?: number
@@ -44,23 +44,23 @@ export interface RateLimiter {
   reset(key: string, options?: CallOptions): Promise<void>
 }
 
-/** Checks a rule. Returns the time in microseconds in which one unit comes back. */
-export function intervalOf(what: string, rule: RateLimitOptions): number {
+/** Checks a rule, and returns it as drivers take it. */
+export function checkedRule(what: string, rule: RateLimitOptions): Omit<Demand, 'cost'> {
   refuseUnknownOptions(what, rule, RULE_OPTIONS)
   const { limit, per, burst = limit } = rule
   checkDuration('per', per, 1)
   checkInteger('limit', limit, 1, Math.floor(per * 1000))
   checkInteger('burst', burst, 1)
-  const intervalMicros = Math.ceil((per * 1000) / limit)
+  const rate = { units: limit, micros: Math.round(per * 1000) }
+  const intervalMicros = Math.ceil(rate.micros / limit)
   if ((burst * intervalMicros) / 1000 > TTL_LIMIT_MS)
     throw badArgument('per', 'so short that all units come back within ten years', per)
-  return intervalMicros
+  return { intervalMicros, rate, burst }
 }
 
 export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule: RateLimitOptions): RateLimiter {
   checkName('the name of a rate limit', name)
-  const intervalMicros = intervalOf('troupe.rateLimit', rule)
-  const { limit, burst = limit } = rule
+  const checked = checkedRule('troupe.rateLimit', rule)
   const keyOf = (key: string): string => {
     checkBound('key', key, KEY_LIMIT_BYTES - name.length - 1)
     return `${name} ${key}`
@@ -69,8 +69,8 @@ export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule:
     take: async (key, options = NO_OPTIONS) => {
       checkCall('limiter.take', options, TAKE_OPTIONS)
       const { cost = 1 } = options
-      checkInteger('cost', cost, 1, burst)
-      return atomics.throttle(RATES, keyOf(key), { intervalMicros, burst, cost }, callOf(options))
+      checkInteger('cost', cost, 1, checked.burst)
+      return atomics.throttle(RATES, keyOf(key), { ...checked, cost }, callOf(options))
     },
     reset: async (key, options = NO_OPTIONS) => {
       checkCall('limiter.reset', options, CALL_OPTIONS)

@@ -1,8 +1,8 @@
-/** The values that engines understand: counters, and the state of rate limits. */
+/** The values that engines understand: counters. */
 
 import { shown } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { CountOptions, Demand, Verdict } from '../facet/atomics.ts'
+import type { CountOptions } from '../facet/atomics.ts'
 
 /** The first byte of a value in MessagePack: see `ValueCodec`. */
 const MESSAGE_PACK = 1
@@ -65,31 +65,4 @@ export function outOfBounds(value: number, by: number, { min, max }: Pick<CountO
     `adding ${by} to ${value} would go beyond ${name} (${bound}), so the counter stays as it is: add another number, or try again later`,
     { details: { value } },
   )
-}
-
-/**
- * Returns the *debt* that a key has after a request: the time in microseconds until it has all its units again. The
- * request is allowed if that is at most {@link mostDebt}.
- *
- * @param fullAt the stored time at which the key has all units again; 0 for an absent key
- */
-export function debtAfter(fullAt: number, now: number, { intervalMicros, cost }: Demand): number {
-  return Math.max(0, fullAt - now) + cost * intervalMicros
-}
-
-export function mostDebt({ intervalMicros, burst }: Demand): number {
-  return burst * intervalMicros
-}
-
-/** Turns the result of {@link debtAfter} into the answer for the caller. */
-export function verdictOf(debt: number, demand: Demand): Verdict {
-  const most = mostDebt(demand)
-  const allowed = debt <= most
-  const kept = allowed ? debt : debt - demand.cost * demand.intervalMicros
-  return {
-    allowed,
-    remaining: Math.max(0, Math.floor((most - kept) / demand.intervalMicros)),
-    retryAfter: allowed ? 0 : Math.ceil((debt - most) / 1000),
-    resetAfter: Math.ceil(kept / 1000),
-  }
 }

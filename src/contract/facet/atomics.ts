@@ -23,10 +23,18 @@ export interface Counted extends Written {
   readonly ttl?: Millis
 }
 
+/** How fast a key gets its units back: `units` in `micros` microseconds, at most one in each. */
+export interface Rate {
+  readonly units: number
+  readonly micros: number
+}
+
 /** One request to a rate limit. All numbers are integers of at least 1, and `cost` is at most `burst`. */
 export interface Demand {
-  /** The time in microseconds in which one unit comes back. */
+  /** The time in microseconds in which one unit comes back, rounded up. */
   readonly intervalMicros: number
+  /** The exact rate. Default: one unit in `intervalMicros`. */
+  readonly rate?: Rate
   /** The most units that a key can have saved. */
   readonly burst: number
   /** How many units the request takes. */
@@ -56,8 +64,8 @@ export interface AtomicOperations {
   /** Writes a key, or deletes it if `value` is undefined. Resolves with the key as it was before. */
   swap(map: string, key: string, value: Uint8Array | undefined, options: WriteOptions): Promise<StoredValue | Absent>
   /**
-   * Takes units from a rate limit by the generic cell rate algorithm (GCRA), on the engine's clock. The key stores the
-   * time at which it has all units again, and expires then.
+   * Takes units from a rate limit that is a token bucket, on the engine's clock. The key expires when it has all units
+   * again. If the rate or the burst has changed, the key keeps the number of its used units, but at most the burst.
    */
   throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict>
 }

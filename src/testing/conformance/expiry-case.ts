@@ -118,6 +118,39 @@ export const EXPIRY_CASES: readonly Case[] = expiring({
     await trim({ bytes: 2 * (1 + VALUE.length) })
     checkEqual(await scanKeys(context), ['a', 'b'], 'the keys within a limit of bytes')
   },
+  async 'trimming a map removes a key above half of its bytes before older ones'(context) {
+    const { driver, name: map } = context
+    context.needs('expiry.trim')
+    for (const key of ['a', 'b']) await driver.maps.set(map, key, VALUE, {})
+    await driver.maps.set(map, 'c', new Uint8Array(90), {})
+    checkEqual(await driver.expiry.trim(map, { bytes: 100 }, {}), 1, 'the number of removed keys')
+    checkEqual(await scanKeys(context), ['a', 'b'], 'the keys')
+  },
+  async 'a reported read counts as a use when a map is trimmed'(context) {
+    const { driver, name: map } = context
+    context.needs('expiry.use')
+    for (const key of ['a', 'b', 'c']) {
+      await driver.maps.set(map, key, VALUE, {})
+      await context.sleep(50)
+    }
+    await driver.expiry.use(map, ['absent', 'a'], {})
+    await driver.expiry.trim(map, { keys: 2 }, {})
+    checkEqual(await scanKeys(context), ['a', 'c'], 'the keys')
+  },
+  async 'deleting an absent key ends its guard, and only the present guard fills a key'(context) {
+    const { driver, name: map } = context
+    const guard = async (): Promise<bigint> => (await driver.expiry.guard(map, 'a', HOUR, {})) ?? 0n
+    const fill = (number: bigint): Promise<boolean> => driver.expiry.fill(map, 'a', VALUE, { guard: number, ttl: HOUR })
+    const first = await guard()
+    checkEqual(await guard(), first, 'the guard after a renewal')
+    await driver.maps.delete(map, 'a', {})
+    check(!(await fill(first)), 'a deletion must end the guard')
+    const second = await guard()
+    check(second > first, 'a later guard must have a higher number')
+    checkEqual([await fill(first), await fill(second), await fill(second)], [false, true, false], 'the fills')
+    checkNear(await ttlOf(context, 'a'), HOUR, 'the time of the key')
+    checkEqual(await guard(), 0n, 'the guard of a present key')
+  },
 })
 
 export const ATOMIC_CASES: readonly Case[] = casesOf({

@@ -1,7 +1,18 @@
 /** Conformance cases of queues: limits, operators' calls, commits with effects, and dead letters. */
 
-import type { InspectedMessage, PeekRange } from '../../contract/contract.ts'
-import { bytes, type Case, casesOf, check, checkEqual, checkRejects, gather, named, relaxed } from './case.ts'
+import type { InspectedMessage, PeekRange, QueueRules } from '../../contract/contract.ts'
+import {
+  bytes,
+  type Case,
+  type CaseContext,
+  casesOf,
+  check,
+  checkEqual,
+  checkRejects,
+  gather,
+  named,
+  relaxed,
+} from './case.ts'
 import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -77,6 +88,9 @@ export const LIMIT_CASES: readonly Case[] = casesOf({
     for (let at = 0; at < 4; at++) await scene.send(`${at}`, { key: 'k' })
     await scene.checkDrained(['0', '1'], 'messages of the first hour')
   },
+  'a raised `rate` applies at once': (context) => raising(context, (rate) => ({ rate, ratePeriodMs: 3_600_000 })),
+  'a raised rate of keys applies at once': (context) =>
+    raising(context, (keyRate) => ({ keyRate, keyRatePeriodMs: 3_600_000 })),
   async 'a delivery carries the time limit of its attempt, which the rules of the queue set'(context) {
     const { name, driver } = new QueueScene(context)
     for (const attemptMs of [1500, undefined]) {
@@ -417,3 +431,21 @@ export const DEAD_LETTER_CASES: readonly Case[] = queueCases({
     )
   },
 })
+
+/** Raises a rate from 1 to 3 while it holds messages back from a consumer. */
+async function raising(context: CaseContext, rulesOf: (rate: number) => Partial<QueueRules>): Promise<void> {
+  const [low, high] = [new QueueScene(context, rulesOf(1)), new QueueScene(context, rulesOf(3))]
+  for (const text of ['a', 'b', 'c']) await low.send(text, { key: 'k' })
+  const { driver, name } = context
+  const consumer = driver.queues.consume({ name }, { consumer: 'c', credit: 10 })[Symbol.asyncIterator]()
+  await only(await low.take(consumer, 1)).acknowledge({})
+  await context.sleep(250)
+  await high.send('d', { key: 'k' })
+  for (const text of ['b', 'c']) {
+    const taken = await high.take(consumer, 1)
+    checkEqual(texts(taken), [text], 'the next message')
+    await only(taken).acknowledge({})
+  }
+  checkEqual(await Promise.race([consumer.next(), context.sleep(250)]), undefined, 'a message beyond the new rate')
+  await consumer.return?.()
+}

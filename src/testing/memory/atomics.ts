@@ -12,14 +12,8 @@ import type {
   Verdict,
   WriteOptions,
 } from '../../contract/contract.ts'
-import {
-  counterBytes,
-  debtAfter,
-  notCounter,
-  outOfBounds,
-  readCounter,
-  verdictOf,
-} from '../../contract/convention/counter.ts'
+import { counterBytes, notCounter, outOfBounds, readCounter } from '../../contract/convention/counter.ts'
+import { spend, verdictOf } from '../../contract/convention/rate.ts'
 import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 import type { MemoryKeyValue } from './key-value.ts'
 
@@ -61,11 +55,9 @@ export class MemoryAtomics implements AtomicOperations {
   throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
     return this.#calls.answer(options, () => {
       const now = Math.floor(this.#clock.now() * 1000)
-      const former = this.#maps.find(map, key)
-      const debt = debtAfter((former && readCounter(former.value)) ?? 0, now, demand)
-      const verdict = verdictOf(debt, demand)
-      if (verdict.allowed) this.#maps.put(map, key, counterBytes(now + debt), { ttl: debt / 1000 })
-      return verdict
+      const { used, next } = spend(this.#maps.find(map, key)?.value, now, demand)
+      if (next !== undefined) this.#maps.put(map, key, next.value, { ttl: (next.fullAt - now) / 1000 })
+      return verdictOf(used, demand)
     })
   }
 }

@@ -18,6 +18,7 @@ import type {
   Expiry,
   ExpiryOptions,
   Fence,
+  FillOptions,
   KeyRange,
   KeyValueFacet,
   MapLimit,
@@ -55,6 +56,8 @@ interface Place {
 interface Table {
   readonly keys: string[]
   readonly records: Map<string, Stored>
+  /** The guards of absent keys, in the order of their last renewal. */
+  readonly guards: Map<string, { readonly id: Revision; readonly end: Millis }>
 }
 
 const ENCODER = new TextEncoder()
@@ -70,6 +73,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   readonly #ends = new Heap<Place>()
   #timer: Timer | undefined
   #revision: Revision = 0n
+  #lastGuard: Revision = 0n
 
   /**
    * @param checkFence throws `FENCED` for an outdated token
@@ -139,14 +143,48 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   trim(map: string, limit: MapLimit, options: CallOptions): Promise<number> {
     return this.#calls.answer(options, () => {
       const { keys = Number.POSITIVE_INFINITY, bytes = Number.POSITIVE_INFINITY } = limit
-      const newestFirst = [...this.#table(map).records].reverse()
-      let total = 0
-      const excess = newestFirst.filter(([key, { value }], at) => {
-        total += ENCODER.encode(key).length + value.length
-        return at >= keys || total > bytes
-      })
-      for (const [key] of excess.reverse()) this.#drop(map, key, 'expired')
-      return excess.length
+      const { records } = this.#table(map)
+      const sizes = Array.from(records, ([key, { value }]) => ({
+        key,
+        size: ENCODER.encode(key).length + value.length,
+      }))
+      let total = sizes.reduce((sum, { size }) => sum + size, 0)
+      const isHuge = ({ size }: { readonly size: number }): number => Number(total > bytes && size > bytes / 2)
+      for (const { key, size } of sizes.sort((one, other) => isHuge(other) - isHuge(one))) {
+        if (records.size <= keys && total <= bytes) break
+        this.#drop(map, key, 'expired')
+        total -= size
+      }
+      return sizes.length - records.size
+    })
+  }
+
+  use(map: string, keys: readonly string[], options: CallOptions): Promise<void> {
+    return this.#calls.answer(options, () => {
+      for (const key of keys) this.find(map, key)
+    })
+  }
+
+  guard(map: string, key: string, ttl: Millis, options: CallOptions): Promise<Revision | undefined> {
+    return this.#calls.answer(options, () => {
+      const { records, guards } = this.#table(map)
+      if (records.has(key)) return undefined
+      const id = guards.get(key)?.id ?? ++this.#lastGuard
+      guards.delete(key)
+      guards.set(key, { id, end: this.#now + ttl })
+      for (const [oldest, { end }] of guards) {
+        if (end > this.#now) break
+        guards.delete(oldest)
+      }
+      return id
+    })
+  }
+
+  fill(map: string, key: string, value: Uint8Array, options: FillOptions & TracedOptions): Promise<boolean> {
+    return this.#calls.write({ map, key }, options, () => {
+      const isGuarded = this.#table(map).guards.get(key)?.id === options.guard
+      if (isGuarded) this.put(map, key, value, options)
+      return isGuarded
     })
   }
 
@@ -157,6 +195,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
 
   clear(map: string, options: CallOptions): Promise<number> {
     return this.#calls.write({ map }, options, () => {
+      this.#table(map).guards.clear()
       const keys = [...this.#table(map).keys]
       for (const key of keys) this.remove(map, key)
       return keys.length
@@ -203,7 +242,8 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   }
 
   put(map: string, key: string, value: Uint8Array, options: ExpiryOptions & TracedOptions = {}): Revision {
-    const { keys, records } = this.#table(map)
+    const { keys, records, guards } = this.#table(map)
+    guards.delete(key)
     const former = records.get(key)
     if (former === undefined) keys.splice(positionOf(keys, key), 0, key)
     const end = options.keepTtl === true && former !== undefined ? former.end : this.#newEnd({ map, key }, options.ttl)
@@ -218,6 +258,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   /** Removes a key. Undefined if the key was absent. */
   remove(map: string, key: string, trace?: TracedCall): Revision | undefined {
     this.#expire()
+    this.#tables.get(map)?.guards.delete(key)
     return this.#drop(map, key, 'delete', trace)
   }
 
@@ -318,7 +359,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     this.#expire()
     const known = this.#tables.get(map)
     if (known !== undefined) return known
-    const table: Table = { keys: [], records: new Map() }
+    const table: Table = { keys: [], records: new Map(), guards: new Map() }
     this.#tables.set(map, table)
     return table
   }

@@ -65,7 +65,7 @@ const FOLLOWED: { readonly [Name in FacetName]?: { readonly [Method in keyof Fac
     scan: showsEntries,
   },
   watches: { watch: showsEntries },
-  expiry: { touch: writesKey },
+  expiry: { touch: writesKey, fill: writesKey },
   atomics: { increment: writesKey, swap: writesKey },
   leases: { lease: async (caches, call, args) => followedLease((await call(...args)) as LeaseHold, caches) },
   transactions: {

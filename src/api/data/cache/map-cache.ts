@@ -92,6 +92,8 @@ export class MapCache {
   #order = new LinkedList<CachedEntry>()
   readonly #readings = new Map<string, Reading>()
   readonly #leases = new Map<number, ShardLease>()
+  /** The entry that takes more than half of the cache's bytes. It gives way to any other, and displaces none. */
+  #huge: CachedEntry | undefined
   #bytes = 0
   #ticks = 0
   #loads = 0
@@ -152,6 +154,7 @@ export class MapCache {
     this.#entries.clear()
     this.#readings.clear()
     this.#order = new LinkedList()
+    this.#huge = undefined
     this.#bytes = 0
   }
 
@@ -213,6 +216,11 @@ export class MapCache {
     const former = this.#entries.get(entry.key)
     if (former !== undefined) this.#remove(former)
     if (entry.bytes > bytes) return
+    if (this.#huge !== undefined && this.#bytes + entry.bytes > bytes) this.#remove(this.#huge)
+    if (entry.bytes > bytes / 2) {
+      if (this.#bytes + entry.bytes > bytes) return
+      this.#huge = entry
+    }
     while (this.#entries.size >= keys || this.#bytes + entry.bytes > bytes) this.#passOldest()
     this.#entries.set(entry.key, entry)
     this.#bytes += entry.bytes
@@ -232,5 +240,6 @@ export class MapCache {
     this.#entries.delete(entry.key)
     this.#order.remove(entry.place)
     this.#bytes -= entry.bytes
+    if (entry === this.#huge) this.#huge = undefined
   }
 }

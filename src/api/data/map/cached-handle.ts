@@ -52,6 +52,7 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
       const entry = caches.find(this.name)?.find(key, now, this.#limits.maxStalenessMs)
       if (entry === undefined) return this.#load(key, options)
       caches.hit(this.name)
+      if (entry.value !== undefined) this.#parts.trimmer.read(this.#definition, key)
       return Promise.resolve(this.#answer(key, this.#copy(entry, now), options, now))
     } catch (error) {
       return Promise.reject(error)

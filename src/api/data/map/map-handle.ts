@@ -143,6 +143,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       checkReceipt(options)
       const end = this.#endOfReading(options)
       const { onPartition } = this.#definition
+      if (options.read !== undefined && options.read !== 'linearizable') this.#parts.trimmer.read(this.#definition, key)
       const read = onPartition === 'refuse' || options.read !== undefined ? options : { ...options, onPartition }
       if (this.#maps.getAs !== undefined && this.#schema === undefined && options.receipt !== true)
         return this.#maps.getAs(this.name, key, read, this.#decoded)
@@ -206,8 +207,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       checkInteger('min', min, -MOST)
       checkInteger('max', max, min)
       const { atomics } = this.#parts.driver
+      // A step towards a bound is allowed also while the count is beyond it.
+      const bounds = { min: by > 0 ? -MOST : min, max: by < 0 ? MOST : max }
       const add = (_: undefined, left: WriteOptions): Promise<Versioned<number>> =>
-        atomics.increment(this.name, key, by, left === NO_OPTIONS ? UNBOUNDED : { ...left, min, max })
+        atomics.increment(this.name, key, by, left === NO_OPTIONS ? UNBOUNDED : { ...left, ...bounds })
       return this.#trimming(this.#afterEarlier(key, undefined, this.#timed(options), add))
     } catch (error) {
       return Promise.reject(error)
@@ -258,13 +261,17 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     checkWrite('map.remember', options)
     const expiry = expiryOf(this.#definition, options, this.#parts.driver)
     const end = endOfCall(this.#parts, options)
-    const create = async (made: Input, left: CallOptions): Promise<{ readonly value: Value }> => {
-      const bytes = await this.#patiently(this.#bytesOf(key, made), end)
-      await this.#trimming(this.#inTurn(key, bytes, { ...left, ...expiry, ifRevision: 0n }))
-      return { value: this.#codec.decode(bytes) as Value }
-    }
-    const read = (left: CallOptions): Promise<Versioned<Value> | undefined> => this.get(key, left)
-    return this.#parts.computations.remember({ map: this.name, key, end, read, compute, create })
+    const { computations, trimmer } = this.#parts
+    return computations.remember({
+      map: this.name,
+      key,
+      end,
+      expiry,
+      read: (left) => this.get(key, left),
+      compute: async () => this.#bytesOf(key, await compute()),
+      decode: (bytes) => this.#read(key, bytes, end),
+      written: () => trimmer.written(this.#definition),
+    })
   }
 
   async clear(options: CallOptions = NO_OPTIONS): Promise<number> {

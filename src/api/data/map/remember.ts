@@ -1,44 +1,51 @@
-/** Computes the value of an absent key once in the cluster, while the other callers wait. */
+/** Computes the value of an absent key once in the cluster, while the other callers wait. See decision 91. */
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
 import { hashText } from '../../../base/binary/hash.ts'
-import { ignoreConflict } from '../../../base/error.ts'
+import { ignoreConflict, isTroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
+import { onAbort } from '../../../call/aborts.ts'
 import { timeLeft } from '../../../call/deadlines.ts'
 import { pause, repeat } from '../../../call/pause.ts'
-import type { CallOptions, Revision } from '../../../contract/contract.ts'
+import type { CallOptions, ExpiryOptions, Revision } from '../../../contract/contract.ts'
+import { counterBytes, readCounter } from '../../../contract/convention/counter.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { type CallEnd, within } from '../waiting.ts'
 
-/** The map with a key for each computation that is under way. */
+/** The map with a key for each computation that is under way. Its value is the computation's guard. */
 const CLAIMS = 'troupe/remember'
-/** The value of a claim: `true`, so that tools can show it. */
-const CLAIMED = Uint8Array.of(1, 0xc3)
 /** How long the claim of a program lasts that has died, or whose event loop is blocked. */
 const CLAIM_MS: Millis = 5000
+const RENEWAL_MS: Millis = CLAIM_MS / 4
+/** A computation that takes longer, and longer than its first caller waits, no longer holds up the next one. */
+const LONGEST_MS: Millis = 600_000
+/** How long a computation may block the event loop, at least, until its result is not stored. */
+const GUARD_MS: Millis = 60_000
 const POLLS: Pauses = { firstMs: 5, longestMs: 200 }
 /** A claim has a hash in place of a longer key, which might not fit beside the name of its map. */
 const LONGEST_KEY = 1000
+/** Stands for the guard where the engine has none. */
+const UNGUARDED: Revision = 0n
 
 export interface RememberPorts extends TimePorts {
   readonly driver: CompleteDriver
   readonly random: Random
-}
-
-interface Held<Value> {
-  readonly value: Value
+  readonly closed: AbortSignal
 }
 
 /** One call of `map.remember`. */
-export interface Recall<Value, Input> {
+export interface Recall<Value> {
   readonly map: string
   readonly key: string
   readonly end: CallEnd & { readonly deadline: Millis }
-  read(options: CallOptions): Promise<Held<Value> | undefined>
-  readonly compute: () => Input | PromiseLike<Input>
-  /** Writes the key if it is absent. Otherwise it rejects with `CONFLICT`. */
-  create(value: Input, options: CallOptions): Promise<Held<Value>>
+  readonly expiry: ExpiryOptions
+  read(options: CallOptions): Promise<{ readonly value: Value } | undefined>
+  /** Computes, checks and encodes the value. */
+  compute(): Promise<Uint8Array>
+  decode(bytes: Uint8Array): Value | Promise<Value>
+  /** Called after the attempt to store the value. */
+  written(): void
 }
 
 /** The error of `compute`, which the callers in one program share. */
@@ -50,101 +57,198 @@ class Failure {
   }
 }
 
+/** The encoded value, or the error of `compute`. Undefined if the caller must read the key again. */
+type Result = Uint8Array | Failure | undefined
+
 export class Computations {
   readonly #ports: RememberPorts
-  /** For each claim that a call of this program holds or waits for, the end of that call. */
-  readonly #running = new Map<string, Promise<Failure | undefined>>()
+  /** For each key, the newest computation that is under way. */
+  readonly #running = new Map<string, Computation>()
+  /** For each key, the last request for its guard. Callers share it until it is sent. */
+  readonly #requests = new Map<string, { readonly guard: Promise<Revision | undefined>; isSent: boolean }>()
 
   constructor(ports: RememberPorts) {
     this.#ports = ports
   }
 
-  async remember<Value, Input>(call: Recall<Value, Input>): Promise<Value> {
-    const { map, key } = call
-    const claim = `${map} ${key.length > LONGEST_KEY ? hashText(key) : key}`
+  /** A call joins only a computation whose guard has stood after the call began. So no deletion lies between them. */
+  async remember<Value>(call: Recall<Value>): Promise<Value> {
+    const ports = this.#ports
+    const { map, key, end } = call
     const line = `${map}\0${key}`
     for (;;) {
-      const found = await call.read(this.#left(call))
+      const timeout = Math.max(1, timeLeft(end.deadline, ports.clock.now()))
+      const found = await call.read(end.signal === undefined ? { timeout } : { timeout, signal: end.signal })
       if (found !== undefined) return found.value
-      const running = this.#running.get(line)
-      const outcome = await (running === undefined
-        ? this.#lead(line, this.#obtain(claim, call))
-        : this.#await(running, call))
-      if (outcome instanceof Failure) throw outcome.error
-      if (outcome !== undefined) return outcome.value
+      const guard = await within(this.#guard(line, call), 'the engine', end, ports)
+      if (guard === undefined) continue
+      const result = await this.#await(line, guard, call)
+      if (result instanceof Failure) throw result.error
+      if (result !== undefined) return call.decode(result)
     }
   }
 
-  /** Lets later callers of this program wait for this one. */
-  async #lead<Outcome>(line: string, obtained: Promise<Outcome>): Promise<Outcome> {
-    const ended = (outcome: unknown): Failure | undefined => {
-      this.#running.delete(line)
-      return outcome instanceof Failure ? outcome : undefined
+  #guard(line: string, call: Recall<unknown>): Promise<Revision | undefined> {
+    const last = this.#requests.get(line)
+    if (last?.isSent === false) return last.guard.catch(readAgain)
+    const send = (): Promise<Revision | undefined> => {
+      request.isSent = true
+      return guardOf(this.#ports, call)
     }
-    const end = obtained.then(ended, ended)
-    this.#running.set(line, end)
-    await end
-    return obtained
+    const forget = (): void => void (this.#requests.get(line) === request && this.#requests.delete(line))
+    const request = { guard: Promise.resolve(last?.guard).then(send, send).finally(forget), isSent: false }
+    this.#requests.set(line, request)
+    return request.guard
   }
 
-  /** Computes the value, or waits until another program has. Resolves with undefined if the key may be there now. */
-  async #obtain<Value, Input>(claim: string, call: Recall<Value, Input>): Promise<Held<Value> | Failure | undefined> {
-    const release = await this.#claim(claim, call).catch(ignoreConflict)
-    if (release === undefined) return this.#awaitRelease(claim, call)
+  #await(line: string, guard: Revision, call: Recall<unknown>): Promise<Result> {
+    const running = this.#running.get(line)
+    const ended = (): void => void (this.#running.get(line) === computation && this.#running.delete(line))
+    const computation: Computation =
+      running?.guard === guard ? running : new Computation(this.#ports, call, guard, ended)
+    this.#running.set(line, computation)
+    computation.callers++
+    const result = computation === running ? computation.result.catch(readAgain) : computation.result
+    return within(result, `the computation of '${call.key}'`, call.end, this.#ports).finally(
+      () => computation.callers--,
+    )
+  }
+}
+
+/** Computes a value, or waits for the program that does. Once it computes, it goes on without its callers. */
+class Computation {
+  readonly guard: Revision
+  readonly result: Promise<Result>
+  /** How many calls wait for the result. */
+  callers = 0
+  readonly #ports: RememberPorts
+  readonly #call: Recall<unknown>
+  readonly #claim: string
+
+  /** @param ended is called when no further caller may join */
+  constructor(ports: RememberPorts, call: Recall<unknown>, guard: Revision, ended: () => void) {
+    const { map, key } = call
+    this.#ports = ports
+    this.#call = call
+    this.#claim = `${map} ${key.length > LONGEST_KEY ? hashText(key) : key}`
+    this.guard = guard
+    this.result = this.#run(ended).finally(ended)
+  }
+
+  async #run(ended: () => void): Promise<Result> {
+    const revision = await this.#take()
+    if (revision === undefined) return this.#awaitRelease()
+    const release = this.#hold(revision, ended)
     try {
-      // Another program may have stored the value, and released its claim, since the first read.
-      const found = await call.read(this.#left(call))
-      if (found !== undefined) return found
-      const computed = Promise.resolve().then(call.compute)
-      const made = await this.#await(
-        computed.catch((error: unknown) => new Failure(error)),
-        call,
-      )
-      return made instanceof Failure ? made : await call.create(made, this.#left(call)).catch(ignoreConflict)
+      // Another program may have stored the value, and released its claim, since the guard was set.
+      const found = await this.#read()
+      if (found !== undefined || this.callers === 0) return found
+      const made = await this.#call.compute().catch((error: unknown) => new Failure(error))
+      return made instanceof Failure ? made : await this.#store(made)
     } finally {
       release()
     }
   }
 
-  /** Takes a claim and renews it. Resolves with the function that releases it. */
-  async #claim(claim: string, call: Pick<Recall<unknown, unknown>, 'end'>): Promise<() => void> {
+  /** Returns the value for the callers: the first stored one, or the computed one if the key was deleted meanwhile. */
+  async #store(bytes: Uint8Array): Promise<Uint8Array> {
     const { maps, expiry } = this.#ports.driver
-    const taken = await maps.set(CLAIMS, claim, CLAIMED, { ...this.#left(call), ifRevision: 0n, ttl: CLAIM_MS })
-    let held: Promise<Revision> = Promise.resolve(taken.revision)
+    const { map, key } = this.#call
+    const options = { ...optionsOf(this.#ports, this.#call, GUARD_MS), ...this.#call.expiry }
+    const storing =
+      this.guard === UNGUARDED
+        ? maps.set(map, key, bytes, { ...options, ifRevision: 0n }).catch(ignoreConflict)
+        : expiry.fill?.(map, key, bytes, { ...options, guard: this.guard })
+    const isStored = await storing?.finally(() => this.#call.written())
+    return isStored ? bytes : ((await this.#read()) ?? bytes)
+  }
+
+  /** Takes the claim, also from a computation that began before a deletion. Resolves with undefined if another has it. */
+  async #take(): Promise<Revision | undefined> {
+    const { maps } = this.#ports.driver
+    const value = counterBytes(Number(this.guard))
+    const set = async (ifRevision: Revision): Promise<Revision | undefined> => {
+      const options = { ...optionsOf(this.#ports, this.#call), ifRevision, ttl: CLAIM_MS }
+      return (await maps.set(CLAIMS, this.#claim, value, options).catch(ignoreConflict))?.revision
+    }
+    const taken = await set(0n)
+    if (taken !== undefined) return taken
+    const other = await maps.get(CLAIMS, this.#claim, optionsOf(this.#ports, this.#call))
+    return other.value !== undefined && this.#supersedes(other.value) ? set(other.revision) : undefined
+  }
+
+  /** A claim without a guard, such as one of version 0.3.0, may be as new as this one. */
+  #supersedes(claim: Uint8Array): boolean {
+    const guard = readCounter(claim) ?? 0
+    return guard > 0 && guard < this.guard
+  }
+
+  /** Renews the claim and the guard, until the computation takes too long. Returns the function that releases the claim. */
+  #hold(revision: Revision, overdue: () => void): () => void {
+    const { clock, closed, driver } = this.#ports
+    const until = Math.max(clock.now() + LONGEST_MS, this.#call.end.deadline)
+    let held = Promise.resolve(revision)
     const renew = async (ifRevision: Revision): Promise<Revision> =>
-      (await expiry.touch(CLAIMS, claim, CLAIM_MS, { ifRevision }).catch(() => undefined))?.revision ?? ifRevision
-    const stop = repeat(this.#ports, CLAIM_MS / 4, async () => {
-      held = held.then(renew)
-      await held
-      return CLAIM_MS / 4
-    })
-    return () => {
+      (await driver.expiry.touch(CLAIMS, this.#claim, CLAIM_MS, { ifRevision }).catch(() => undefined))?.revision ??
+      ifRevision
+    const release = (): void => {
       stop()
+      leave()
       // A claim that cannot be deleted expires.
-      held.then((ifRevision) => maps.delete(CLAIMS, claim, { ifRevision })).catch(() => {})
+      held.then((ifRevision) => driver.maps.delete(CLAIMS, this.#claim, { ifRevision })).catch(() => {})
     }
+    const stop = repeat(this.#ports, RENEWAL_MS, async () => {
+      held = held.then(renew)
+      await Promise.allSettled([held, guardOf(this.#ports, this.#call)])
+      if (clock.now() < until) return RENEWAL_MS
+      overdue()
+      release()
+      return RENEWAL_MS
+    })
+    const leave = onAbort(closed, stop)
+    return release
   }
 
-  /** Waits until the claim of another program has ended, or the value is there. */
-  async #awaitRelease<Value, Input>(claim: string, call: Recall<Value, Input>): Promise<Held<Value> | undefined> {
-    const backoff = new Backoff(POLLS, this.#ports.random)
-    for (;;) {
-      await this.#await(pause(this.#ports, backoff.next()), call)
-      const left = this.#left(call)
-      const [found, other] = await Promise.all([call.read(left), this.#ports.driver.maps.get(CLAIMS, claim, left)])
-      if (found !== undefined || other.value === undefined) return found
-    }
+  /** Waits until the claim of another program has ended, the value is there, or no caller is left. */
+  async #awaitRelease(): Promise<Uint8Array | undefined> {
+    const ports = this.#ports
+    const backoff = new Backoff(POLLS, ports.random)
+    do {
+      await pause(ports, backoff.next())
+      const claim = ports.driver.maps.get(CLAIMS, this.#claim, optionsOf(ports, this.#call))
+      const [found, other] = await Promise.all([this.#read(), claim])
+      if (found !== undefined || other.value === undefined || this.#supersedes(other.value)) return found
+    } while (this.callers > 0)
+    return undefined
   }
 
-  #await<Result>(
-    promised: Promise<Result>,
-    { key, end }: Pick<Recall<unknown, unknown>, 'key' | 'end'>,
-  ): Promise<Result> {
-    return within(promised, `the computation of '${key}'`, end, this.#ports)
-  }
-
-  #left({ end: { signal, deadline } }: Pick<Recall<unknown, unknown>, 'end'>): CallOptions {
-    const timeout = Math.max(1, timeLeft(deadline, this.#ports.clock.now()))
-    return signal === undefined ? { timeout } : { timeout, signal }
+  async #read(): Promise<Uint8Array | undefined> {
+    const { map, key } = this.#call
+    return (await this.#ports.driver.maps.get(map, key, optionsOf(this.#ports, this.#call))).value
   }
 }
+
+/** Resolves with undefined if the key is present. */
+async function guardOf(ports: RememberPorts, call: Recall<unknown>): Promise<Revision | undefined> {
+  const { expiry } = ports.driver
+  if (expiry.guard === undefined) return UNGUARDED
+  const ttl = Math.min(LONGEST_MS, optionsOf(ports, call, GUARD_MS).timeout)
+  try {
+    return await expiry.guard(call.map, call.key, ttl, optionsOf(ports, call))
+  } catch (error) {
+    if (isTroupeError(error, 'UNSUPPORTED')) return UNGUARDED
+    throw error
+  }
+}
+
+/** Shared work may outlast the call that has begun it. */
+function optionsOf(
+  { clock }: RememberPorts,
+  { end }: Recall<unknown>,
+  least = DEFAULT_TIMEOUT_MS,
+): { readonly timeout: Millis } {
+  return { timeout: Math.max(least, timeLeft(end.deadline, clock.now())) }
+}
+
+/** Only the call that has begun a request gets the engine's error. The others may have more time. */
+function readAgain(): undefined {}

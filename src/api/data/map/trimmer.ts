@@ -1,7 +1,10 @@
-/** Keeps the maps that are caches within their limits. Each program does so for the maps that it writes. */
+/**
+ * Keeps the maps that are caches within their limits. Each program does so for the maps that it writes, and reports
+ * the reads that no leader has seen.
+ */
 
 import { isTroupeError } from '../../../base/error.ts'
-import type { Millis, TimePorts } from '../../../base/time.ts'
+import { detached, type Millis, type TimePorts } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import type { MapLimit } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
@@ -11,6 +14,17 @@ import { NO_OPTIONS } from '../call.ts'
 const PAUSE_MS: Millis = 50
 /** The pause after a round that has failed, such as during an election. */
 const AGAIN_MS: Millis = 1000
+/** The least pause between two reports of reads, and the further pause for each key: at most 20,000 keys a second. */
+const [REPORT_MS, REPORTED_KEY_MS] = [25, 0.05]
+/** The most characters of keys in one request. */
+const REPORT_LENGTH = 100_000
+/** The most keys of a map that wait for their report. These are the ones that were read last. */
+const MOST_READS = 50_000
+
+interface Limited {
+  readonly name: string
+  readonly limit?: MapLimit
+}
 
 export interface TrimmerPorts extends TimePorts {
   readonly driver: CompleteDriver
@@ -22,19 +36,37 @@ export class Trimmer {
   /** The maps whose rounds run, each with its limit if it was written since its last round began. */
   readonly #busy = new Map<string, MapLimit | undefined>()
   readonly #running = new Set<Promise<void>>()
+  /** The maps whose reports run, each with the keys that were read since its last one. The last key was read last. */
+  readonly #reads = new Map<string, Set<string>>()
+  /** The last report of each of these maps. */
+  readonly #reports = new Map<string, Promise<void>>()
 
   constructor(ports: TrimmerPorts) {
     this.#ports = ports
   }
 
   /** Notes that a write to this map has ended, with success or not. */
-  written({ name, limit }: { readonly name: string; readonly limit?: MapLimit }): void {
+  written({ name, limit }: Limited): void {
     if (limit === undefined) return
     const isBusy = this.#busy.has(name)
     this.#busy.set(name, limit)
     if (isBusy) return
     const rounds: Promise<void> = this.#keepTrimming(name).finally(() => this.#running.delete(rounds))
     this.#running.add(rounds)
+  }
+
+  /** Notes a read that the leader of the key does not see, such as a hit in this program's cache. */
+  read({ name, limit }: Limited, key: string): void {
+    if (limit === undefined) return
+    const keys = this.#reads.get(name)
+    if (keys === undefined) {
+      this.#reads.set(name, new Set([key]))
+      void detached(this.#ports.scheduler, () => this.#keepReporting(name))
+      return
+    }
+    keys.delete(key)
+    keys.add(key)
+    if (keys.size >= 2 * MOST_READS) this.#reads.set(name, new Set([...keys].slice(-MOST_READS)))
   }
 
   /** Resolves when the rounds have ended that run now. Undefined if none runs. */
@@ -54,10 +86,45 @@ export class Trimmer {
     this.#busy.delete(map)
   }
 
+  async #keepReporting(map: string): Promise<void> {
+    const { closed } = this.#ports
+    for (let count = 1; count > 0 && !closed.aborted; count = this.#reads.get(map)?.size ?? 0) {
+      await this.#report(map)
+      await pauseUnlessAborted(this.#ports, REPORT_MS + count * REPORTED_KEY_MS, closed)
+    }
+    this.#reads.delete(map)
+    this.#reports.delete(map)
+  }
+
+  /** Resolves when the leaders know of the reads so far. A lost report only lets its keys seem older. */
+  async #report(map: string): Promise<void> {
+    const keys = this.#reads.get(map)
+    if (keys !== undefined && keys.size > 0) {
+      this.#reads.set(map, new Set())
+      const send = (): Promise<void> => this.#send(map, keys).catch(() => {})
+      this.#reports.set(map, Promise.resolve(this.#reports.get(map)).then(send))
+    }
+    await this.#reports.get(map)
+  }
+
+  async #send(map: string, keys: ReadonlySet<string>): Promise<void> {
+    const { expiry } = this.#ports.driver
+    const part: string[] = []
+    let [length, left] = [0, keys.size]
+    for (const key of keys) {
+      part.push(key)
+      length += key.length
+      if (--left > 0 && length < REPORT_LENGTH) continue
+      await expiry.use?.(map, part.splice(0), NO_OPTIONS)
+      length = 0
+    }
+  }
+
   /** Returns false if the round must be repeated. */
   async #trim(map: string, limit: MapLimit): Promise<boolean> {
     try {
       const { expiry } = this.#ports.driver
+      if (this.#reads.has(map)) await this.#report(map)
       let removed = 1
       while (removed > 0) removed = (await expiry.trim?.(map, limit, NO_OPTIONS)) ?? 0
       return true

@@ -10,7 +10,7 @@ import {
 import { isTroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import { checkName, checkSchema } from '../../data/name.ts'
-import { intervalOf } from '../../data/rate-limit.ts'
+import { checkedRule } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
 import { CONCURRENCY_LIMIT, checkLabel, WORKFLOW_NAME_LIMIT } from './limits.ts'
@@ -143,5 +143,5 @@ function checkLimits(option: string, limits: WorkflowLimits = {}, hasKey: boolea
 
 function checkLimit(option: string, { concurrency, rate }: WorkflowLimit): void {
   if (concurrency !== undefined) checkInteger(`${option}.concurrency`, concurrency, 1, CONCURRENCY_LIMIT)
-  if (rate !== undefined) intervalOf(`${option}.rate`, rate)
+  if (rate !== undefined) checkedRule(`${option}.rate`, rate)
 }

@@ -2,10 +2,11 @@
 
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { Absent, Counted, StoredValue, Verdict, Written } from '../../../contract/contract.ts'
-import { notCounter, outOfBounds, verdictOf } from '../../../contract/convention/counter.ts'
+import type { Absent, Counted, Revision, StoredValue, Verdict, Written } from '../../../contract/contract.ts'
+import { notCounter, outOfBounds } from '../../../contract/convention/counter.ts'
+import { usedFor, verdictOf } from '../../../contract/convention/rate.ts'
 import { ANSWER_HEAD_BYTES, decodeCommandReply, encodeHead } from '../../format/command/command.ts'
-import { encodePut, KEY_COMMAND, readDemand } from '../../format/command/key.ts'
+import { encodePut, KEY_COMMAND, readDemand, readTake } from '../../format/command/key.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { refusal } from '../route/failure.ts'
 import type { Operation, Verb } from '../route/operation.ts'
@@ -55,11 +56,38 @@ export const INCREMENT: KeyVerb<Counted> = keyVerb(KEY_COMMAND.increment, 'incre
 export const SWAP: KeyVerb<StoredValue | Absent> = keyVerb(KEY_COMMAND.swap, 'swap', decodeFormer)
 export const SWAP_OUT: KeyVerb<StoredValue | Absent> = keyVerb(KEY_COMMAND.swapOut, 'swap', decodeFormer)
 
+/** The request to a rate limit in a cluster below level 5. */
 export const THROTTLE: KeyVerb<Verdict> = keyVerb(KEY_COMMAND.throttle, 'throttle', (bytes, { value }) => {
   const { status, revision: debt } = decodeCommandReply(bytes)
   if (status !== 'ok') throw refusal(status, debt)
-  return verdictOf(debt, readDemand(new ByteReader(value)))
+  const demand = readDemand(new ByteReader(value))
+  const used = usedFor(debt - demand.cost * demand.intervalMicros, demand)
+  const verdict = verdictOf(used, demand)
+  return { ...verdict, remaining: Math.max(0, verdict.remaining) }
 })
+
+export const TAKE: KeyVerb<Verdict> = keyVerb(KEY_COMMAND.take, 'throttle', (bytes, operation) => {
+  const { status, revision: whole } = decodeCommandReply(bytes)
+  if (status !== 'ok') throw refusal(status, whole)
+  return verdictOf({ whole, part: extraOf(bytes, operation).u53() }, readTake(new ByteReader(operation.value)))
+})
+
+export const GUARD: KeyVerb<Revision | undefined> = {
+  ...keyVerb(KEY_COMMAND.guard, 'guard', decodeUnlessConflict),
+  measured: undefined,
+}
+
+export const FILL: KeyVerb<boolean> = keyVerb(
+  KEY_COMMAND.fill,
+  'set',
+  (bytes) => decodeUnlessConflict(bytes) !== undefined,
+)
+
+function decodeUnlessConflict(bytes: Uint8Array): Revision | undefined {
+  const { status, revision } = decodeCommandReply(bytes)
+  if (status !== 'ok' && status !== 'conflict') throw refusal(status, revision)
+  return status === 'ok' ? BigInt(revision) : undefined
+}
 
 function refusedIncrement(count: number, { map, key, value }: Operation<Counted>): TroupeError {
   if (Number.isNaN(count)) return notCounter(map, key)

@@ -21,6 +21,7 @@ import type {
   Demand,
   Expiry,
   Fence,
+  FillOptions,
   KeyRange,
   KeyReadOptions,
   MapLimit,
@@ -28,6 +29,7 @@ import type {
   MapSize,
   Maps,
   Place,
+  Revision,
   ScannedEntry,
   ScanOptions,
   StoredValue,
@@ -38,15 +40,17 @@ import type {
   Written,
 } from '../../../contract/contract.ts'
 import { COMMAND, encodeHead } from '../../format/command/command.ts'
-import { encodeOperands, encodePut, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
+import { encodeOperands, encodePut, encodeTake, lifetimeOf, type PutCommand } from '../../format/command/key.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { encodeTransaction, type Part } from '../../format/command/transaction.ts'
 import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
+import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { type ChangeEffect, changePart, fenceOf, revisionNumber } from '../route/parts.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
-import { INCREMENT, type KeyVerb, SWAP, SWAP_OUT, THROTTLE, TOUCH } from './atomic.ts'
+import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, THROTTLE, TOUCH } from './atomic.ts'
 import { askChangedKeys } from './changed-keys.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
@@ -65,7 +69,7 @@ import {
   SET_BUNDLE,
 } from './record.ts'
 import { PagedScan, scan } from './scan.ts'
-import { trim } from './trim.ts'
+import { trim, use } from './trim.ts'
 
 /** Sends a write to this shard, in a transaction whose first part is `first`. */
 export type GuardedWrite<Answer> = (first: Part, shard: number, options: CallOptions) => Promise<Answer>
@@ -176,6 +180,28 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     return trim(this.#router, map, limit, options)
   }
 
+  use(map: string, keys: readonly string[], options: CallOptions): Promise<void> {
+    return use(
+      this.#router,
+      map,
+      keys.map((key) => keyIn(map, key)),
+      options,
+    )
+  }
+
+  guard(map: string, key: string, ttl: Millis, options: CallOptions): Promise<Revision | undefined> {
+    return this.#byLevel(options, (isStrict) => {
+      if (!isStrict) throw refusal('unsupported', 0)
+      const command = { map, key, value: NO_BYTES, lifetime: lifetimeOf({ ttl }) }
+      return this.#operate(GUARD, command, { ...options, ifRevision: 0n })
+    })
+  }
+
+  fill(map: string, key: string, value: Uint8Array, options: FillOptions): Promise<boolean> {
+    const command = { map, key, value, lifetime: lifetimeOf(options) }
+    return this.#operate(FILL, command, { ...options, ifRevision: options.guard })
+  }
+
   increment(map: string, key: string, by: number, options: CountOptions): Promise<Counted> {
     const { bodies } = this.#router
     encodeOperands(bodies.begin(), by, options.min, options.max)
@@ -188,9 +214,24 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     return this.#operate(value === undefined ? SWAP_OUT : SWAP, command, options)
   }
 
-  throttle(map: string, key: string, { intervalMicros, burst, cost }: Demand, options: CallOptions): Promise<Verdict> {
-    const value = this.#router.bodies.write((writer) => encodeOperands(writer, intervalMicros, burst, cost))
-    return this.#operate(THROTTLE, { map, key, value, lifetime: 0 }, options)
+  throttle(map: string, key: string, demand: Demand, options: CallOptions): Promise<Verdict> {
+    return this.#byLevel(options, (isStrict) => {
+      const value = this.#router.bodies.write((writer) =>
+        isStrict
+          ? encodeTake(writer, demand)
+          : encodeOperands(writer, demand.intervalMicros, demand.burst, demand.cost),
+      )
+      return this.#operate(isStrict ? TAKE : THROTTLE, { map, key, value, lifetime: 0 }, options)
+    })
+  }
+
+  /** Calls `send` once it is known whether the cluster has level 5, and before the writes that are called later. */
+  #byLevel<Answer>(options: CallOptions, send: (isStrict: boolean) => Promise<Answer>): Promise<Answer> {
+    const router = this.#router
+    return new Promise((resolve, reject) => {
+      const sendNow = async (): Promise<Answer> => send(router.sessions.level >= STRICT_LEVEL)
+      router.onReady(() => resolve(sendNow()), reject, options)
+    })
   }
 
   /** Submits a command that has the body of a `put`; with a fence, in one transaction with that. */

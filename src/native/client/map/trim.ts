@@ -8,8 +8,10 @@ import {
   encodeUsageQuery,
   KEY_COMMAND,
   type Usage,
+  type UsageTerms,
   type UsedKey,
 } from '../../format/command/key.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { ASK, commandVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
@@ -28,15 +30,17 @@ export async function trim(router: Router, map: string, limit: MapLimit, options
   return despiteMoves(router, options, async () => {
     const ranged = (): number[] => partsOf(router.routes.ranges, { map, from: '', until: '' }).map(({ shard }) => shard)
     const shards = isRanged(map) ? [...new Set(ranged())] : hashed
-    const usages = (count: number): Promise<Usage[]> =>
+    const usages = (count: number, terms?: UsageTerms): Promise<Usage[]> =>
       Promise.all(
         shards.map((shard) =>
-          router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, count)).then(decodeUsage),
+          router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, count, terms)).then(decodeUsage),
         ),
       )
-    const { estimate } = excessOf(await usages(0), limit)
+    const { estimate, bytes } = excessOf(await usages(0), limit)
     if (estimate <= 0) return 0
-    const chosen = choose(await usages(Math.min(estimate, MOST_KEYS)), limit)
+    const hugeBytes = bytes > 0 ? Math.max(1, Math.floor((limit.bytes ?? 0) / 2)) : 0
+    const terms = router.sessions.level >= STRICT_LEVEL ? { hugeBytes, used: [] } : undefined
+    const chosen = choose(await usages(Math.min(estimate, MOST_KEYS), terms), limit)
     await Promise.all(
       shards.flatMap((shard, at) => {
         const keys = chosen.filter((key) => key.at === at)
@@ -44,6 +48,24 @@ export async function trim(router: Router, map: string, limit: MapLimit, options
       }),
     )
     return chosen.length
+  })
+}
+
+/** Tells the leaders of these stored keys that they were read. Nodes below level 5 cannot be told. */
+export async function use(router: Router, map: string, keys: readonly string[], options: CallOptions): Promise<void> {
+  await router.whenReady(options)
+  if (router.sessions.level < STRICT_LEVEL || (isRanged(map) && router.routes.ranges.length === 0)) return
+  await despiteMoves(router, options, () => {
+    const byShard = new Map<number, string[]>()
+    for (const key of keys) {
+      const shard = router.shardOf(map, key)
+      const used = byShard.get(shard) ?? []
+      used.push(key)
+      byShard.set(shard, used)
+    }
+    const tell = ([shard, used]: readonly [number, string[]]): Promise<Uint8Array> =>
+      router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, 0, { hugeBytes: 0, used }))
+    return Promise.all(Array.from(byShard, tell))
   })
 }
 

@@ -16,6 +16,12 @@ const ROW_WORDS = 4
 const HEAD = 0
 /** How many records `advance` visits. That takes a few milliseconds. */
 const STEP_RECORDS = 4096
+/** Above the size of any record. */
+const LARGEST = 2 ** 32
+/** The most huge records that are compared. More than one exist only until the map has dropped them. */
+const MOST_HUGE = 1000
+/** Huge records count as used so much earlier that they precede all others. That is 71 years. */
+const HUGE_AGE: LeaderMicros = 2 ** 51
 
 export class RecordUses {
   readonly #records: RecordStore
@@ -23,6 +29,8 @@ export class RecordUses {
   readonly #rows = new Rows(ROW_WORDS)
   /** The other records, by their revisions. */
   readonly #unused = new RecordEnds((one, other) => one < other)
+  /** All records, the largest first. */
+  readonly #sizes = new RecordEnds((one, other) => one < other)
   /** The records below this number may be in neither order yet. */
   readonly #earlier: number
   #visited = 0
@@ -37,13 +45,15 @@ export class RecordUses {
     const records = this.#records
     for (const end = Math.min(this.#earlier, this.#visited + STEP_RECORDS); this.#visited < end; this.#visited++) {
       const record = this.#visited
-      if (records.valueLength(record) !== ABSENT && this.#rows.double(record + 1, FIELD.usedAt) === 0)
-        this.#unused.set(record, records.revision(record))
+      if (records.valueLength(record) === ABSENT || this.#rows.double(record + 1, FIELD.usedAt) !== 0) continue
+      this.#unused.set(record, records.revision(record))
+      this.#measure(record)
     }
   }
 
   use(record: RecordNumber, time: LeaderMicros): void {
-    this.forget(record)
+    this.#unlist(record)
+    this.#measure(record)
     const rows = this.#rows
     const newest = rows.word(HEAD, FIELD.older)
     rows.setDouble(record + 1, FIELD.usedAt, Math.max(1, time, rows.double(newest, FIELD.usedAt)))
@@ -52,6 +62,27 @@ export class RecordUses {
   }
 
   forget(record: RecordNumber): void {
+    this.#unlist(record)
+    this.#sizes.set(record, NO_END)
+  }
+
+  /** Like the iterator, but the records above `hugeBytes` come first, unless that is 0. */
+  *inOrder(hugeBytes: number): Generator<readonly [RecordNumber, LeaderMicros]> {
+    const huge = new Map<RecordNumber, LeaderMicros>()
+    for (const record of hugeBytes === 0 ? [] : this.#sizes) {
+      if (LARGEST - this.#sizes.of(record) <= hugeBytes || huge.size >= MOST_HUGE) break
+      huge.set(record, (this.#unused.of(record) || this.#rows.double(record + 1, FIELD.usedAt)) - HUGE_AGE)
+    }
+    yield* [...huge].sort(([, one], [, other]) => one - other)
+    for (const use of this) if (!huge.has(use[0])) yield use
+  }
+
+  #measure(record: RecordNumber): void {
+    const rank = LARGEST - this.#records.keyLength(record) - this.#records.valueLength(record)
+    if (this.#sizes.of(record) !== rank) this.#sizes.set(record, rank)
+  }
+
+  #unlist(record: RecordNumber): void {
     this.#unused.set(record, NO_END)
     const rows = this.#rows
     if (rows.double(record + 1, FIELD.usedAt) === 0) return

@@ -21,6 +21,7 @@ import { type End, NO_END } from './key.ts'
  * - `load` `[step]`, then records: see {@link writeRecord}. A step is `[handover u53, attempt u53, number u32, hash u32]`.
  *   Steps count from 0, and the hash is that of the bytes after it.
  * - `sessions` `[step]`, then sessions: see `encodeSessions`.
+ * - `guards` `[step]`, then guards of keys: see `Guards.sectionsOf`. Only a shard of level 5 has any.
  * - `take` `[step, sealed u53, newest u53, keys u53, digest u32, interval]` lets the shard own the interval: its copy is
  *   complete. `sealed` and `newest` are the revisions of the old shard when it sealed the interval, and at present.
  *   `conflict`: the copy has other keys than the old shard.
@@ -44,6 +45,7 @@ export const INTERVAL_COMMAND = {
   release: 167,
   assign: 168,
   retake: 169,
+  guards: 170,
 } as const
 
 /** The number of the attempt that cancels a move. No step follows it, and no attempt is later. */

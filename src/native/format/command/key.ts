@@ -1,8 +1,9 @@
-/** The commands that let keys expire, or read and change a key in one step, and the query for caches. All need level 4. */
+/** The commands that let keys expire, or read and change a key in one step, and the query for caches. */
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Demand, ExpiryOptions } from '../../../contract/contract.ts'
+import { rateOf } from '../../../contract/convention/rate.ts'
 import type { LeaderMicros } from './batch.ts'
 import { ANSWER_HEAD_BYTES, COMMAND, encodeSet, QUERY, type SetCommand } from './command.ts'
 import { MARK_COMMAND } from './mark.ts'
@@ -16,9 +17,17 @@ import { MARK_COMMAND } from './mark.ts'
  * - `increment` has the value `[by f64, min f64, max f64]`. Extra: `[sum f64, ttl u53]`. With `conflict`, the present
  *   count stands in place of the sum; NaN if the key has another value.
  * - `swap` is a `put`, and `swapOut` a `delete`. Extra: the former `[revision u53, ttl u53, value]`.
- * - `throttle` has the value `[interval f64, burst f64, cost f64]`. Number: see `debtAfter`.
+ * - `throttle` has the value `[interval f64, burst f64, cost f64]`. Number: the microseconds until the key would have
+ *   all units again after the request. Version 0.3.0 sends it.
  * - `evict` `[map text]`, then `[key text, revision u53]` for each key, removes the keys that still have these revisions.
  *   Number: how many.
+ *
+ * These need level 4, and the following ones level 5.
+ *
+ * - `take` has the value `[units f64, micros f64, burst f64, cost f64]`. Number and extra `[part u53]`: see `Used`.
+ * - `guard` guards an absent key for the lifetime. Its value is empty. Number: that of the guard. `conflict`: the key is
+ *   present.
+ * - `fill` is a `put` whose condition is the number of the key's guard.
  */
 export const KEY_COMMAND = {
   put: 37,
@@ -28,11 +37,14 @@ export const KEY_COMMAND = {
   swapOut: 41,
   throttle: 42,
   evict: 43,
+  take: 44,
+  guard: 45,
+  fill: 46,
 } as const
 
 /** Whether a command has the body of a `put`. */
 export function hasLifetime(kind: number): boolean {
-  return kind >= KEY_COMMAND.put && kind <= KEY_COMMAND.throttle
+  return kind >= KEY_COMMAND.put && kind <= KEY_COMMAND.fill && kind !== KEY_COMMAND.evict
 }
 
 /** Whether a command, or a part of a transaction, begins with a condition, a map and a key. */
@@ -98,6 +110,17 @@ export function readDemand(reader: ByteReader): Demand {
   return { intervalMicros: reader.f64(), burst: reader.f64(), cost: reader.f64() }
 }
 
+/** Writes the value of a `take`. */
+export function encodeTake(writer: ByteWriter, demand: Demand): void {
+  const { units, micros } = rateOf(demand)
+  for (const operand of [units, micros, demand.burst, demand.cost]) writer.f64(operand)
+}
+
+export function readTake(reader: ByteReader): Required<Demand> {
+  const rate = { units: reader.f64(), micros: reader.f64() }
+  return { intervalMicros: Math.ceil(rate.micros / rate.units), rate, burst: reader.f64(), cost: reader.f64() }
+}
+
 /** A key that a cache may drop. */
 export interface UsedKey {
   readonly key: string
@@ -115,11 +138,22 @@ export interface Usage {
   readonly oldest: readonly UsedKey[]
 }
 
+/** The part of the query for a {@link Usage} that only nodes of level 5 understand. */
+export interface UsageTerms {
+  /** The answer lists the keys above this size first, as the longest idle. 0 for no such size. */
+  readonly hugeBytes: number
+  /** Keys that count as read now. */
+  readonly used: readonly string[]
+}
+
 /** Encodes the query for a {@link Usage}. From the first one on, the replica notes the reads of the map. */
-export function encodeUsageQuery(writer: ByteWriter, map: string, limit: number): void {
+export function encodeUsageQuery(writer: ByteWriter, map: string, limit: number, terms?: UsageTerms): void {
   writer.u8(QUERY.usage)
   writer.text(map)
   writer.u32(limit)
+  if (terms === undefined) return
+  writer.u53(terms.hugeBytes)
+  for (const key of terms.used) writer.text(key)
 }
 
 /** Writes the answer after its head. */

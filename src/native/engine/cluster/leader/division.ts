@@ -253,8 +253,13 @@ export class Division {
   }
 
   #sendSessions([part, ...rest]: readonly Uint8Array[]): void {
-    if (part === undefined) this.#open()
+    if (part === undefined) this.#sendGuards(this.#ports.machine.view.intervals.guardsOf(this.#handover))
     else this.#load(INTERVAL_COMMAND.sessions, part, () => this.#sendSessions(rest))
+  }
+
+  #sendGuards([part, ...rest]: readonly Uint8Array[]): void {
+    if (part === undefined) this.#open()
+    else this.#load(INTERVAL_COMMAND.guards, part, () => this.#sendGuards(rest))
   }
 
   #open(): void {

@@ -1,11 +1,22 @@
 /** Executes the commands that give a key a lifetime, or read and change it in one step: see `KEY_COMMAND`. */
 
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
-import { bytesIn, type Span } from '../../../../base/binary/span.ts'
-import { counterBytes, debtAfter, mostDebt, readCounter } from '../../../../contract/convention/counter.ts'
+import type { Span } from '../../../../base/binary/span.ts'
+import type { Demand } from '../../../../contract/contract.ts'
+import { counterBytes, readCounter } from '../../../../contract/convention/counter.ts'
+import { fullAtOf, rateOf, spend } from '../../../../contract/convention/rate.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
-import { type End, endAfter, KEY_COMMAND, type Lifetime, readDemand, ttlAt } from '../../../format/command/key.ts'
+import {
+  type End,
+  endAfter,
+  KEY_COMMAND,
+  type Lifetime,
+  readDemand,
+  readTake,
+  ttlAt,
+} from '../../../format/command/key.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 
 /** The key of a command as it is before the command, and the means to change it. An expired key is absent. */
 export interface KeyAccess {
@@ -19,6 +30,8 @@ export interface KeyAccess {
   write(end: End, value?: Uint8Array): number
   /** Deletes the key if it is present. Returns the revision of the shard. */
   delete(): number
+  /** Guards the absent key until this time. Returns the number of the guard. */
+  guard(end: End): number
 }
 
 export interface KeyOperation {
@@ -26,6 +39,7 @@ export interface KeyOperation {
   readonly value: Span
   readonly lifetime: Lifetime
   readonly time: LeaderMicros
+  readonly level: Level
   readonly outcome: Outcome
 }
 
@@ -34,7 +48,9 @@ export function operate(operation: KeyOperation, key: KeyAccess): void {
   const { kind, outcome } = operation
   const end = endAfter(operation.lifetime, operation.time, key.end)
   outcome.status = STATUS.ok
-  if (kind === KEY_COMMAND.put) outcome.revision = key.write(end)
+  if (kind === KEY_COMMAND.put || kind === KEY_COMMAND.fill) outcome.revision = key.write(end)
+  else if (kind === KEY_COMMAND.guard) outcome.revision = key.guard(end)
+  else if (kind === KEY_COMMAND.take) take(operation, key)
   else if (kind === KEY_COMMAND.increment) increment(operation, key, end)
   else if (kind === KEY_COMMAND.throttle) throttle(operation, key)
   else if (kind === KEY_COMMAND.touch) touch(outcome, key, end)
@@ -64,14 +80,29 @@ function increment({ value, time, outcome }: KeyOperation, key: KeyAccess, end: 
   outcome.revision = isAllowed ? key.write(end, counterBytes(sum)) : key.revision
 }
 
-function throttle({ value, time, outcome }: KeyOperation, key: KeyAccess): void {
-  const demand = readDemand(operandsOf(value))
-  const { intervalMicros, burst, cost } = demand
-  const isValid = [intervalMicros, cost, burst - cost + 1, time + 2 * mostDebt(demand)].every(isPositiveInteger)
-  if (!isValid) throw malformed('a rate limit must have positive integers, and a cost within its burst')
-  const debt = Math.min(debtAfter(countOf(key) || 0, time, demand), Number.MAX_SAFE_INTEGER)
-  if (debt <= mostDebt(demand)) key.write(time + debt, counterBytes(time + debt))
+function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess): void {
+  const { intervalMicros, burst, cost } = checked(readDemand(operandsOf(value)), time)
+  const fullAt = level >= STRICT_LEVEL ? fullAtOf(key.read()) : countOf(key) || 0
+  const debt = Math.min(Math.max(0, fullAt - time) + cost * intervalMicros, Number.MAX_SAFE_INTEGER)
+  if (debt <= burst * intervalMicros) key.write(time + debt, counterBytes(time + debt))
   outcome.revision = debt
+}
+
+function take({ value, time, outcome }: KeyOperation, key: KeyAccess): void {
+  const demand = checked(readTake(operandsOf(value, 4)), time)
+  const { used, next } = spend(key.read(), time, demand, key.end || undefined)
+  if (next !== undefined) key.write(next.fullAt, next.value)
+  const extra = new ByteWriter(8)
+  extra.u53(used.part)
+  outcome.extra = extra.bytes
+  outcome.revision = used.whole
+}
+
+function checked(demand: Demand, time: LeaderMicros): Demand {
+  const { intervalMicros, burst, cost } = demand
+  const { units, micros } = rateOf(demand)
+  if ([units, micros, cost, burst - cost + 1, time + 2 * burst * intervalMicros].every(isPositiveInteger)) return demand
+  throw malformed('a rate limit must have positive integers, and a cost within its burst')
 }
 
 function formerOf(key: KeyAccess, time: LeaderMicros): Uint8Array {
@@ -89,8 +120,9 @@ function countOf(key: KeyAccess): number {
   return value === undefined ? 0 : (readCounter(value) ?? Number.NaN)
 }
 
-function operandsOf(value: Span): ByteReader {
-  if (value.end - value.start !== 24) throw malformed(`three operands must have 24 bytes, got ${bytesIn(value).length}`)
+function operandsOf(value: Span, count = 3): ByteReader {
+  const length = value.end - value.start
+  if (length !== 8 * count) throw malformed(`${count} operands must have ${8 * count} bytes, got ${length}`)
   return new ByteReader(value.bytes, value.start, value.end)
 }
 

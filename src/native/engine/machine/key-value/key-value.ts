@@ -1,9 +1,9 @@
 /** The maps of a shard. Each change of a key has a revision. */
 
 import { assert } from '../../../../base/assert.ts'
-import { type ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
-import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
+import { Heap } from '../../../../base/collection/heap.ts'
 import { readIntervals, withInterval } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
@@ -31,9 +31,11 @@ import type { Announcement, Task } from '../table/table.ts'
 import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { keysIn, type MapPart, recordsIn } from './count.ts'
+import { Guards } from './guards.ts'
 import type { NextBlock } from './image.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
+import { findIn, firstEndOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
 import { expectedUntil } from './range-check.ts'
 import { answerScan, MOST_PAGE_ENTRIES, usageOf } from './scan.ts'
 
@@ -53,17 +55,9 @@ const EXPIRY_STEP: LeaderMicros = 20_000
 /** Of how many caches a shard notes the reads from their first key on. Others begin with their next `usage` query. */
 const MOST_CACHES = 1024
 
-/** A map by its name. It has a table only while it has a key, except for the map that was emptied last. */
-interface NamedMap {
-  readonly name: string
-  readonly encoded: Span
-  table: Memtable | undefined
-  /** The map's place among those with keys that expire. Its priority is the first end. */
-  ending: HeapEntry<NamedMap> | undefined
-}
-
 /** The maps of a shard. Invariant: `revision` is that of the newest change, and higher than all others. */
 export class KeyValue {
+  readonly guards: Guards = new Guards()
   readonly #maps: Map<string, NamedMap> = new Map()
   /** The sorted names of the maps, from the first time on that somebody lists them. */
   #sorted: SortedNames | undefined
@@ -229,6 +223,7 @@ export class KeyValue {
       const isConflict = demanded >= 0 && present !== demanded
       outcome.status = isConflict ? STATUS.conflict : STATUS.absent
       outcome.revision = isConflict ? present : this.#revision
+      if (!isConflict) this.guards.changed(map.name, reader.bytes, start)
       return
     }
     outcome.status = STATUS.ok
@@ -244,7 +239,8 @@ export class KeyValue {
    *
    * @param isTrial whether to find only the outcome, and to change nothing
    */
-  operate({ kind, reader, end, time, outcome }: Task, isTrial = false): void {
+  operate({ kind, reader, end, time, level, outcome }: Task, isTrial = false): void {
+    if (kind > KEY_COMMAND.evict && level < STRICT_LEVEL) throw new Barred(STATUS.unsupported, 0)
     const demanded = this.#condition(reader)
     const map = this.#openMap(reader, true)
     const start = reader.at
@@ -252,8 +248,9 @@ export class KeyValue {
     const given = { bytes: reader.bytes, start, end: reader.at }
     const lifetime = reader.u53()
     expectEnd(reader, end)
-    const key = this.#access(map, { given, time, isTrial })
-    if (demanded < 0 || demanded === key.revision) operate({ kind, value: this.#value, lifetime, time, outcome }, key)
+    const key = this.#access(map, { kind, given, time, isTrial })
+    const present = kind === KEY_COMMAND.fill ? this.guards.idOf(map.name, textOf(given)) : key.revision
+    if (demanded < 0 || demanded === present) operate({ kind, value: this.#value, lifetime, time, level, outcome }, key)
     else {
       outcome.status = STATUS.conflict
       outcome.revision = key.revision
@@ -305,6 +302,7 @@ export class KeyValue {
     const map = this.#openMap(reader, true)
     const intervals = level < STRICT_LEVEL ? [] : readIntervals(reader, end).reduce(withInterval, [])
     expectEnd(reader, end)
+    this.guards.cleared(map.name)
     const { table } = map
     const size = table?.size ?? 0
     outcome.status = size === 0 ? STATUS.absent : STATUS.ok
@@ -349,6 +347,7 @@ export class KeyValue {
     const map = this.#maps.get(name)
     this.revise(time)
     this.#changes.forget(name)
+    this.guards.cleared(name)
     if (map !== undefined) this.#drop(map)
     this.mapCleared(name)
   }
@@ -502,18 +501,22 @@ export class KeyValue {
     return true
   }
 
-  /** Answers a `usage` query. Returns false if its body is malformed. A shard whose keys move counts none. */
+  /** Answers a `usage` query. A shard whose keys move counts none. */
   usage(reader: ByteReader, reply: ByteWriter): boolean {
     const { name, table } = this.#readMap(reader)
     const limit = reader.u32()
-    if (reader.remaining > 0) return false
+    const hugeBytes = reader.remaining > 0 ? reader.u53() : 0
     if (this.#caches.size < MOST_CACHES) this.#caches.add(name)
+    if (reader.remaining > 0) table?.uses()
+    while (reader.remaining > 0) {
+      readKey(reader, this.#key, this.#hash)
+      const record = table?.find(this.#key) ?? NONE
+      if (record !== NONE) table?.use(record, this.#now())
+    }
     reply.u8(STATUS.ok)
     reply.u53(this.#revision)
-    writeUsage(
-      reply,
-      table === undefined || this.isMoving() ? { keys: 0, bytes: 0, oldest: [] } : usageOf(table, limit, this.#now()),
-    )
+    const isCounted = table !== undefined && !this.isMoving()
+    writeUsage(reply, isCounted ? usageOf(table, { limit, hugeBytes }, this.#now()) : { keys: 0, bytes: 0, oldest: [] })
     return true
   }
 
@@ -620,7 +623,7 @@ export class KeyValue {
   }
 
   /** Returns the means to read and change the key that was read last. */
-  #access(map: NamedMap, { given, time, isTrial }: Accessing): KeyAccess {
+  #access(map: NamedMap, { kind, given, time, isTrial }: Accessing): KeyAccess {
     const record = findIn(map, this.#key, time)
     const table = record === NONE ? undefined : map.table
     const write = (end: End, value?: Uint8Array): number => {
@@ -634,10 +637,18 @@ export class KeyValue {
     }
     const remove = (): number => {
       if (table !== undefined && !isTrial) this.#remove(map, record, COMMAND.delete, time)
+      else if (kind === KEY_COMMAND.swapOut && !isTrial) this.guards.changed(map.name, given.bytes, given.start)
       return this.#revision
     }
+    const guard = (end: End): number => {
+      if (isTrial) return 0
+      const key = textOf(given)
+      const id = this.guards.idOf(map.name, key) || this.revise(time)
+      this.guards.keep({ map: map.name, key, id, end }, time)
+      return id
+    }
     const read = (): Uint8Array | undefined => table?.valueOf(record)
-    return { revision: table?.revisionOf(record) ?? 0, end: table?.endOf(record), read, write, delete: remove }
+    return { revision: table?.revisionOf(record) ?? 0, end: table?.endOf(record), read, write, delete: remove, guard }
   }
 
   /** Deletes a record, and tells the watches. */
@@ -747,6 +758,7 @@ export class KeyValue {
   }
 
   #note(kind: number, map: string, { bytes, start, end }: Span): void {
+    if (kind !== KEY_COMMAND.evict) this.guards.changed(map, bytes, start)
     const change = this.#change
     change.kind = kind
     change.map = map
@@ -758,10 +770,16 @@ export class KeyValue {
 }
 
 interface Accessing {
+  readonly kind: number
   /** The key and the value of the command, as a change has them. */
   readonly given: Span
   readonly time: LeaderMicros
   readonly isTrial: boolean
+}
+
+/** Reads the key of a change. */
+function textOf({ bytes, start }: Span): string {
+  return new ByteReader(bytes, start).text()
 }
 
 /** Encodes a change with the key of the command and another value. */
@@ -770,27 +788,4 @@ function changeOf({ bytes, start }: Span, key: Key, value: Uint8Array): Span {
   change.rawSpan({ bytes, start, end: key.end })
   change.blob(value)
   return spanOf(change.bytes)
-}
-
-/** Finds the record of a key; {@link NONE} if the key is absent, or has expired by this time. */
-function findIn({ table }: NamedMap, key: Key, time: LeaderMicros): RecordNumber {
-  const record = table?.find(key) ?? NONE
-  const end = table === undefined || record === NONE ? NO_END : table.endOf(record)
-  return end !== NO_END && end <= time ? NONE : record
-}
-
-/** Returns the revision of a key; 0 if the key is absent. */
-function revisionIn(map: NamedMap, key: Key, time: LeaderMicros): number {
-  const record = findIn(map, key, time)
-  return map.table === undefined || record === NONE ? 0 : map.table.revisionOf(record)
-}
-
-/** Returns the value of a key, as a view that is valid until the next write; empty if the key is absent. */
-function valueIn(map: NamedMap, key: Key, time: LeaderMicros): Uint8Array {
-  const record = findIn(map, key, time)
-  return map.table === undefined || record === NONE ? NO_BYTES : map.table.valueOf(record)
-}
-
-function firstEndOf({ table }: NamedMap): End {
-  return table?.expires === true ? table.endOf(table.firstToEnd) : NO_END
 }

@@ -97,10 +97,15 @@ function readSpan(reader: ByteReader): Span {
 }
 
 /** Returns the size of a table, and up to `limit` of its keys that were used longest ago. */
-export function usageOf(table: Memtable, limit: number, now: LeaderMicros): Usage {
+export function usageOf(
+  table: Memtable,
+  asked: { readonly limit: number; readonly hugeBytes: number },
+  now: LeaderMicros,
+): Usage {
+  const { limit, hugeBytes } = asked
   const oldest: UsedKey[] = []
   let keyBytes = 0
-  for (const [record, usedAt] of table.uses()) {
+  for (const [record, usedAt] of table.uses().inOrder(hugeBytes)) {
     if (oldest.length >= Math.min(limit, MOST_PAGE_ENTRIES) || keyBytes > MOST_PAGE_BYTES) break
     const key = table.keyOf(record)
     keyBytes += key.length

@@ -112,8 +112,13 @@ export class IntervalRecords {
     }
   }
 
-  /** Deletes up to `limit` keys of an interval. Returns whether there may be more. */
+  guardsOf(interval: KeyInterval): readonly Uint8Array[] {
+    return this.keyValue.guards.sectionsOf(interval)
+  }
+
+  /** Deletes the guards of an interval, and up to `limit` of its keys. Returns whether there may be more. */
   protected erase(interval: KeyInterval, limit: number, time: LeaderMicros): boolean {
+    this.keyValue.guards.erase(interval)
     let left = limit
     for (const [map] of this.keyValue.maps()) {
       const range = commonRange(map, interval)

@@ -119,6 +119,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     else if (kind === INTERVAL_COMMAND.retake) this.#retake(readHandover(reader), readIntervals(reader, end), task)
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
+    else if (kind === INTERVAL_COMMAND.guards && this.#takesNext(task)) this.#takeGuards(task)
     else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
     else if (kind === INTERVAL_COMMAND.seal) this.#seal(readHandover(reader), task)
     else if (kind === INTERVAL_COMMAND.reopen) this.#reopen(reader.u53(), outcome)
@@ -273,6 +274,10 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
       outcome.revision = hasMore ? 1 : 0
       this.#next = { handover, attempt, step: hasMore ? FAILED : 0 }
     }
+  }
+
+  #takeGuards({ reader, end }: Task): void {
+    this.keyValue.guards.load(new ByteReader(reader.raw(end - reader.at)))
   }
 
   #take({ reader, outcome, time }: Task): void {

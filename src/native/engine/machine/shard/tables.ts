@@ -13,6 +13,7 @@ import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { IntentTable } from '../intent/intent.ts'
+import { GUARD_TABLE } from '../key-value/guards.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { LeaseTable } from '../lease/lease.ts'
 import type { MigrationAnswers } from '../migration/answers.ts'
@@ -29,7 +30,7 @@ import { IntervalTable } from './intervals.ts'
 import { MarkTable } from './marks.ts'
 import { OutboxTable } from './outbox.ts'
 
-const TYPES: number = MIGRATION_TABLE + 1
+const TYPES: number = Math.max(MIGRATION_TABLE, GUARD_TABLE) + 1
 
 /** The kinds of commands that came with level 2. */
 const LEVEL_2_KINDS: ReadonlySet<number> = new Set([
@@ -133,6 +134,7 @@ export class Tables implements LeaderView {
       this.intents,
       this.marks,
       this.migration,
+      keyValue.guards,
     ]
     this.queues.isBarred = this.schedules.isBarred = (queue) => this.migration.ownBar('queue', queue) !== undefined
     keyValue.keyChanged = (map, key) => {

@@ -269,6 +269,8 @@ export interface IntervalView {
   owns(interval: KeyInterval): boolean
   /** Visits all keys of an interval. `bytes` is the size of the keys and their values. */
   tally(interval: KeyInterval): Tally & { readonly bytes: number }
+  /** Encodes the guards of the keys in an interval, for one command `guards` each. */
+  guardsOf(interval: KeyInterval): readonly Uint8Array[]
   /** Returns the key before which about half of the shard's bytes lie; undefined without keys. */
   middle(): MapKey | undefined
   /**

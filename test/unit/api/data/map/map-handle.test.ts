@@ -29,7 +29,10 @@ const ports = {
   random: new SeededRandom(1),
   driver: completeDriver(memoryDriver()),
 }
-const unused = { trimmer: new Trimmer({ ...ports, closed: ending }), computations: new Computations(ports) }
+const unused = {
+  trimmer: new Trimmer({ ...ports, closed: ending }),
+  computations: new Computations({ ...ports, closed: ending }),
+}
 
 function handleOf<Value, Input>(
   definition: MapDefinition<Value, Input>,

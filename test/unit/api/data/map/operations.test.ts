@@ -126,16 +126,6 @@ describe('operations in the shard', () => {
     expect(await map.remember('a', () => 7)).toBe(7)
   })
 
-  test('a computation that never ends holds up others only until its `timeout`', async () => {
-    const { troupe, pass } = begin()
-    const map = troupe.map(counts)
-    const first = map.remember('a', () => new Promise(() => {}), { timeout: 100 }).catch((error) => error.code)
-    const second = map.remember('a', () => 2)
-    await pass(100)
-    await pass(100)
-    expect([await first, await second]).toEqual(['TIMEOUT', 2])
-  })
-
   test('a rate limit allows its burst, and then one request after each `retryAfter`', async () => {
     const { troupe, pass } = begin()
     const limiter = troupe.rateLimit('logins', { limit: 3, per: 1000 })

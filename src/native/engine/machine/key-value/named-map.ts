@@ -1,0 +1,42 @@
+/** A map of a shard, and the search for its keys that have not expired. */
+
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import type { Span } from '../../../../base/binary/span.ts'
+import type { HeapEntry } from '../../../../base/collection/heap.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { type End, NO_END } from '../../../format/command/key.ts'
+import type { Key } from '../../records/key.ts'
+import { NONE, type RecordNumber } from '../../records/record-store.ts'
+import type { Memtable } from './memtable.ts'
+
+/** A map by its name. It has a table only while it has a key, except for the map that was emptied last. */
+export interface NamedMap {
+  readonly name: string
+  readonly encoded: Span
+  table: Memtable | undefined
+  /** The map's place among those with keys that expire. Its priority is the first end. */
+  ending: HeapEntry<NamedMap> | undefined
+}
+
+/** Finds the record of a key; {@link NONE} if the key is absent, or has expired by this time. */
+export function findIn({ table }: NamedMap, key: Key, time: LeaderMicros): RecordNumber {
+  const record = table?.find(key) ?? NONE
+  const end = table === undefined || record === NONE ? NO_END : table.endOf(record)
+  return end !== NO_END && end <= time ? NONE : record
+}
+
+/** Returns the revision of a key; 0 if the key is absent. */
+export function revisionIn(map: NamedMap, key: Key, time: LeaderMicros): number {
+  const record = findIn(map, key, time)
+  return map.table === undefined || record === NONE ? 0 : map.table.revisionOf(record)
+}
+
+/** Returns the value of a key, as a view that is valid until the next write; empty if the key is absent. */
+export function valueIn(map: NamedMap, key: Key, time: LeaderMicros): Uint8Array {
+  const record = findIn(map, key, time)
+  return map.table === undefined || record === NONE ? NO_BYTES : map.table.valueOf(record)
+}
+
+export function firstEndOf({ table }: NamedMap): End {
+  return table?.expires === true ? table.endOf(table.firstToEnd) : NO_END
+}
