@@ -409,3 +409,50 @@ const RANGE_CASES: readonly Case[] = [
 ]
 
 export const ISOLATION_CASES: readonly Case[] = [...ANOMALY_CASES, ...RANGE_CASES]
+
+interface BusyStage extends Pick<IsolationStage, 'map' | 'sleep'> {
+  /** Opens one more program. */
+  open(): Troupe
+}
+
+/**
+ * Two programs write into a range without a pause. Meanwhile three others take numbers by counting the tickets in it,
+ * each under a new key in each run, and one only reads. Needs an engine that gives turns, and virtual time.
+ */
+export async function scanBusyRange({ open, map, sleep }: BusyStage): Promise<void> {
+  const [runs, numbers]: [number[], number[]] = [[], []]
+  let [isOn, written, keys] = [true, 0, 0]
+  const keepWriting = async (owner: string): Promise<void> => {
+    const handle = open().map(map)
+    for (; isOn; written++) await Promise.all([handle.increment(`${owner}/busy`), sleep(5)])
+  }
+  const count = async (t: Transaction): Promise<number> => {
+    const { length } = (await t.scan(map)).filter(({ key }) => key.includes('/ticket-'))
+    await sleep(50)
+    return length
+  }
+  const takeNumber = async (t: Transaction): Promise<string> => {
+    const key = `${++keys % 2 === 0 ? 'ann' : 'bob'}/ticket-${keys}`
+    t.set(map, key, await count(t))
+    return key
+  }
+  const repeat = async (use: (t: Transaction) => Promise<number | string>): Promise<void> => {
+    const troupe = open()
+    for (let left = 3; left > 0; left--) {
+      const at = runs.push(0) - 1
+      const result = await troupe.transaction((t) => {
+        runs[at] = (runs[at] ?? 0) + 1
+        return use(t)
+      })
+      if (typeof result === 'string') numbers.push((await troupe.map(map).get(result))?.value ?? -1)
+    }
+  }
+  const writing = Promise.all(['ann', 'bob'].map(keepWriting))
+  await Promise.all([takeNumber, takeNumber, takeNumber, count].map(repeat))
+  isOn = false
+  await writing
+  expect(numbers.sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8])
+  expect(Math.max(...runs)).toBeGreaterThan(1)
+  expect(Math.max(...runs)).toBeLessThanOrEqual(3)
+  expect(written).toBeGreaterThan(runs.length)
+}

@@ -1,5 +1,6 @@
 /** Commits transactions that have scanned ranges. The SQL function `expect_ranges` checks them under their maps' locks. */
 
+import { rangeOfKey } from '../../base/key/key-ranges.ts'
 import type { Expectation, Fence, RangeExpectation, TransactionEffect } from '../../contract/contract.ts'
 import type { Statement, Values } from './database.ts'
 import { parametersAfter } from './effects.ts'
@@ -31,9 +32,9 @@ export function rangeValues(ranges: readonly RangeExpectation[], written: readon
 /** Returns the conditions of a commit as ranges, if it has nothing else. Then it needs no statement that writes. */
 export function onlyRanges(effects: readonly TransactionEffect[]): readonly RangeExpectation[] | undefined {
   if (!effects.every((effect) => effect.type === 'expect' || effect.type === 'expectRange')) return undefined
-  return effects.map((effect) => (effect.type === 'expect' ? rangeOfKey(effect) : effect))
+  return effects.map((effect) => (effect.type === 'expect' ? asRange(effect) : effect))
 }
 
-function rangeOfKey({ map, key, ifRevision: revision }: Expectation): RangeExpectation {
-  return { type: 'expectRange', map, from: key, until: `${key}\0`, entries: revision === 0n ? [] : [{ key, revision }] }
+function asRange({ map, key, ifRevision: revision }: Expectation): RangeExpectation {
+  return { type: 'expectRange', map, ...rangeOfKey(key), entries: revision === 0n ? [] : [{ key, revision }] }
 }

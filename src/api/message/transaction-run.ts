@@ -157,10 +157,11 @@ export class TransactionRun implements Transaction {
     return [...this.#keys]
   }
 
-  /** The keys for which the next run needs its turn in the engine, by their names. */
+  /** The keys and ranges for which the next run needs its turn in the engine, by their names. */
   get wanted(): ReadonlyMap<string, Reserved> {
     const changed = new Set(this.changed)
-    return new Map(this.keys.map((name) => [name, { ...placeOfEntry(name), isWritten: changed.has(name) }]))
+    const keys = this.keys.map((name) => [name, { ...placeOfEntry(name), isWritten: changed.has(name) }] as const)
+    return new Map([...keys, ...(this.#scans?.wanted(this.changed.map(placeOfEntry)) ?? [])])
   }
 
   /** The names of the keys that the function has changed. */

@@ -4,7 +4,7 @@ import { checkFlag, checkIntegerOrInfinity, refuseUnknownOptions } from '../../b
 import { TroupeError } from '../../base/error.ts'
 import { compareKeys, isInRange } from '../../base/key/key-order.ts'
 import { SCAN_LIMIT, SCAN_LIMIT_BYTES } from '../../base/limit.ts'
-import type { Effect, KeyRange, RangeExpectation, ScannedEntry } from '../../contract/contract.ts'
+import type { Effect, KeyRange, Place, RangeExpectation, Reserved, ScannedEntry } from '../../contract/contract.ts'
 import { rangeOf } from '../data/key.ts'
 import type { MapScanOptions } from '../data/map/map.ts'
 
@@ -43,6 +43,7 @@ export class Scans {
   /** The ranges on which the results depend, each with the stored entries that the function has got for it. */
   readonly expected: RangeExpectation[] = []
   readonly #ports: ScanPorts
+  readonly #asked: Scan[] = []
   /** The entries of `expected`, by their maps. */
   readonly #seen = new Map<string, Entries>()
   readonly #fetched = { entries: 0, bytes: 0 }
@@ -55,6 +56,14 @@ export class Scans {
   find(map: string, key: string): { readonly value: Uint8Array | undefined } | undefined {
     const isCovered = this.expected.some((range) => range.map === map && isInRange(key, range.from, range.until))
     return isCovered ? { value: this.#seen.get(map)?.get(key)?.value } : undefined
+  }
+
+  /** Returns the ranges for a turn, by names that no key has. They ignore limits, because the next run may find other keys. */
+  wanted(changed: readonly Place[]): readonly (readonly [string, Reserved])[] {
+    return this.#asked.map(({ map, from, until }) => {
+      const isWritten = changed.some((place) => place.map === map && isInRange(place.key, from, until))
+      return [JSON.stringify([map, from, until]), { map, key: from, until, isWritten }]
+    })
   }
 
   /** @param changes the run's own changes of the map */
@@ -73,6 +82,7 @@ export class Scans {
       // No key beyond the last entry can change a result that has reached its limit.
       const { from, until } = result.length < limit ? scan : upTo(scan, result)
       this.#remember({ type: 'expectRange', map, from, until }, within({ from, until }, stored))
+      this.#asked.push(scan)
       return result
     }
   }

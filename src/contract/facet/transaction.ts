@@ -36,9 +36,11 @@ export type TransactionEffect = { readonly turn?: Turn | undefined } & (
   | RangeExpectation
 )
 
-/** A key for which a transaction wants its turn. */
+/** A key or a range for which a transaction wants its turn. */
 export interface Reserved extends Place {
-  /** Whether the transaction will write the key. Turns that only read a key share it. */
+  /** Makes it the range from `key` to this bound; `''` for the end of the map. Only a driver with `scan` gets it. */
+  readonly until?: string
+  /** Whether the transaction will write the key, or one in the range. Turns that only read a key share it. */
   readonly isWritten: boolean
 }
 

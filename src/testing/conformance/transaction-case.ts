@@ -2,7 +2,14 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import { TURN_LIMIT_MS } from '../../base/limit.ts'
-import type { Hold, Place, TransactionEffect, Written } from '../../contract/contract.ts'
+import type {
+  Hold,
+  Place,
+  RangeExpectation,
+  ScannedEntry,
+  TransactionEffect,
+  Written,
+} from '../../contract/contract.ts'
 import { bytes, type Case, type CaseContext, casesOf, checkEqual, checkRejects, relaxed, take, WHOLE } from './case.ts'
 import { LEASE_MS, MESSAGE, only, QueueScene, texts } from './scene.ts'
 
@@ -33,6 +40,15 @@ async function spread(context: CaseContext): Promise<readonly Place[]> {
 
 function setAll(places: readonly Place[], value: string): readonly TransactionEffect[] {
   return places.map((place) => ({ type: 'set', ...place, value: bytes(value) }))
+}
+
+/** Scans the keys from `b` until `l` for a transaction. */
+async function scanned(context: CaseContext): Promise<RangeExpectation> {
+  const [map, range] = [mapOf(context), { from: 'b', until: 'l' }]
+  const entries: ScannedEntry[] = []
+  for await (const entry of context.driver.transactions.scan(map, range, { reverse: false, limit: 100 }))
+    entries.push(entry)
+  return { type: 'expectRange', map, ...range, entries }
 }
 
 /** Acquires a lock in the shard of the key `k`. */
@@ -174,6 +190,36 @@ export const TRANSACTION_CASES: readonly Case[] = casesOf({
       const [found] = await Promise.all([transactions.read(places, {}), written])
       checkEqual(new Set(found.map((each) => String(each.value))).size, 1, 'the number of different values')
     }
+  },
+  async 'a commit fails with CONFLICT if a key was added to a range that it expects, or changed or deleted in it'(
+    context,
+  ) {
+    const { maps } = context.driver
+    const map = mapOf(context)
+    const disturbances = [
+      () => maps.set(map, 'b', bytes('1'), {}),
+      () => maps.set(map, 'b', bytes('1'), {}),
+      () => maps.delete(map, 'b', {}).then(() => maps.set(map, 'c', bytes('1'), {})),
+      () => maps.delete(map, 'c', {}),
+    ]
+    for (const disturb of disturbances) {
+      const range = await scanned(context)
+      await disturb()
+      await checkRejects(commit(context, [range]), 'CONFLICT')
+      await checkRejects(commit(context, [range, set(map, 'late')]), 'CONFLICT')
+    }
+    checkEqual((await maps.get(map, 'k', {})).value, undefined, 'the value of the refused commits')
+  },
+  async 'a range that a commit expects leaves out other keys, and the changes of that commit'(context) {
+    const { maps } = context.driver
+    const map = mapOf(context)
+    await maps.set(map, 'c', bytes('1'), {})
+    const range = await scanned(context)
+    for (const key of ['a', 'l']) await maps.set(map, key, bytes('1'), {})
+    await commit(context, [range])
+    await commit(context, [range, set(map, '1')])
+    const keys = (await scanned(context)).entries.map(({ key }) => key)
+    checkEqual(keys, ['c', 'k'], 'the keys of the range')
   },
   async '`shards` names one key in each shard'({ driver, name }) {
     const shards = await driver.transactions.shards(name, {})

@@ -45,8 +45,13 @@ export class MemoryCalls {
   ): Promise<Answer> {
     if (this.turns.isIdle) return this.answer(options, call)
     const [turn] = effects.flatMap((effect) => ('turn' in effect ? (effect.turn ?? []) : []))
-    const keyed = effects.filter((effect) => 'map' in effect && 'key' in effect)
-    const uses = keyed.map(({ type, map, key }) => ({ map, key, isWritten: type !== 'expect' }))
+    const uses = effects
+      .filter((effect) => 'map' in effect)
+      .map((effect) =>
+        effect.type === 'expectRange'
+          ? { map: effect.map, key: effect.from, until: effect.until, isWritten: false }
+          : { map: effect.map, key: effect.key, isWritten: effect.type !== 'expect' },
+      )
     return this.turns.run(uses, turn, () => this.answer(options, call))
   }
 

@@ -1,13 +1,16 @@
 /** The turns of transactions in the memory driver. Turns and writes that meet wait in one line, in the order of their calls. */
 
+import { rangeOfKey, rangesOverlap } from '../../base/key/key-ranges.ts'
 import type { Millis, TimePorts, Timer } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
-import type { CallOptions, Reserved, Turn } from '../../contract/contract.ts'
+import type { CallOptions, KeyRange, Reserved, Turn } from '../../contract/contract.ts'
 
 /** A key that a call reads or writes. Without `key`, all keys of the map. */
 export interface Use {
   readonly map: string
   readonly key?: string
+  /** Makes it the range from `key` to this bound. */
+  readonly until?: string
   readonly isWritten: boolean
 }
 
@@ -96,6 +99,10 @@ export class MemoryTurns {
 }
 
 function collide(one: Use, other: Use): boolean {
-  const isSame = one.key === other.key || one.key === undefined || other.key === undefined
-  return isSame && one.map === other.map && (one.isWritten || other.isWritten)
+  return one.map === other.map && (one.isWritten || other.isWritten) && rangesOverlap([keysOf(one)], [keysOf(other)])
+}
+
+function keysOf({ key, until }: Use): KeyRange {
+  if (key === undefined) return { from: '', until: '' }
+  return until === undefined ? rangeOfKey(key) : { from: key, until }
 }

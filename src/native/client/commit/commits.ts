@@ -3,7 +3,7 @@
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { CallOptions, Fence, Place, Reserved, Turn } from '../../../contract/contract.ts'
+import type { CallOptions, Fence, Place, RangeExpectation, Reserved, Turn } from '../../../contract/contract.ts'
 import { decidePart, type Order, putSincePart } from '../../format/command/intent.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import type { Part } from '../../format/command/transaction.ts'
@@ -15,6 +15,7 @@ import { guardOf } from './guarded.ts'
 import { keyHold, orderHold } from './holds.ts'
 import { type KeyEffect, keyPart, partsByShard, stored } from './keys.ts'
 import { dated, hasLifetimes } from './lifetimes.ts'
+import { rangeHolds, withRangeParts } from './ranges.ts'
 import { Deadline } from './requests.ts'
 import { type Hold, type NativeTurn, Ranks } from './turn.ts'
 
@@ -31,6 +32,8 @@ export interface Commit {
   /** The effects on keys of the home, and on those of other shards. Both name the keys as they are stored. */
   readonly own: readonly KeyEffect[]
   readonly foreign: readonly KeyEffect[]
+  /** The caller adds the home's share of these ranges to the transaction of the home. */
+  readonly ranges: readonly RangeExpectation[]
   /** The ordered messages of all shards. */
   readonly messages: readonly OrderedMessage[]
   /** The parts of the home's transaction, with its own keys and messages. */
@@ -57,7 +60,7 @@ export class Commits {
   }
 
   /** Resolves once the shards of these keys are known; undefined if they are already. */
-  whenReady(keys: readonly Place[], options: CallOptions): Promise<unknown> | undefined {
+  whenReady(keys: readonly Pick<Place, 'map'>[], options: CallOptions): Promise<unknown> | undefined {
     const { isKnown, ranges } = this.#router.routes
     if (ranges.length === 0 && keys.some(({ map }) => isRanged(map))) return this.#ranged.whenReady(options)
     return isKnown ? undefined : this.#router.whenReady(options)
@@ -69,7 +72,12 @@ export class Commits {
     const deadline = new Deadline(router, options)
     await this.whenReady(keys, options)
     if (router.sessions.level < STRICT_LEVEL) return undefined
-    const holds = (): readonly Hold[] => keys.map((one) => keyHold(router, stored(one), one.isWritten))
+    const holds = (): readonly Hold[] =>
+      keys.flatMap(({ map, key, until, isWritten }) =>
+        until === undefined
+          ? keyHold(router, stored({ map, key }), isWritten)
+          : rangeHolds(router, { map, from: key, until }, isWritten),
+      )
     return inAttempts(router, { home: 0, settles: false, deadline, waits: true }, async (attempt) => {
       await attempt.takeTurn(this.ranks, holds, holdMs)
       return attempt.turn
@@ -104,21 +112,25 @@ export class Commits {
     })
   }
 
-  #holdsOf({ own, foreign, messages }: Commit): readonly Hold[] {
+  #holdsOf({ own, foreign, ranges, messages }: Commit): readonly Hold[] {
     return [
       ...[...own, ...foreign].map((effect) => keyHold(this.#router, effect, effect.type !== 'expect')),
+      ...ranges.flatMap((range) => rangeHolds(this.#router, range, false)),
       ...messages.map(({ shard, order }) => orderHold(shard, order)),
     ]
   }
 
   /** Returns the parts of the intents. The home needs one only to wait in line, or to tell its time for a shared `ttl`. */
   #intentsOf(commit: Commit, attempt: Attempt): Map<number, Part[]> {
-    const { home, own, foreign, messages } = commit
+    const { home, own, foreign, ranges, messages } = commit
     const parts = partsByShard(this.#router, foreign, keyPart)
     const sharesTime =
       attempt.isStrict && hasLifetimes(commit.parts) && [...parts.values()].some((one) => hasLifetimes(one))
     if (own.length > 0 && (attempt.waits || sharesTime)) parts.set(home, own.map(keyPart))
     this.#addFences(parts, commit)
+    const isHomeAsked = parts.has(home)
+    withRangeParts(this.#router, ranges, parts)
+    if (!isHomeAsked) parts.delete(home)
     for (const { shard, part } of messages) {
       if (shard === home) continue
       const others = parts.get(shard) ?? []

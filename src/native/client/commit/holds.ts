@@ -1,5 +1,6 @@
 /** Describes the keys of maps, messages and records as the holds of a turn. */
 
+import { rangeOfKey } from '../../../base/key/key-ranges.ts'
 import type { Place, Revision } from '../../../contract/contract.ts'
 import { COMMAND, encodeDelete } from '../../format/command/command.ts'
 import { holdOrderPart, type Order } from '../../format/command/intent.ts'
@@ -19,7 +20,14 @@ export function holdPart({ map, key, ifRevision }: Held, isExclusive = false): P
 
 export function keyHold(router: Router, held: Held, isExclusive: boolean): Hold {
   const { map, key } = held
-  return { shard: router.shardOf(map, key), name: `${map}\0${key}`, isExclusive, part: holdPart(held, isExclusive) }
+  const range = { map, ranges: [rangeOfKey(key)], isExclusive }
+  return {
+    shard: router.shardOf(map, key),
+    name: `${map}\0${key}`,
+    isExclusive,
+    range,
+    part: holdPart(held, isExclusive),
+  }
 }
 
 export function orderHold(shard: number, order: Order): Hold {

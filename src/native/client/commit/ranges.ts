@@ -10,6 +10,7 @@ import { RangeDigest, rangePart } from '../../format/command/range.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import type { Router } from '../route/router.ts'
+import type { Hold } from './turn.ts'
 
 const ENCODER = new TextEncoder()
 
@@ -39,11 +40,21 @@ export function withRangeParts(
     }
     for (const [shard, ranges] of rangesByShard(router, map, { from, until })) {
       const own = parts.get(shard) ?? []
-      own.push(rangePart({ map, ranges, digest: digests.get(shard) ?? new RangeDigest() }))
+      own.push(rangePart({ map, ranges, isExclusive: false, digest: digests.get(shard) ?? new RangeDigest() }))
       parts.set(shard, own)
     }
   }
   return parts
+}
+
+/** Describes a range as the holds of a turn, one for each of its shards. */
+export function rangeHolds(
+  router: Router,
+  range: KeyRange & { readonly map: string },
+  isExclusive: boolean,
+): readonly Hold[] {
+  const { map } = range
+  return Array.from(rangesByShard(router, map, range), ([shard, ranges]) => ({ shard, map, ranges, isExclusive }))
 }
 
 /** Returns the ranges of stored keys that each shard has. A new key of a hashed map can appear in any hash shard. */

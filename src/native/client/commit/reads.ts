@@ -1,16 +1,25 @@
 /** Reads keys of several shards as they were at one moment. */
 
-import type { Absent, CallOptions, Expectation, Place, StoredValue, Written } from '../../../contract/contract.ts'
+import type {
+  Absent,
+  CallOptions,
+  Expectation,
+  Place,
+  RangeExpectation,
+  StoredValue,
+  Written,
+} from '../../../contract/contract.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { GET } from '../map/record.ts'
 import { refusal } from '../route/failure.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { NO_RECEIPT, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { inAttempts } from './attempt.ts'
 import { holdPart, keyHold } from './holds.ts'
-import { partsByShard } from './keys.ts'
+import { keyPart, partsByShard } from './keys.ts'
+import { rangeHolds, withRangeParts } from './ranges.ts'
 import { Deadline } from './requests.ts'
-import type { Ranks } from './turn.ts'
+import type { Hold, Ranks } from './turn.ts'
 
 interface Found {
   readonly entry: StoredValue | Absent
@@ -55,6 +64,32 @@ export class Snapshots {
     }
     const newest = found.reduce((one, other) => (other.version > one.version ? other : one))
     return { revision: BigInt(newest.version), receipt: newest.entry.receipt }
+  }
+
+  /**
+   * Commits a transaction that only has conditions, and ranges among them. Reads could miss a key that comes and goes, so
+   * it holds everything in all shards at once. It changes no key, so it has no revision of its own.
+   */
+  validateRanges(
+    ranges: readonly RangeExpectation[],
+    expected: readonly Expectation[],
+    options: CallOptions,
+  ): Promise<Written> {
+    const router = this.#router
+    const holds = (): readonly Hold[] => [
+      ...expected.map((key) => keyHold(router, key, false)),
+      ...ranges.flatMap((range) => rangeHolds(router, range, false)),
+    ]
+    const home = (holds()[0]?.shard ?? 0) % router.shards.length
+    const deadline = new Deadline(router, options)
+    return inAttempts(router, { home, settles: false, deadline, waits: false }, async (attempt) => {
+      await attempt.takeTurn(this.#ranks, holds)
+      const parts = withRangeParts(router, ranges, partsByShard(router, expected, keyPart))
+      const tickets = await attempt.prepare(parts)
+      attempt.turn?.spend(new Set(parts.keys()))
+      await attempt.release(tickets)
+      return { revision: 0n, receipt: NO_RECEIPT }
+    })
   }
 
   /** Two rounds of reads with equal results prove the moment between them, and write nothing to any log. */

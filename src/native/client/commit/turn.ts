@@ -6,6 +6,7 @@ import type { CallOptions, Turn } from '../../../contract/contract.ts'
 import type { LeaderMicros } from '../../format/command/batch.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, writePreparation } from '../../format/command/intent.ts'
+import { type HeldRanges, rangePart, unheld } from '../../format/command/range.ts'
 import type { Part } from '../../format/command/transaction.ts'
 import { encodeValue, idempotentVerb } from '../route/body.ts'
 import { Busy } from '../route/operation.ts'
@@ -27,13 +28,17 @@ const RESERVE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, (bytes): Ans
   return status === 'busy' ? { ticket: revision, isGranted: false } : { ticket: ticketOf(bytes), isGranted: true }
 })
 
-/** Something that a turn holds in one shard, such as a key. */
-export interface Hold {
-  readonly shard: number
+/** Something that a turn holds in one shard. */
+export type Hold = { readonly shard: number } & (NamedHold | HeldRanges)
+
+/** The key of a map, a message or a record. */
+interface NamedHold {
   /** Tells it from all else in this shard. */
   readonly name: string
   readonly isExclusive: boolean
   readonly part: Part
+  /** The key of a map as a range, because a held range may include it. */
+  readonly range?: HeldRanges
 }
 
 /** The reservation of a turn in one shard. */
@@ -82,6 +87,8 @@ export class NativeTurn implements Turn {
   readonly #rank: LeaderMicros
   /** Says for each name whether the turn holds it exclusively. */
   readonly #held = new Map<string, boolean>()
+  /** The ranges that the turn holds, by their shards. */
+  readonly #ranges = new Map<number, HeldRanges[]>()
   #requests: Request[] = []
   #isOver = false
 
@@ -135,10 +142,10 @@ export class NativeTurn implements Turn {
   #requestsFor(holds: readonly Hold[]): Request[] {
     const router = this.#router
     const shards = new Map<number, Part[]>()
-    for (const { shard, name, isExclusive, part } of holds) {
-      const held = this.#held.get(`${shard} ${name}`)
-      if (held === true || held === isExclusive) continue
-      this.#held.set(`${shard} ${name}`, isExclusive)
+    for (const hold of holds) {
+      const { shard } = hold
+      const part = this.#add(hold)
+      if (part === undefined) continue
       const parts = shards.get(shard) ?? []
       parts.push(part)
       shards.set(shard, parts)
@@ -149,6 +156,22 @@ export class NativeTurn implements Turn {
       body: router.bodies.transaction(parts),
       ticket: 0,
     }))
+  }
+
+  /** Notes a hold, and returns the part that asks for what the turn lacks of it; undefined if it lacks nothing. */
+  #add(hold: Hold): Part | undefined {
+    const { shard, isExclusive } = hold
+    const ranges = this.#ranges.get(shard) ?? []
+    if ('ranges' in hold) {
+      const lacking = unheld(hold, ranges)
+      if (lacking !== undefined) this.#ranges.set(shard, [...ranges, lacking])
+      return lacking && rangePart(lacking)
+    }
+    const held = this.#held.get(`${shard} ${hold.name}`)
+    if (held === true || held === isExclusive || (hold.range && unheld(hold.range, ranges) === undefined))
+      return undefined
+    this.#held.set(`${shard} ${hold.name}`, isExclusive)
+    return hold.part
   }
 
   /** Asks until the shard grants a reservation. The rank stays, so only a limited number of turns can overtake it. */

@@ -5,8 +5,16 @@
 
 import { checkInteger } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
-import type { CallOptions, Effect, NamedQueue, NamedTopic, OutgoingMessage, Place } from '../../../contract/contract.ts'
-import type { RangeExpectation } from '../../../contract/facet/transaction.ts'
+import { isRanged } from '../../../base/key/ranged-name.ts'
+import type {
+  CallOptions,
+  Effect,
+  NamedQueue,
+  NamedTopic,
+  OutgoingMessage,
+  Place,
+  RangeExpectation,
+} from '../../../contract/contract.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult } from '../../../contract/errors.ts'
@@ -64,7 +72,8 @@ export class EffectParts {
   commitOf(effects: readonly (Effect | KeyEffect | RangeExpectation)[], draft: Draft): Commit {
     const keyed = effects.filter(isKeyEffect)
     const own = keyed.filter((effect) => !this.#isForeign(effect, draft.home))
-    return { ...draft, own, foreign: keyed.filter((effect) => this.#isForeign(effect, draft.home)).map(stored) }
+    const ranges = effects.filter((effect) => effect.type === 'expectRange')
+    return { ...draft, own, ranges, foreign: keyed.filter((effect) => this.#isForeign(effect, draft.home)).map(stored) }
   }
 
   /** Whether no other shard takes part in a transaction. */
@@ -73,6 +82,7 @@ export class EffectParts {
   }
 
   #isForeign(effect: Effect | KeyEffect | RangeExpectation, home: number): boolean {
+    if (effect.type === 'expectRange') return isRanged(effect.map) || this.#ports.router.shards.length > 1
     return isKeyEffect(effect) && this.#ports.router.shardOf(effect.map, effect.key) !== home
   }
 

@@ -11,8 +11,12 @@ import type {
   CallOptions,
   Expectation,
   Fence,
+  KeyRange,
+  Maps,
   Place,
   Reserved,
+  ScannedEntry,
+  ScanOptions,
   Shards,
   StoredValue,
   TransactionEffect,
@@ -27,11 +31,14 @@ import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/le
 import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../format/command/level.ts'
 import { encodeSplice } from '../../format/command/splice.ts'
 import { beginPart, endPart, PARTS_LIMIT, type Part } from '../../format/command/transaction.ts'
+import { GuardedWrites } from '../commit/guarded.ts'
 import { isKeyEffect, stored, WRITE } from '../commit/keys.ts'
 import { isOfOneTenant, RangedCommits } from '../commit/ranged.ts'
+import { checkRangeLevel, withRangeParts } from '../commit/ranges.ts'
 import { Snapshots } from '../commit/reads.ts'
 import { Deadline } from '../commit/requests.ts'
 import { NativeTurn } from '../commit/turn.ts'
+import { NativeMaps } from '../map/maps.ts'
 import { Operation } from '../route/operation.ts'
 import {
   type ChangeEffect,
@@ -53,11 +60,13 @@ export class NativeTransactions implements Transactions {
   readonly #effects: EffectParts
   readonly #ranged: RangedCommits
   readonly #snapshots: Snapshots
+  readonly #maps: Maps
   /** The shards of the locks that are the fences of transactions. */
   readonly #homes = new WeakMap<Fence, number>()
   #count = 0
 
   constructor(router: Router, effects: EffectParts) {
+    this.#maps = new NativeMaps(router, new GuardedWrites(router))
     this.#ranged = new RangedCommits(router)
     this.#snapshots = new Snapshots(router, effects.commits.ranks)
     this.#router = router
@@ -111,18 +120,28 @@ export class NativeTransactions implements Transactions {
     return this.#effects.commits.reserve(keys, holdMs, options)
   }
 
+  async *scan(map: string, range: KeyRange, options: ScanOptions): AsyncIterable<ScannedEntry> {
+    await this.#router.whenReady(options)
+    checkRangeLevel(this.#router)
+    yield* this.#maps.scan(map, range, options)
+  }
+
   async #commitAll(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
     checkInteger('the number of effects', effects.length, 1, PARTS_LIMIT - 1)
     const keyed = effects.filter(isKeyEffect)
+    const ranges = effects.filter((effect) => effect.type === 'expectRange')
+    const named = [...keyed, ...ranges]
     // Only a home takes over the keys of a turn.
-    const hasOnlyKeys = options.fence === undefined && keyed.length === effects.length && turnOf(effects) === undefined
+    const hasOnlyKeys = options.fence === undefined && named.length === effects.length && turnOf(effects) === undefined
     const isReadOnly = hasOnlyKeys && keyed.every(isExpectation)
     // The write of a tenant takes its place among the writes of its keys at once.
-    if (hasOnlyKeys && !isReadOnly && isOfOneTenant(keyed)) return this.#ranged.commitForTenant(keyed, options)
-    await this.#effects.commits.whenReady(keyed, options)
+    if (hasOnlyKeys && !isReadOnly && ranges.length === 0 && isOfOneTenant(keyed))
+      return this.#ranged.commitForTenant(keyed, options)
+    await this.#effects.commits.whenReady(named, options)
+    if (isReadOnly && ranges.length > 0) return this.#snapshots.validateRanges(ranges, keyed.map(stored), options)
     if (isReadOnly) return this.#snapshots.validate(keyed.map(stored), options)
-    const mayShareRange = hasOnlyKeys && keyed.every(({ map }) => isRanged(map))
-    const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options) : undefined
+    const mayShareRange = hasOnlyKeys && named.every(({ map }) => isRanged(map))
+    const written = mayShareRange ? await this.#ranged.commitInOneShard(keyed.map(stored), options, ranges) : undefined
     if (written !== undefined) return written
     // A message with a key makes its shard the home. That shard then needs no intent, and below level 5 no outbox.
     const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LOSSLESS_LEVEL
@@ -142,6 +161,7 @@ export class NativeTransactions implements Transactions {
     }
     const commit = this.#effects.commitOf(effects, draft)
     const number = ++this.#count
+    draft.parts.push(...(withRangeParts(router, commit.ranges).get(shard) ?? []))
     for (const effect of commit.own) if (effect.type === 'expect') draft.parts.push(this.#expectPart(effect))
     for (const effect of effects)
       if (effect.type === 'send' || effect.type === 'publish')

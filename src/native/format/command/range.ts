@@ -2,11 +2,14 @@
 
 import type { ByteReader } from '../../../base/binary/bytes.ts'
 import { hashBytes, hashNumber } from '../../../base/binary/hash.ts'
+import { withoutRanges } from '../../../base/key/key-ranges.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { KeyRange } from '../../../contract/contract.ts'
 import { COMMAND, expectEnd } from './command.ts'
 import type { Part } from './transaction.ts'
 
+/** The bound after the longest key has one byte more. */
+const BOUND_BYTES = KEY_LIMIT_BYTES + 1
 const WORD = 2 ** 32
 const [FIRST_SEED, SECOND_SEED] = [0x243f6a88, 0x13198a2e]
 
@@ -31,27 +34,30 @@ function hashOf(key: Uint8Array, revision: number, seed: number): number {
   return hashNumber(Math.floor(revision / WORD), hashNumber(revision % WORD, hashBytes(key, seed)))
 }
 
-/** Some ranges of the stored keys of a map. They are in order, and do not overlap. */
-export interface MapRanges {
+/** The share of one shard in the ranges that a transaction has scanned, or for which it wants its turn. */
+export interface HeldRanges {
   readonly map: string
+  /** Ranges of stored keys. They are in order, and do not overlap. */
   readonly ranges: readonly KeyRange[]
+  /** Whether others may not even rely on these keys, because the transaction will write some of them. */
+  readonly isExclusive: boolean
+  /** The keys that the shard must have in the ranges. Without it, any keys will do. */
+  readonly digest?: RangeDigest | undefined
 }
 
-/** The share of one shard in a scan. */
-export interface ExpectedRanges extends MapRanges {
-  readonly digest: RangeDigest
-}
+const [EXCLUSIVE, HAS_DIGEST] = [1, 2]
 
 /**
- * `expectRange` `[map text, count u32, hash u32, hash u32]`, then `[from text, until text]` for each range, fails its
- * transaction with `conflict` unless the keys that the shard has in these ranges have this digest. It changes nothing.
+ * `expectRange` `[map text, flags u8]`, perhaps the digest `[count u32, hash u32, hash u32]`, then `[from text, until text]`
+ * for each range, fails its transaction with `conflict` unless the keys in the ranges have the digest. It changes nothing.
  */
-export function rangePart({ map, digest, ranges }: ExpectedRanges): Part {
+export function rangePart({ map, ranges, isExclusive, digest }: HeldRanges): Part {
   return {
     kind: COMMAND.expectRange,
     encode(writer) {
       writer.text(map)
-      for (const field of [digest.count, digest.first, digest.second]) writer.u32(field)
+      writer.u8((isExclusive ? EXCLUSIVE : 0) | (digest === undefined ? 0 : HAS_DIGEST))
+      if (digest !== undefined) for (const field of [digest.count, digest.first, digest.second]) writer.u32(field)
       for (const { from, until } of ranges) {
         writer.text(from)
         writer.text(until)
@@ -60,12 +66,21 @@ export function rangePart({ map, digest, ranges }: ExpectedRanges): Part {
   }
 }
 
-export function readExpectedRanges(reader: ByteReader, end: number): ExpectedRanges {
-  const map = reader.text(KEY_LIMIT_BYTES)
-  const digest = Object.assign(new RangeDigest(), { count: reader.u32(), first: reader.u32(), second: reader.u32() })
+export function readHeldRanges(reader: ByteReader, end: number): HeldRanges {
+  const [map, flags] = [reader.text(KEY_LIMIT_BYTES), reader.u8()]
+  const digest = (flags & HAS_DIGEST) === 0 ? undefined : new RangeDigest()
+  if (digest !== undefined) [digest.count, digest.first, digest.second] = [reader.u32(), reader.u32(), reader.u32()]
   const ranges: KeyRange[] = []
-  // The bound after the longest key has one byte more.
-  while (reader.at < end) ranges.push({ from: reader.text(KEY_LIMIT_BYTES), until: reader.text(KEY_LIMIT_BYTES + 1) })
+  while (reader.at < end) ranges.push({ from: reader.text(BOUND_BYTES), until: reader.text(BOUND_BYTES) })
   expectEnd(reader, end)
-  return { map, digest, ranges }
+  return { map, ranges, isExclusive: (flags & EXCLUSIVE) !== 0, digest }
+}
+
+/** Returns the part of some ranges that none of the others has in the same mode or a stronger one; undefined for none. */
+export function unheld(wanted: HeldRanges, held: readonly HeldRanges[]): HeldRanges | undefined {
+  const { map, isExclusive } = wanted
+  const ranges = held
+    .filter((other) => other.map === map && (other.isExclusive || !isExclusive))
+    .reduce((left, other) => withoutRanges(left, other.ranges), wanted.ranges)
+  return ranges.length === 0 ? undefined : { map, ranges, isExclusive }
 }

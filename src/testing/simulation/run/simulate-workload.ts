@@ -12,6 +12,7 @@ import { accountsWorkload } from '../workload/accounts/accounts.ts'
 import { actorWorkload } from '../workload/actor.ts'
 import { backupWorkload } from '../workload/backup.ts'
 import { bankWorkload } from '../workload/bank.ts'
+import { bookingsWorkload } from '../workload/bookings.ts'
 import { deletionWorkload } from '../workload/deletion.ts'
 import { deployWorkload } from '../workload/deploy.ts'
 import { drainWorkload } from '../workload/drain.ts'
@@ -84,6 +85,7 @@ export const WORKLOADS = [
   'actor',
   'space',
   'accounts',
+  'bookings',
   'expiry',
   'workflows',
   'conversion',
@@ -118,6 +120,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   actor: actorWorkload,
   space: spaceWorkload,
   accounts: accountsWorkload,
+  bookings: bookingsWorkload,
   expiry: expiryWorkload,
   workflows: workflowsWorkload,
   conversion: conversionWorkload,

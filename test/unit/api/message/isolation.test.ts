@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Transactions } from '../../../../src/contract/contract.ts'
 import { defineMap, defineWorkflow, type StandardSchema, type Transaction } from '../../../../src/index.ts'
-import { ISOLATION_CASES } from '../../../isolation-cases.ts'
+import { ISOLATION_CASES, scanBusyRange } from '../../../isolation-cases.ts'
 import { openWorld } from '../entity/world.ts'
 
 const rooms = defineMap<number>('rooms')
@@ -39,6 +39,11 @@ describe('t.scan', () => {
       await expect(t.scan(files)).rejects.toThrow('at most 33554432 bytes of values')
       expect((await t.scan(files, { limit: 33 })).length).toBe(33)
     })
+  })
+
+  test('transactions that scan a busy range end within three runs, and its writers go on', async () => {
+    const { open, sleep, until } = openWorld()
+    await until(scanBusyRange({ open, map: rooms, sleep }))
   })
 
   test('each scan counts as one key of the transaction', async () => {

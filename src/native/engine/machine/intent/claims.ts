@@ -5,7 +5,8 @@ import { Ring } from '../../../../base/collection/ring.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { CommandHead } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, type Preparation, type Reservation, readPreparation } from '../../../format/command/intent.ts'
-import { type Locks, locksOf, without } from './locks.ts'
+import { locksOf, without } from './locks.ts'
+import { collideInRange, type Locks } from './range-locks.ts'
 
 /**
  * An intent is `holding`, and a granted reservation is `reserved`. A cancelled claim keeps its place in line, and then does
@@ -69,6 +70,8 @@ interface Line {
 export class Claims {
   /** By their tickets, the oldest first. */
   readonly all: Map<number, Claim> = new Map()
+  /** The claims that lock ranges. A range has no line: a new claim is compared with each of these. */
+  readonly ranged: Set<Claim> = new Set()
   bytes = 0
   readonly #lines: Map<string, Line> = new Map()
   readonly #byId: Map<number, Claim> = new Map()
@@ -109,7 +112,14 @@ export class Claims {
 
   /** Finds the intent that will write the key of this lock. */
   holderOf(lock: string): Claim | undefined {
-    return this.#lines.get(lock)?.holder
+    const holder = this.#lines.get(lock)?.holder
+    if (holder !== undefined) return holder
+    // An intent stands in no line for a key that lies in a range of its turn.
+    for (const { usedBy } of this.ranged) {
+      const intent = this.all.get(usedBy)
+      if (intent?.locks.get(lock) === true) return intent
+    }
+    return undefined
   }
 
   /** Whether any claim has this lock, or waits for it. */
@@ -123,19 +133,27 @@ export class Claims {
       const line = this.#lines.get(lock)
       if (line !== undefined && (isExclusive || line.writer !== undefined)) return true
     }
-    return false
+    return this.#rivalsInRanges(locks).length > 0
+  }
+
+  #rivalsInRanges(locks: Locks): readonly Claim[] {
+    const candidates = locks.ranges === undefined ? this.ranged : this.all
+    return candidates.size === 0 ? [] : [...candidates.values()].filter((claim) => collideInRange(locks, claim.locks))
   }
 
   /** Adds a claim whose ticket is the highest. */
   add(claim: Claim): void {
     const { ticket, head, preparation } = claim
+    const lacking = without(claim.locks, claim.covers)
+    for (const rival of this.#rivalsInRanges(lacking)) follow(claim, rival)
+    if (claim.locks.ranges !== undefined) this.ranged.add(claim)
     this.all.set(ticket, claim)
     this.bytes += claim.body.length
     if (preparation !== undefined) this.#byId.set(preparation.id, claim)
     else if (head.session !== 0) this.#bySequence.set(`${head.session} ${head.sequence}`, claim)
     const turn = claim.reservation?.turn
     if (turn !== undefined) this.#byTurn.set(turn, (this.#byTurn.get(turn) ?? new Set<Claim>()).add(claim))
-    for (const [lock, isExclusive] of without(claim.locks, claim.covers)) this.#join(claim, lock, isExclusive)
+    for (const [lock, isExclusive] of lacking) this.#join(claim, lock, isExclusive)
   }
 
   /** Turns a ready `prepare` into an intent. */
@@ -150,6 +168,7 @@ export class Claims {
   remove(claim: Claim): void {
     const { ticket, head, preparation } = claim
     this.all.delete(ticket)
+    this.ranged.delete(claim)
     this.bytes -= claim.body.length
     if (preparation === undefined) this.#bySequence.delete(`${head.session} ${head.sequence}`)
     else if (this.#byId.get(preparation.id) === claim) this.#byId.delete(preparation.id)

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
+import { rangesOverlap } from '../../../../base/key/key-ranges.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Selection } from '../../../format/command/change.ts'
@@ -32,6 +33,7 @@ import { KEY_COMMAND, NO_END } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
 import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import type { HeldRanges } from '../../../format/command/range.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart, type Part } from '../../../format/command/transaction.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
@@ -39,7 +41,8 @@ import type { IntentView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { Claim, type Claims } from './claims.ts'
-import { demandedIn, isOrdered, type Locks, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
+import { demandedIn, isOrdered, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
+import type { Locks } from './range-locks.ts'
 import { grant, isGranted, lapsedIn, overtake } from './reservations.ts'
 import { IntentState } from './snapshot.ts'
 
@@ -67,6 +70,8 @@ export class IntentTable implements Table, IntentView {
   readonly #limits: MachineLimits
   readonly #state: IntentState = new IntentState()
   readonly #claims: Claims = this.#state.claims
+  /** When the first key of a held range expires. It is found at the first question, and no write can change it. */
+  readonly #rangeEnds = new WeakMap<HeldRanges, LeaderMicros>()
 
   constructor(ports: IntentPorts, limits: MachineLimits) {
     this.#ports = ports
@@ -120,13 +125,21 @@ export class IntentTable implements Table, IntentView {
       if (selection === undefined) return []
       // Nothing else can remove a held key.
       const hasExpired = (key: string): boolean => this.#ports.keyValue.peek(selection.map, key, time).revision === 0
+      const hasLostKey = (held: HeldRanges): boolean =>
+        held.map === selection.map && rangesOverlap([selection], held.ranges) && this.#endOf(held, time) <= time
       return [...this.#claims.all.values()]
         .filter(({ state, locks }) => state === 'holding' && locks.has(selection.map))
-        .filter(({ body }) => demandedIn(body, selection).some(hasExpired))
+        .filter(({ body, locks }) => demandedIn(body, selection).some(hasExpired) || locks.ranges?.some(hasLostKey))
         .map(({ ticket }) => ticket)
     } catch (error) {
       return noTickets(error)
     }
+  }
+
+  #endOf(held: HeldRanges, time: LeaderMicros): LeaderMicros {
+    const end = this.#rangeEnds.get(held) ?? this.#ports.keyValue.expectedUntil(held, time)
+    this.#rangeEnds.set(held, end)
+    return end
   }
 
   /** Returns the keys of a `get` or `scan`, unless it is certain that none of them is both held and absent. */
@@ -134,8 +147,8 @@ export class IntentTable implements Table, IntentView {
     const kind = query.u8()
     if (kind !== QUERY.get) return kind === QUERY.scan ? selectionOf(kind, query) : undefined
     const [map, key] = [query.text(), query.text()]
-    const isInDoubt =
-      this.#claims.isLocked(lockOf(map, key)) && this.#ports.keyValue.peek(map, key, time).revision === 0
+    const mayBeHeld = this.#claims.ranged.size > 0 || this.#claims.isLocked(lockOf(map, key))
+    const isInDoubt = mayBeHeld && this.#ports.keyValue.peek(map, key, time).revision === 0
     return isInDoubt ? { map, from: key, until: `${key}\0` } : undefined
   }
 
@@ -327,7 +340,7 @@ export class IntentTable implements Table, IntentView {
       forEachPart(reader, end, (kind, partEnd) => {
         if (!isCommitted(outcome.status)) return
         const part = { kind, reader, end: partEnd, time, outcome, level, source: 0 }
-        if (PREPARED.has(kind)) this.#ports.keyValue.check(part)
+        if (PREPARED.has(kind) || (isStrict && kind === COMMAND.expectRange)) this.#ports.keyValue.check(part)
         else if (kind === LEASE_COMMAND.fence) this.#ports.leases.check(part)
         else if (isStrict && kind === QUEUE_COMMAND.send) this.#ports.queues.check(part)
         else if (isStrict && kind === TOPIC_COMMAND.publish) this.#ports.topics.check(part)

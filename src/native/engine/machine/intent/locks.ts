@@ -8,14 +8,10 @@ import { COMMAND, readCondition } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, type Order, readPreparation } from '../../../format/command/intent.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
-
-/**
- * Says for the name of each lock whether it is exclusive. A command that names a key also shares the lock of the key's
- * map, which `clear` needs for itself.
- */
-export type Locks = ReadonlyMap<string, boolean>
+import { type Locks, withoutHeldRanges, withRanges } from './range-locks.ts'
 
 export function lockOf(map: string, key: string): string {
   return `${map}\0${key}`
@@ -50,7 +46,9 @@ export function readOrder(kind: number, reader: ByteReader): Order {
 export function locksOf(kind: number, reader: ByteReader, end: number, isStrict: boolean): Locks {
   const { at } = reader
   const locks = new Map<string, boolean>()
-  const add = (part: number): void => {
+  const ranges: HeldRanges[] = []
+  const add = (part: number, partEnd: number): void => {
+    if (isStrict && part === COMMAND.expectRange && part !== kind) ranges.push(readHeldRanges(reader, partEnd))
     if (isStrict && isOrdered(part)) addOrder(locks, readOrder(part, reader))
     if (!isKeyed(part) && part !== INTENT_COMMAND.putSince) return
     readCondition(reader)
@@ -62,9 +60,10 @@ export function locksOf(kind: number, reader: ByteReader, end: number, isStrict:
   if (kind === INTENT_COMMAND.prepare || kind === COMMAND.transaction) forEachPart(reader, end, add)
   else if (kind === COMMAND.clear) locks.set(reader.text(KEY_LIMIT_BYTES), true)
   else if (kind === KEY_COMMAND.evict) addEvicted(locks, reader, end)
-  else add(kind)
+  else add(kind, end)
   reader.at = at
-  return locks
+  for (const { map } of ranges) locks.set(map, false)
+  return withRanges(locks, ranges)
 }
 
 /** No map has an empty name, so these locks are not those of keys. */
@@ -77,7 +76,12 @@ export function without(locks: Locks, holders: readonly { readonly locks: Locks 
   if (holders.length === 0) return locks
   const isHeld = (lock: string, isExclusive: boolean): boolean =>
     holders.some((holder) => (isExclusive ? holder.locks.get(lock) === true : holder.locks.has(lock)))
-  return new Map([...locks].filter(([lock, isExclusive]) => !isHeld(lock, isExclusive)))
+  const named = new Map([...locks].filter(([lock, isExclusive]) => !isHeld(lock, isExclusive)))
+  return withoutHeldRanges(
+    named,
+    locks,
+    holders.flatMap((holder) => holder.locks.ranges ?? []),
+  )
 }
 
 /** Returns a reader at the parts of a `prepare`, whose body begins at `start`. */

@@ -20,7 +20,7 @@ import {
 import type { CopiedRecord } from '../../../format/command/interval.ts'
 import { type End, hasLifetime, KEY_COMMAND, NO_END, ttlAt, writeUsage } from '../../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../../format/command/level.ts'
-import { type ExpectedRanges, readExpectedRanges } from '../../../format/command/range.ts'
+import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
@@ -392,14 +392,14 @@ export class KeyValue {
   }
 
   #checkRanges({ reader, end, time, outcome }: Task): void {
-    const expected = readExpectedRanges(reader, end)
+    const expected = readHeldRanges(reader, end)
     this.guard?.(expected.map, false)
     outcome.status = this.expectedUntil(expected, time) > 0 ? STATUS.ok : STATUS.conflict
     outcome.revision = 0
   }
 
   /** See the function `expectedUntil`. */
-  expectedUntil(expected: ExpectedRanges, time: LeaderMicros): LeaderMicros {
+  expectedUntil(expected: HeldRanges, time: LeaderMicros): LeaderMicros {
     return expectedUntil(this.#maps.get(expected.map)?.table, expected, time)
   }
 

@@ -3,7 +3,7 @@
 import { spanOf } from '../../../../base/binary/span.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { NO_END } from '../../../format/command/key.ts'
-import { type ExpectedRanges, RangeDigest } from '../../../format/command/range.ts'
+import { type HeldRanges, RangeDigest } from '../../../format/command/range.ts'
 import type { Memtable } from './memtable.ts'
 
 const ENCODER = new TextEncoder()
@@ -14,9 +14,10 @@ const ENCODER = new TextEncoder()
  */
 export function expectedUntil(
   table: Memtable | undefined,
-  { ranges, digest }: ExpectedRanges,
+  { ranges, digest }: HeldRanges,
   time: LeaderMicros,
 ): LeaderMicros {
+  if (digest === undefined) return Number.POSITIVE_INFINITY
   const present = new RangeDigest()
   let firstEnd = Number.POSITIVE_INFINITY
   for (const { from, until } of ranges) {

@@ -32,7 +32,7 @@ import {
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { MARK_COMMAND } from '../../../format/command/mark.ts'
-import { readExpectedRanges } from '../../../format/command/range.ts'
+import { readHeldRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
 import { expectVersion, type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
@@ -339,7 +339,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   }
 
   #ownsRanges(reader: ByteReader, end: number): boolean {
-    const { map, ranges } = readExpectedRanges(reader, end)
+    const { map, ranges } = readHeldRanges(reader, end)
     return ranges.every(({ from, until }) => this.owns(intervalOf(map, from, until)))
   }
 
