@@ -75,6 +75,14 @@ export const MAPS = [
     options: ['--workload', 'maps'],
   },
   {
+    name: 'let a write to a register with an unknown outcome land after later ones',
+    file: 'native/client/map/register-write.js',
+    find: 'this.#doubted = Math.max(this.#doubted, until);',
+    replace: '',
+    seeds: 30,
+    options: ['--workload', 'maps', '--nodes', '3', '--faults', 'pause'],
+  },
+  {
     name: 'hand a range over without its last changes',
     file: 'native/engine/cluster/leader/division.js',
     find: 'if (attempt.changed.size === 0) {',

@@ -1,6 +1,7 @@
 /** Paxos registers: any node carries out a call, and all calls go to the same one as long as it can be reached. */
 
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { isTroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import type {
   Absent,
@@ -18,10 +19,8 @@ import { wrongRevision } from '../../../contract/errors.ts'
 import { type MapSize, sizesOf } from '../../../contract/model/status.ts'
 import type { Measured } from '../../../telemetry/metric/call-meters.ts'
 import {
-  type Change,
   type ListedRegister,
   type RegisterAnswer,
-  type RegisterCall,
   type RegisterPage,
   readRegisterAnswer,
   readRegisterPage,
@@ -29,32 +28,41 @@ import {
   writeRegisterListCall,
 } from '../../format/wire/register.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
-import { anyNodeVerb, encodeValue } from '../route/body.ts'
+import { anyNodeVerb } from '../route/body.ts'
 import { unknownOutcome } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { revisionNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { guarded } from './guards.ts'
+import { KnownRounds, RegisterWrite, type WriteCall, waitWithin } from './register-write.ts'
 
-function verbOf(measured: Measured): Verb<RegisterAnswer> {
+const GET: Verb<RegisterAnswer> = {
+  ...anyNodeVerb(OPERATION.register, (bytes) => readRegisterAnswer(new ByteReader(bytes))),
+  measured: { kind: 'map', operation: 'get' },
+}
+
+function writeVerb(measured: Measured): Verb<RegisterAnswer> {
   return {
     operation: OPERATION.register,
     isForAnyNode: true,
-    ...(measured.operation === 'get' ? { isWrite: false } : { isWrite: true, isSentOnce: true }),
-    encode: encodeValue,
+    needsLevel: true,
+    isWrite: true,
+    isSentOnce: true,
+    encode: (writer, { request }) => request?.encode(writer),
     decode(bytes, operation): RegisterAnswer {
       const answer = readRegisterAnswer(new ByteReader(bytes))
-      if (answer.status !== 'unknown') return answer
-      throw unknownOutcome(operation, 'too few nodes have confirmed the write', undefined)
+      if (answer.status === 'unknown')
+        throw unknownOutcome(operation, 'too few nodes have confirmed the write', undefined)
+      if (operation.request instanceof RegisterWrite) operation.request.answered(answer)
+      return answer
     },
     measured,
   }
 }
 
-const VERBS = {
-  get: verbOf({ kind: 'map', operation: 'get' }),
-  set: verbOf({ kind: 'map', operation: 'set' }),
-  delete: verbOf({ kind: 'map', operation: 'delete' }),
+const WRITES = {
+  set: writeVerb({ kind: 'map', operation: 'set' }),
+  delete: writeVerb({ kind: 'map', operation: 'delete' }),
 }
 
 const LIST = anyNodeVerb(OPERATION.register, (bytes) => readRegisterPage(new ByteReader(bytes)))
@@ -62,21 +70,20 @@ const LIST = anyNodeVerb(OPERATION.register, (bytes) => readRegisterPage(new Byt
 /** More registers than any page has. */
 const PAGE_LIMIT = 65_536
 
-/**
- * How much earlier than the call a node gives up, so that its answer arrives in time. The node looks for overdue calls
- * every 100 ms.
- */
-const ANSWER_MS: Millis = 250
-
 export class NativeRegisters implements Registers {
   readonly #router: Router
+  readonly #rounds: KnownRounds
 
   constructor(router: Router) {
     this.#router = router
+    this.#rounds = new KnownRounds(router.clock, router.sessions)
   }
 
   async get(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent> {
-    const answer = await this.#submit({ map, key }, { type: 'get' }, options)
+    const writer = new ByteWriter(64)
+    writeRegisterCall(writer, { map, key, change: { type: 'get' }, waitMs: waitOf(options) })
+    const answer = await this.#router.submit(new Operation(GET, { map, key, value: writer.take() }), options)
+    this.#rounds.heard(answer)
     const receipt = receiptOf(answer)
     const { value, revision } = answer
     return value === undefined ? { value, receipt } : { value, revision: BigInt(revision), receipt }
@@ -84,7 +91,7 @@ export class NativeRegisters implements Registers {
 
   async set(map: string, key: string, value: Uint8Array, options: RegisterWriteOptions): Promise<Written> {
     const change = { type: 'set', value, ifRevision: revisionNumber(options.ifRevision) } as const
-    const answer = await this.#submit({ map, key }, change, options)
+    const answer = await this.#write({ map, key, change }, options)
     return { revision: BigInt(answer.revision), receipt: receiptOf(answer) }
   }
 
@@ -94,7 +101,7 @@ export class NativeRegisters implements Registers {
     options: RegisterWriteOptions,
   ): Promise<Written & { readonly existed: boolean }> {
     const change = { type: 'delete', ifRevision: revisionNumber(options.ifRevision) } as const
-    const answer = await this.#submit({ map, key }, change, options)
+    const answer = await this.#write({ map, key, change }, options)
     return { existed: answer.status === 'deleted', revision: BigInt(answer.revision), receipt: receiptOf(answer) }
   }
 
@@ -130,29 +137,25 @@ export class NativeRegisters implements Registers {
     }
   }
 
-  async #submit(place: Place, change: Change, options: RegisterWriteOptions): Promise<RegisterAnswer> {
-    const value = encodeCall({ ...place, change, waitMs: waitOf(options) })
-    const verb = guarded(VERBS[change.type], options)
-    const answer = await this.#router.submit(new Operation(verb, { ...place, value }), options)
+  async #write(call: WriteCall, options: RegisterWriteOptions): Promise<RegisterAnswer> {
+    const { map, key, change } = call
+    const request = new RegisterWrite(call, options.timeout ?? DEFAULT_TIMEOUT_MS, this.#rounds)
+    const operation = new Operation(guarded(WRITES[change.type], options), { map, key, request })
+    const answer = await new Promise<RegisterAnswer>((resolve, reject) => {
+      operation.resolve = resolve
+      operation.reject = (error) => {
+        if (isTroupeError(error, 'OUTCOME_UNKNOWN')) request.lost()
+        reject(error)
+      }
+      this.#router.admit(operation, options)
+    })
     if (answer.status === 'conflict') throw wrongRevision(options.ifRevision ?? 0n, BigInt(answer.revision))
     return answer
   }
 }
 
-/** How long a node may try. */
 function waitOf({ timeout = DEFAULT_TIMEOUT_MS }: CallOptions): Millis {
-  return Math.max(timeout / 2, timeout - ANSWER_MS)
-}
-
-interface Place {
-  readonly map: string
-  readonly key: string
-}
-
-function encodeCall(call: RegisterCall): Uint8Array {
-  const writer = new ByteWriter(64 + (call.change.type === 'set' ? call.change.value.length : 0))
-  writeRegisterCall(writer, call)
-  return writer.take()
+  return waitWithin(timeout)
 }
 
 function receiptOf({ durability, copies }: RegisterAnswer): Receipt {

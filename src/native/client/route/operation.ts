@@ -36,6 +36,8 @@ export interface Verb<Answer> {
   readonly isRenewal?: true
   /** Whether any node can answer the operation, which then belongs to no shard. */
   readonly isForAnyNode?: true
+  /** Whether such an operation still waits for the topology, because its request depends on the cluster's level. */
+  readonly needsLevel?: true
   /**
    * The read that takes the place of this one while no leader is known. A replica answers it only if a majority of its
    * group is out of reach.

@@ -149,7 +149,7 @@ export class SendQueue {
   #routeOf(operation: Operation<unknown>): ShardRoute | undefined {
     const { routes, links } = this.#ports
     const { verb } = operation
-    if (verb.isForAnyNode === true) return routes.anywhere
+    if (verb.isForAnyNode === true && (routes.isKnown || verb.needsLevel !== true)) return routes.anywhere
     if (!routes.isKnown) operation.isLeaderless = links.open.some(({ node }) => node !== '')
     else if (verb === READY || (verb === RANGES_READY && routes.ranges.length > 0))
       return void this.#settle(operation, routes.shards)

@@ -7,15 +7,35 @@ import { DURABILITIES } from './topology.ts'
 
 const NOTHING = new Uint8Array(0)
 
-/** `ifRevision` is the condition of a change: the present revision, 0 for "only if absent", or undefined for none. */
+/** The most changes that a proposer makes with one ballot. Each round of ballots has so many revisions. */
+export const CHANGES_PER_ROUND = 1024
+/** The highest round that a write may skip. The rounds behind it still have revisions that are safe integers. */
+const SKIPPED_LIMIT = 2 ** 43 - 2 ** 38
+
+/** The rounds of ballots in which a write may happen: those above `after`, up to `until`. See decision 59. */
+export interface Rounds {
+  readonly after: number
+  readonly until: number
+}
+
+interface Conditions {
+  /** The present revision, 0 for "only if absent", or undefined for any. */
+  readonly ifRevision: number | undefined
+  /** Needs level 5. Default: any round. */
+  readonly rounds?: Rounds | undefined
+}
+
 export type Change =
   | { readonly type: 'get' }
-  | { readonly type: 'set'; readonly value: Uint8Array; readonly ifRevision: number | undefined }
-  | { readonly type: 'delete'; readonly ifRevision: number | undefined }
+  | (Conditions & { readonly type: 'set'; readonly value: Uint8Array })
+  | (Conditions & { readonly type: 'delete' })
 
-/** The revision is the present one after the change; for a conflict with an absent register it is 0. */
+/**
+ * The revision is the present one after the change; for a conflict with an absent register it is 0. A write is `late` if
+ * the register has passed its rounds. It never happens, and the revision is one of the present round.
+ */
 export interface Result {
-  readonly status: 'present' | 'absent' | 'written' | 'deleted' | 'conflict'
+  readonly status: 'present' | 'absent' | 'written' | 'deleted' | 'conflict' | 'late'
   readonly revision: number
   readonly value: Uint8Array | undefined
 }
@@ -31,6 +51,8 @@ export interface RegisterCall {
 const CHANGES = ['get', 'set', 'delete'] as const
 /** The type of a call that lists registers. */
 const LIST = CHANGES.length
+/** The bit in the type of a write that names its rounds. */
+const HAS_ROUNDS = 0x80
 
 /** A call that lists the registers of all maps with their values, as `map\0key`. An empty `until` means the end. */
 export interface RegisterListCall {
@@ -91,20 +113,29 @@ export function readRegisterPage(reader: ByteReader): RegisterPage {
   return { registers, next: next === '' ? undefined : next }
 }
 
-/** Writes `[type u8][wait f64][map text][key text][condition u53][value …]`; a condition of 0 stands for none. */
+/**
+ * Writes `[type u8][wait f64][map text][key text][condition u53]([after u53][until u53])[value …]`; a condition of 0
+ * stands for none.
+ */
 export function writeRegisterCall(writer: ByteWriter, { map, key, change, waitMs }: RegisterCall): void {
-  writer.u8(CHANGES.indexOf(change.type))
+  const rounds = change.type === 'get' ? undefined : change.rounds
+  writer.u8(CHANGES.indexOf(change.type) | (rounds === undefined ? 0 : HAS_ROUNDS))
   writer.f64(waitMs)
   writer.text(map)
   writer.text(key)
   const expected = change.type === 'get' ? undefined : change.ifRevision
   writer.u53(expected === undefined ? 0 : Math.min(expected + 1, Number.MAX_SAFE_INTEGER))
+  if (rounds !== undefined) {
+    writer.u53(rounds.after)
+    writer.u53(rounds.until)
+  }
   if (change.type === 'set') writer.raw(change.value)
 }
 
 /** Reads a call, whose value is a copy. Throws `DATA_DAMAGED` if it is malformed. */
 export function readRegisterCall(reader: ByteReader): RegisterCall {
-  const type = CHANGES[reader.u8()]
+  const first = reader.u8()
+  const type = CHANGES[first & ~HAS_ROUNDS]
   const waitMs = reader.f64()
   const place = { map: reader.text(KEY_LIMIT_BYTES), key: reader.text(KEY_LIMIT_BYTES), waitMs }
   // Entries of the node itself begin with \0, as a register of a map without a name would.
@@ -113,14 +144,23 @@ export function readRegisterCall(reader: ByteReader): RegisterCall {
   const expected = reader.u53()
   const ifRevision = expected === 0 ? undefined : expected - 1
   if (type === 'get') return { ...place, change: { type } }
-  if (type === 'delete') return { ...place, change: { type, ifRevision } }
+  const rounds = (first & HAS_ROUNDS) === 0 ? undefined : readRounds(reader)
+  if (type === 'delete') return { ...place, change: { type, ifRevision, rounds } }
   if (reader.remaining > REGISTER_LIMIT_BYTES)
     throw malformed(`a register may have at most ${REGISTER_LIMIT_BYTES} bytes, got ${reader.remaining}`)
-  if (type === 'set') return { ...place, change: { type, ifRevision, value: reader.raw(reader.remaining).slice() } }
+  if (type === 'set')
+    return { ...place, change: { type, ifRevision, rounds, value: reader.raw(reader.remaining).slice() } }
   throw malformed('a call for a Paxos register must be a get, a set or a delete')
 }
 
-const STATUSES = ['present', 'absent', 'written', 'deleted', 'conflict', 'unknown'] as const
+function readRounds(reader: ByteReader): Rounds {
+  const after = reader.u53()
+  if (after > SKIPPED_LIMIT)
+    throw malformed(`a write to a Paxos register may skip the rounds up to ${SKIPPED_LIMIT}, got ${after}`)
+  return { after, until: reader.u53() }
+}
+
+const STATUSES = ['present', 'absent', 'written', 'deleted', 'conflict', 'unknown', 'late'] as const
 
 export interface RegisterAnswer extends Omit<Result, 'status'> {
   /** `'unknown'`: the change may have happened, or may still happen. */

@@ -20,6 +20,15 @@ const SCANNERS = 3
 /** The faults after which a node still has all that it has shown, or is a new one. Others allow outdated answers. */
 const STEADY: readonly FaultKind[] = ['replacement', 'pause', 'partition', 'network', 'stall', 'kill']
 const REFILL_MS: Millis = 1
+/** How many overwritten keys of each kind of map are read again. */
+const REREAD_KEYS = 3
+
+/** The writes of one program to a key, in the order of its calls; undefined stands for a deletion. */
+interface Written {
+  readonly kind: Kind
+  readonly key: string
+  readonly values: readonly (number | undefined)[]
+}
 
 interface Log {
   readonly events: object[]
@@ -31,6 +40,8 @@ interface Log {
   readonly seenBy: Map<Kind, Set<string>>
   /** Whether a key that all scanners have seen is on all nodes for good. */
   readonly isSteady: boolean
+  /** For each kind of strong map, the last keys whose last write has followed one with an unknown outcome. */
+  readonly overwritten: Map<Kind, readonly Written[]>
   /** The map that a program clears now, for which another one writes a key again and again. */
   cleared: ((troupe: Troupe) => TroupeMap<unknown>) | undefined
 }
@@ -46,7 +57,8 @@ interface Step {
 export function mapsWorkload({ scenario: { nodes, faults } }: WorkloadPorts): Workload {
   const isSteady = nodes <= SCANNERS && faults.every((fault) => STEADY.includes(fault))
   const [working, anchored] = [new Set<string>(), new Set<Kind>()]
-  const log: Log = { events: [], broken: [], working, anchored, seenBy: new Map(), isSteady, cleared: undefined }
+  const tables = { working, anchored, seenBy: new Map(), overwritten: new Map() }
+  const log: Log = { ...tables, events: [], broken: [], isSteady, cleared: undefined }
   const repeating = (program: string, pauseMs: Millis, make: (step: Step) => Promise<unknown>): Program =>
     producer(program, {
       working,
@@ -66,6 +78,7 @@ export function mapsWorkload({ scenario: { nodes, faults } }: WorkloadPorts): Wo
       scanner(2),
       repeating('refiller', 20, refill),
       writer(1),
+      repeating('rereader', 1000, reread),
     ],
     needsAll: true,
     isDone: () => working.size === 0,
@@ -75,7 +88,9 @@ export function mapsWorkload({ scenario: { nodes, faults } }: WorkloadPorts): Wo
 }
 
 /** Writes a new key of each kind of map several times without waiting. If the last write succeeds, it must count. */
-async function burst({ troupe, context: { random, sleep }, log, name }: Step): Promise<void> {
+async function burst(step: Step): Promise<void> {
+  const { troupe, name } = step
+  const { random, sleep } = step.context
   const key = `all/${name}`
   const gapMs = [0, 5, 400][random.below(3)] ?? 0
   const maps = VALUE_KINDS.map((kind) => new KindMap(troupe, kind, `written-${kind}`, random.next() < 0.2))
@@ -87,23 +102,42 @@ async function burst({ troupe, context: { random, sleep }, log, name }: Step): P
   }
   const check = async (map: KindMap, at: number): Promise<void> => {
     const ends = await Promise.all(calls[at] ?? [])
-    const tokens = ends.flatMap((end) => (end.outcome === 'ok' ? (end.value.token ?? '') : []))
-    // A token begins with the life of its node. Writes through different nodes count as simultaneous.
-    const isOfOneNode =
-      tokens.length === values.length && new Set(tokens.map((token) => token.split('-')[0])).size === 1
-    if (LED_KINDS.some((kind) => kind === map.kind) ? ends.at(-1)?.outcome !== 'ok' : !isOfOneNode) return
-    const after = isEventual(map.kind) ? { after: tokens.join('.') } : {}
-    const read = await attempt(map.read(key, { ...CALL, ...after }), 'CONFLICT')
-    if (read.outcome !== 'ok') return
-    const found = read.value.values
-    log.events.push({ type: 'burst', kind: map.kind, key, values, found })
-    const isRight = values.at(-1) === undefined ? found.length === 0 : found.includes(values.at(-1))
-    if (!isRight)
-      log.broken.push(
-        `${key} in a map of the kind ${map.kind} is [${found.join()}] after the writes [${values.join()}]`,
-      )
+    const written = { kind: map.kind, key, values }
+    if (isEventual(map.kind)) {
+      const tokens = ends.flatMap((end) => (end.outcome === 'ok' ? (end.value.token ?? '') : []))
+      // A token begins with the life of its node. Writes through different nodes count as simultaneous.
+      const lives = new Set(tokens.map((token) => token.split('-')[0]))
+      if (tokens.length === values.length && lives.size === 1) await expectLast(step, written, tokens.join('.'))
+      return
+    }
+    if (ends.at(-1)?.outcome === 'ok') await expectLast(step, written)
+    if (ends.some(({ outcome }) => outcome === 'unknown')) await overwrite(step, written)
   }
   await Promise.all(maps.map(check))
+}
+
+async function expectLast({ troupe, log }: Step, { kind, key, values }: Written, after?: string): Promise<void> {
+  const options = after === undefined ? CALL : { ...CALL, after }
+  const read = await attempt(new KindMap(troupe, kind, `written-${kind}`).read(key, options), 'CONFLICT')
+  if (read.outcome !== 'ok') return
+  const found = read.value.values
+  log.events.push({ type: 'burst', kind, key, values, found })
+  const isRight = values.at(-1) === undefined ? found.length === 0 : found.includes(values.at(-1))
+  if (!isRight)
+    log.broken.push(`${key} in a map of the kind ${kind} is [${found.join()}] after the writes [${values.join()}]`)
+}
+
+/** Writes a key once more, of whose earlier writes a node may still have a copy. */
+async function overwrite({ troupe, context, log }: Step, { kind, key, values }: Written): Promise<void> {
+  const value = context.random.next() < 0.5 ? undefined : values.length
+  if ((await attempt(new KindMap(troupe, kind, `written-${kind}`).write(key, value, CALL))).outcome !== 'ok') return
+  const earlier = log.overwritten.get(kind) ?? []
+  log.overwritten.set(kind, [...earlier, { kind, key, values: [...values, value] }].slice(-REREAD_KEYS))
+}
+
+/** Reads the overwritten keys again and again, because a late copy of a write may arrive at any time. */
+function reread(step: Step): Promise<unknown> {
+  return Promise.all([...step.log.overwritten.values()].flat().map((written) => expectLast(step, written)))
 }
 
 /** Scans maps in which a key stays for ever. */

@@ -507,11 +507,6 @@ class RegisterCaller implements RegisterRequest {
     return this.#caller.isFenced?.() === true ? { type: 'get' } : this.#change
   }
 
-  /** A guarded write takes a whole round even if it changes nothing, so that no half-done write of an earlier run follows. */
-  get isWhole(): boolean {
-    return this.#caller.isFenced?.() === false
-  }
-
   done(outcome: Outcome): void {
     const { source, id, durability, copies, isFenced } = this.#caller
     const mayHaveChanged = typeof outcome === 'string' || outcome.status === 'written' || outcome.status === 'deleted'

@@ -20,8 +20,8 @@ export interface RegisterRequest {
   readonly key: string
   readonly change: Change
   readonly deadline: Millis
-  /** Whether the state is proposed even if it stays the same. A read then needs every acceptor, not only a quorum. */
-  readonly isWhole?: boolean
+  /** For a read: whether every acceptor should have the same state, not only a quorum. */
+  readonly isWhole?: true
   /** Called once. `accepted` is the ballot of the state that a read has found. */
   done(outcome: Outcome, accepted?: Ballot): void
 }

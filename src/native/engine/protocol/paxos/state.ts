@@ -1,7 +1,7 @@
 /** The state of a register: its value with a revision, the ballots that it includes, and the changes that apply to it. */
 
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
-import type { Change, Result } from '../../../format/wire/register.ts'
+import { CHANGES_PER_ROUND, type Change, type Result } from '../../../format/wire/register.ts'
 
 /** Ballots order all attempts to change a register. No two attempts have the same ballot. */
 export interface Ballot {
@@ -28,8 +28,6 @@ export interface RegisterState {
   readonly dropped: number
 }
 
-/** The most changes that a proposer makes with one ballot. */
-export const CHANGES_PER_ROUND = 1024
 const MARKS_LIMIT = 16
 
 /**
@@ -113,6 +111,12 @@ export function applyChange(change: Change, present: Present, revision: number):
     { status: 'deleted', revision, value: undefined },
     { revision, value: undefined },
   ]
+}
+
+/** The result of a write whose rounds end before this one; undefined for any other change. */
+export function lateResult(change: Change, round: number): Result | undefined {
+  const isLate = change.type !== 'get' && change.rounds !== undefined && change.rounds.until < round
+  return isLate ? { status: 'late', revision: round * CHANGES_PER_ROUND, value: undefined } : undefined
 }
 
 export function resultOf({ revision, value }: Present): Result {

@@ -5,12 +5,15 @@
  * state among the answers, and asks the acceptors to accept the result. With that, they also promise the proposer's next
  * ballot, so a proposer that repeats needs one round trip. Two proposers that race refuse each other's ballots, and try
  * again after random pauses.
+ *
+ * A proposer's rounds for a register only grow, and it applies the changes in the order of their arrival. The order of a
+ * program's writes relies on both: see decision 59.
  */
 
 import { pauseLength } from '../../../../base/backoff.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
 import type { Millis } from '../../../../base/time.ts'
-import type { Result } from '../../../format/wire/register.ts'
+import { CHANGES_PER_ROUND, type Result } from '../../../format/wire/register.ts'
 import { isQuorum } from './acceptors.ts'
 import type { PaxosMessage } from './message.ts'
 import { PATIENCE, type ProposerPorts, type RegisterRequest, sendToAcceptors } from './request.ts'
@@ -18,9 +21,9 @@ import {
   absentState,
   applyChange,
   type Ballot,
-  CHANGES_PER_ROUND,
   decodeState,
   encodeState,
+  lateResult,
   marked,
   NO_BALLOT,
   type Present,
@@ -64,6 +67,17 @@ export class RegisterWrites {
     if (work === undefined) {
       work = new Work(request.key, this.#spent)
       this.#works.set(request.key, work)
+    }
+    const { key, change } = request
+    if (change.type !== 'get' && change.rounds !== undefined) {
+      work.highest = Math.max(work.highest, this.#ports.registers.refusedRound(key))
+      const late = lateResult(change, work.highest)
+      if (late !== undefined) {
+        request.done(late)
+        this.#forgetOldest()
+        return
+      }
+      work.skipped = Math.max(work.skipped, change.rounds.after)
     }
     work.waiting.push(request)
     work.isJoined = true
@@ -127,7 +141,7 @@ export class RegisterWrites {
   #prepare(work: Work, now: Millis): void {
     const { acceptors, registers, proposer } = this.#ports
     if (acceptors === undefined) return
-    work.highest = Math.max(work.highest, registers.refusedRound(work.key)) + 1
+    work.highest = Math.max(work.highest, work.skipped, registers.refusedRound(work.key)) + 1
     work.ballot = { round: work.highest, proposer }
     work.promises = new Promises()
     work.isJoined = false
@@ -157,17 +171,18 @@ export class RegisterWrites {
   #propose(work: Work, base: RegisterState, now: Millis): void {
     const { acceptors, proposer } = this.#ports
     if (acceptors === undefined) return
-    if (base.revision >= work.ballot.round * CHANGES_PER_ROUND) {
-      // Another proposer has used the same round. Revisions must grow, so this one needs a later round.
-      work.highest = Math.max(work.highest, Math.floor(base.revision / CHANGES_PER_ROUND))
+    // Another proposer may have used the same round. Revisions must grow, so this one then needs a later round.
+    work.skipped = Math.max(work.skipped, Math.floor(base.revision / CHANGES_PER_ROUND))
+    if (work.ballot.round <= work.skipped) {
       this.#prepare(work, now)
       return
     }
     if (work.isUncertain(base, proposer)) this.#giveUpAttempts(work)
     const { results, next } = work.plan(base, proposer)
     work.results = results
-    const isSettled = next === base && work.phase === 'prepare' && work.promises.isUniform && !work.isJoined
-    if (isSettled && !work.waiting.some(({ isWhole }) => isWhole)) {
+    const isSettled = work.phase === 'prepare' && work.promises.isUniform && !work.isJoined && work.attempts.size === 0
+    // Even a write that changes nothing needs a new state. It outdates an earlier write that a minority has accepted.
+    if (isSettled && work.waiting.every(({ change, isWhole }) => change.type === 'get' && isWhole !== true)) {
       this.#succeed(work, { epoch: acceptors.epoch, ballot: work.ballot, state: copyOf(base) }, now)
       return
     }
@@ -178,7 +193,7 @@ export class RegisterWrites {
     const { ballot, key } = work
     // Reserve no next ballot for a register without a value, because the register and its promises will be erased.
     const following = next.value === undefined ? ballot : { round: ballot.round + 1, proposer }
-    work.highest = following.round
+    work.highest = Math.max(work.highest, following.round)
     const state = encodeState(work.proposed)
     // Keep a copy of the state: its value would otherwise keep the whole received frame in memory.
     work.proposed = decodeState(state)
@@ -237,9 +252,15 @@ export class RegisterWrites {
     this.#retries.add(work, now + longest * this.#ports.random.next())
   }
 
-  /** Ends the requests for which nobody can tell any more whether they have happened. */
+  /**
+   * Ends the writes of the attempts for which nobody can tell any more whether they have happened. That includes a write
+   * that has changed nothing: in another attempt, it could undo a later one.
+   */
   #giveUpAttempts(work: Work): void {
-    for (const request of work.take((one) => work.mayHaveHappened(one))) request.done('unknown')
+    const doubtful = [...work.attempts.values()].filter((results) => [...results.values()].some(isChange))
+    const isDoubtful = (one: RegisterRequest): boolean =>
+      work.mayHaveHappened(one) || (one.change.type !== 'get' && doubtful.some((results) => results.has(one)))
+    for (const request of work.take(isDoubtful)) request.done('unknown')
     work.attempts.clear()
   }
 
@@ -258,6 +279,10 @@ export class RegisterWrites {
       this.#works.delete(oldest.key)
     }
   }
+}
+
+function isChange(result: Result | undefined): boolean {
+  return result?.status === 'written' || result?.status === 'deleted'
 }
 
 function copyOf(state: RegisterState): RegisterState {
@@ -312,6 +337,8 @@ class Work {
   ballot: Ballot = NO_BALLOT
   /** The highest round that this proposer has used for the register, or that an acceptor has reported. */
   highest: number
+  /** The next state needs a round above this one. */
+  skipped = 0
   /** The request that was sent last to the acceptors. */
   message: Extract<PaxosMessage, { type: 'prepare' | 'accept' }> | undefined
   promises: Promises = new Promises()
@@ -339,7 +366,7 @@ class Work {
   }
 
   /**
-   * Applies the waiting changes to a state, except those that it already includes.
+   * Applies the waiting changes to a state, except those that it already includes, and those that are late.
    *
    * @param proposer the number of this proposer in the marks of states
    */
@@ -352,7 +379,7 @@ class Work {
     const end = revision + CHANGES_PER_ROUND
     for (const request of this.waiting) {
       if (revision === end) break
-      const known = included?.get(request)
+      const known = included?.get(request) ?? lateResult(request.change, this.ballot.round)
       if (known !== undefined) {
         results.set(request, known)
         continue
@@ -376,10 +403,7 @@ class Work {
 
   /** Whether an attempt may have carried out the change of a request. */
   mayHaveHappened(request: RegisterRequest): boolean {
-    for (const results of this.attempts.values()) {
-      const status = results.get(request)?.status
-      if (status === 'written' || status === 'deleted') return true
-    }
+    for (const results of this.attempts.values()) if (isChange(results.get(request))) return true
     return false
   }
 

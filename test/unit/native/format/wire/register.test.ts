@@ -21,4 +21,7 @@ test('a node refuses calls for Paxos registers that no client of Troupe sends', 
   expect(() => received({ map: '', key: 'life' })).toThrow('must name a map')
   expect(() => received({ map: 'a\0b' })).toThrow('must name a map')
   expect(() => received({ key: 'x'.repeat(4097) })).toThrow('4096')
+  const skipping = (after: number) => ({ type: 'delete', ifRevision: 0, rounds: { after, until: after + 1 } }) as const
+  expect(received({ change: skipping(2 ** 42) }).change).toEqual(skipping(2 ** 42))
+  expect(() => received({ change: skipping(2 ** 43) })).toThrow('may skip the rounds up to')
 })

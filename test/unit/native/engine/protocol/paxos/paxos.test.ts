@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import type { Outcome } from '../../../../../../src/native/engine/protocol/paxos/request.ts'
+import { CHANGES_PER_ROUND, type Change } from '../../../../../../src/native/format/wire/register.ts'
 import { GET, remove, Scene, set, shown } from './scene.ts'
 
 function threeNodes(): Scene {
@@ -169,4 +171,59 @@ test('new acceptors get all Paxos registers before they replace the old ones', {
   for (const node of ['n1', 'n2', 'n3']) scene.crash(node)
   for (let key = 0; key < 50; key++) expect(shown(scene.call('n4', `m\0${key}`, GET))).toBe(String(key))
   expect(shown(scene.call('n4', 'm\0gone', GET))).toBe('absent')
+})
+
+/** Leaves a change in n1 alone: the others promise its ballot, and do not get its state. */
+function strand(scene: Scene, change: Change): void {
+  scene.core('n1').submit({ key: 'm\0k', change, deadline: scene.time.now() + 50, done: () => {} }, scene.time.now())
+  scene.run(100, () => scene.sent.includes('accept'))
+  scene.site('n1').isCutOff = true
+  scene.run(300)
+}
+
+test('a deletion of an absent Paxos register outdates an earlier write that only a minority has accepted', () => {
+  const scene = threeNodes()
+  strand(scene, set('early'))
+  expect(scene.core('n1').registers.get('m\0k')?.state).toBeDefined()
+  expect(shown(scene.call('n2', 'm\0k', remove()))).toBe('absent')
+  scene.site('n1').isCutOff = false
+  scene.site('n3').isCutOff = true
+  expect(shown(scene.call('n1', 'm\0k', GET))).toBe('absent')
+})
+
+test('a write to a Paxos register happens only in its rounds, also if the register was erased meanwhile', () => {
+  const scene = threeNodes()
+  const within = (change: Change, after: number, until: number) => ({ ...change, rounds: { after, until } })
+  expect(shown(scene.call('n1', 'm\0k', within(set('a'), 0, 100)))).toBe('written')
+  // The node that does not hear of the deletion finds out with its next ballot.
+  scene.site('n3').isCutOff = true
+  expect(scene.call('n1', 'm\0k', within(remove(), 100, 200))).toMatchObject({ revision: 101 * CHANGES_PER_ROUND })
+  scene.run(10)
+  scene.site('n3').isCutOff = false
+  expect(shown(scene.call('n3', 'm\0k', within(set('b'), 0, 100)))).toBe('late')
+  scene.run(20_000)
+  expect([...scene.core('n2').registers.keys()]).toEqual([])
+  expect(shown(scene.call('n2', 'm\0k', within(set('b'), 0, 100)))).toBe('late')
+  expect(shown(scene.call('n2', 'm\0k', GET))).toBe('absent')
+})
+
+test('a node that cannot tell whether its attempt has happened repeats no write of it behind a later one', () => {
+  const scene = threeNodes()
+  const outcomes: string[] = []
+  const done = (outcome: Outcome): void => void outcomes.push(shown(outcome))
+  for (const change of [remove(), set('later')])
+    scene.core('n1').submit({ key: 'm\0k', change, deadline: Number.POSITIVE_INFINITY, done }, scene.time.now())
+  // The others accept the state, and their answers are lost.
+  scene.run(100, () => scene.sent.includes('accepted'))
+  scene.site('n1').isCutOff = true
+  // Each start of a node is another proposer, so that the state loses the mark of n1.
+  for (let start = 0; start < 17; start++) {
+    scene.crash('n2')
+    scene.start('n2')
+    expect(shown(scene.call('n2', 'm\0k', set('other')))).toBe('written')
+  }
+  scene.site('n1').isCutOff = false
+  scene.run(5000, () => outcomes.length === 2)
+  expect(outcomes).toEqual(['unknown', 'unknown'])
+  expect(shown(scene.call('n3', 'm\0k', GET))).toBe('other')
 })

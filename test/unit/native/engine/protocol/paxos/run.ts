@@ -114,6 +114,7 @@ export class Run {
     if (outcome === 'no-quorum') fail(operation, outcome, now)
     if (typeof outcome === 'string') return
     const { status, revision, value } = outcome
+    if (status === 'late') throw new Error('a write that names no rounds was late')
     const { key, call } = operation
     this.counts.set(key, status === 'present' || status === 'written' || status === 'conflict' ? revision : 0)
     if (status === 'present')
