@@ -39,12 +39,26 @@ async function durationOf(scene: Scene, write: () => Promise<unknown>): Promise<
 test('with the followers cut off, a write for a quorum has an unknown outcome, and a write for the leader returns with one copy', async () => {
   const { scene, map } = await begin()
   scene.split([scene.leader])
-  expect(await failureOf(scene, map.set('a', 1, { ack: 'quorum', timeout: 50 }))).toMatchObject({
-    code: 'OUTCOME_UNKNOWN',
-  })
   const accepted = { receipt: { guarantee: 'leader', copies: 1, durability: 'disk', shard: 0, ageMs: 0 } }
   expect(await scene.settled(map.set('b', 2, LEADER))).toEqual(accepted)
   expect(await scene.settled(map.delete('a', LEADER))).toEqual(accepted)
+  expect(await failureOf(scene, map.set('a', 1, { ack: 'quorum', timeout: 50 }))).toMatchObject({
+    code: 'OUTCOME_UNKNOWN',
+  })
+})
+
+test('writes for the leader that follow each other need no commit, and keep their order', async () => {
+  const { scene, map, read } = await begin()
+  const { leader } = scene
+  scene.split([leader])
+  const writes = [1, 2, 3].map((value) => map.set('a', value, LEADER))
+  await scene.pass(1)
+  writes.push(map.set('a', 4, LEADER))
+  const ends = await scene.settled(Promise.all(writes))
+  expect(ends.map(({ receipt }) => receipt.guarantee)).toEqual(['leader', 'leader', 'leader', 'leader'])
+  scene.split([leader], false)
+  await scene.pass(3000)
+  expect(await read('a')).toBe(4)
 })
 
 test('a write for the leader takes effect if the followers return in time, and is lost if they elect another leader', async () => {

@@ -143,7 +143,7 @@ test('a set of a bundle that waits for a transaction takes effect once, and in t
   await scene.pass(100)
   await scene.settled(Promise.all([map.set('end', -1), watched]))
   // The driver sends each held part again.
-  expect(send.mock.calls.some(([{ verb, isExposed }]) => verb.isSet === true && isExposed)).toBe(true)
+  expect(send.mock.calls.some(([{ verb, isExposed }]) => verb.measured?.operation === 'set' && isExposed)).toBe(true)
   expect(seen.sort((a, b) => a - b)).toEqual([...calls.keys()])
   for (const [at, { revision }] of written.entries())
     expect(revision).toBeGreaterThan(written[at - keys.length]?.revision ?? 0n)

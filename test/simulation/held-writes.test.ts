@@ -5,6 +5,7 @@ import { Link } from '../../src/native/client/route/link.ts'
 import { Router } from '../../src/native/client/route/router.ts'
 import { refusal } from '../../src/native/engine/cluster/stream/refusal.ts'
 import { STATUS } from '../../src/native/format/command/command.ts'
+import { LEVEL, LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
 import { OPERATION, REPLY } from '../../src/native/format/wire/request.ts'
 import { Scene } from './scene.ts'
 
@@ -18,8 +19,8 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-async function begin({ hasRanges = true } = {}): Promise<void> {
-  scene = await Scene.begin({ delayMs: 2 })
+async function begin({ hasRanges = true, level = LEVEL } = {}): Promise<void> {
+  scene = await Scene.begin({ delayMs: 2, level })
   ;({ troupe } = scene.application())
   map = troupe.map(events)
   if (hasRanges) await scene.settled(map.set('a', 0))
@@ -92,7 +93,8 @@ test('a write among waiting sets keeps its condition, its kind and its ack', asy
 })
 
 test('a write that has waited for most of its time ends with TIMEOUT, and not with an unknown outcome', async () => {
-  await begin()
+  // At this level, each write waits for the end of the one before.
+  await begin({ level: LOSSLESS_LEVEL })
   expect(await load(500, () => map.delete('z', { timeout: 200 }))).toEqual(['ok', 'TIMEOUT'])
 })
 
@@ -102,10 +104,9 @@ test('a set that is aborted after it was sent with others can learn its outcome,
   const first = map.set('z', 1)
   const aborted = idOf(map.set('z', 2, { signal: abort.signal }))
   const last = map.set('z', 3)
-  await scene.settled(first)
   await scene.pass(1)
   abort.abort()
-  const { revision } = await scene.settled(last)
+  const [, { revision }] = await scene.settled(Promise.all([first, last]))
   expect(await scene.settled(map.get('z'))).toMatchObject({ value: 3, revision })
   // Later writes tell the shard which replies it may drop.
   await scene.settled(map.set('z', 4))
@@ -115,15 +116,13 @@ test('a set that is aborted after it was sent with others can learn its outcome,
 test('asking for the outcome of an aborted set cancels only that set, and not those that were sent with it', async () => {
   await begin()
   const abort = new AbortController()
-  const first = map.set('z', 1)
-  const other = map.set('z', 2)
-  const aborted = idOf(map.set('z', 3, { signal: abort.signal }))
   let deliver = (): void => {}
   vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, operation) {
     operation.link = this
     deliver = () => this.send(operation)
   })
-  await scene.settled(first)
+  const other = map.set('z', 2)
+  const aborted = idOf(map.set('z', 3, { signal: abort.signal }))
   await scene.pass(1)
   abort.abort()
   expect(await scene.settled(troupe.outcome(await aborted))).toBe('not-committed')
@@ -170,31 +169,32 @@ test.each(['at once', 'after the move'])(
 )
 
 test.each([
-  ['is refused', ['OVERLOADED', 'OVERLOADED'], 1],
-  ['finds its session expired', ['ok', 'ok'], 3],
-] as const)('if a batch of sets %s, all its sets end alike, and later writes go on', async (fate, ends, value) => {
+  ['is refused', ['OVERLOADED', 'ok']],
+  ['finds its session expired', ['ok', 'ok']],
+] as const)('if a set %s, the set behind it still comes last', async (fate, ends) => {
   await begin()
   const admit = vi.spyOn(Router.prototype, 'admit')
-  const first = map.set('z', 1)
-  const calls = [endOf(map.set('z', 2)), endOf(map.set('z', 3))]
-  const router = admit.mock.contexts[0] as Router
-  vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, batch) {
-    expect(batch.members?.size).toBe(2)
+  let refuse = (): void => {}
+  vi.spyOn(Link.prototype, 'send').mockImplementationOnce(function (this: Link, write) {
+    const router = admit.mock.contexts[0] as Router
     const reply = { id: 0, status: REPLY.refused, bytes: refusal('OVERLOADED', 'the node is full') }
-    if (fate === 'is refused') router.notAnswered(this, batch, reply)
-    else router.answered(batch, Uint8Array.of(STATUS.expired, 0, 0, 0, 0, 0, 0, 0, 0))
+    write.link = this
+    refuse = () =>
+      fate === 'is refused'
+        ? router.notAnswered(this, write, reply)
+        : router.answered(write, Uint8Array.of(STATUS.expired, 0, 0, 0, 0, 0, 0, 0, 0))
   })
-  await scene.settled(first)
+  const calls = [endOf(map.set('z', 2)), endOf(map.set('z', 3))]
+  await scene.pass(100)
+  refuse()
   expect(await scene.settled(Promise.all(calls))).toEqual(ends)
-  expect((await scene.settled(map.get('z')))?.value).toBe(value)
+  expect((await scene.settled(map.get('z')))?.value).toBe(3)
   expect(await scene.settled(endOf(map.delete('z')))).toBe('ok')
 })
 
 test('closing ends the sets that were sent together with unknown outcomes', async () => {
   await begin()
-  const first = map.set('z', 1)
   const calls = [endOf(map.set('z', 2)), endOf(map.set('z', 3))]
-  await scene.settled(first)
   await scene.pass(1)
   await scene.settled(troupe.close())
   expect(await Promise.all(calls)).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
