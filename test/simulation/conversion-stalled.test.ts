@@ -140,3 +140,16 @@ test('a change of the kind waits for a member that is down, and bars nothing mea
   await scene.settled(troupe.cluster.convert(from, to, { stopped: true, cancel: true }))
   expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'strong', keys: 1 }])
 })
+
+test('a cluster of level 4, which has no guards, changes the kind of a map as before', { tags: 'long' }, async () => {
+  const scene = await Scene.begin({ nodes: 1, level: 4 })
+  onTestFinished(() => scene.close())
+  const { troupe } = scene.application()
+  const [from, to] = ['eventual', 'paxos'].map((kind) => defineMap<number>('m', KINDS[kind] as MapOptions)) as [
+    Map,
+    Map,
+  ]
+  await scene.settled(troupe.map(from).set('a', 1))
+  await scene.settled(troupe.cluster.convert(from, to, STOPPED))
+  expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'paxos', keys: 1 }])
+})

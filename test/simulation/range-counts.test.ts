@@ -65,3 +65,28 @@ test('neither copies nor expired keys count during a slow merge', { tags: 'long'
   await scene.settled(merged)
   expect(await scene.count(ranged)).toBe(0)
 })
+
+test('a cache keeps to its limit during a slow merge, in which no copy counts', { tags: 'long' }, async () => {
+  const { scene, troupe } = await begin()
+  const cache = troupe.map(defineMap<string>('items', { sharding: 'range', limit: { keys: 20 } }))
+  await scene.settled(troupe.cluster.split(ranged, 'b'))
+  await scene.settled(cache.setMany(Array.from({ length: 10 }, (_, at) => [`a${at}`, ''])))
+  await scene.settled(cache.setMany(Array.from({ length: 10 }, (_, at) => [`z${at}`, 'x'.repeat(150_000)])))
+  await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 65_536 }))
+  const merged = troupe.cluster.merge(ranged, 'b', { timeout: 600_000 })
+  await scene.pass(5000)
+  await scene.settled(cache.setMany(Array.from({ length: 5 }, (_, at) => [`aa${at}`, ''])))
+  await scene.pass(3000)
+  expect((await scene.settled(troupe.cluster.moves())).moves).toHaveLength(1)
+  expect(await scene.count(ranged)).toBe(20)
+  await scene.settled(merged)
+  expect(await scene.count(ranged)).toBe(20)
+})
+
+test('a cluster of level 4 clears a range map as before', { tags: 'long' }, async () => {
+  const scene = await Scene.begin({ nodes: 1, level: 4 })
+  onTestFinished(() => scene.close())
+  const map = scene.application().troupe.map(ranged)
+  await scene.settled(map.setMany(KEYS.map((key) => [key, ''])))
+  expect(await scene.settled(map.clear())).toBe(KEYS.length)
+})

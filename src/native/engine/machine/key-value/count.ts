@@ -1,7 +1,15 @@
 /** Counts the keys of a map within the intervals that a caller has asked a range shard for. */
 
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
-import { boundsOf, intervalOf, type KeyInterval, overlaps, withoutInterval } from '../../../../base/key/key-interval.ts'
+import {
+  boundsOf,
+  includesPoint,
+  intervalOf,
+  type KeyInterval,
+  overlaps,
+  pointOf,
+  withoutInterval,
+} from '../../../../base/key/key-interval.ts'
 import type { RecordNumber } from '../../records/record-store.ts'
 import type { Memtable } from './memtable.ts'
 
@@ -39,8 +47,17 @@ export function recordsIn(part: MapPart): readonly RecordNumber[] {
  */
 export function keysIn(part: MapPart, isLive?: (record: RecordNumber) => boolean): number {
   if (isLive !== undefined) return countIn(part, isLive)
-  const gaps = part.intervals.reduce(withoutInterval, [intervalOf(part.map, '', '')] as readonly KeyInterval[])
-  return part.table.size - countIn({ ...part, intervals: gaps }, () => true)
+  return part.table.size - countIn(outside(part), () => true)
+}
+
+/** Returns the rest of the map. */
+export function outside(part: MapPart): MapPart {
+  const whole: readonly KeyInterval[] = [intervalOf(part.map, '', '')]
+  return { ...part, intervals: part.intervals.reduce(withoutInterval, whole) }
+}
+
+export function isWithin({ map, intervals }: Pick<MapPart, 'map' | 'intervals'>, key: string): boolean {
+  return intervals.some((interval) => includesPoint(interval, pointOf(map, key)))
 }
 
 function countIn({ map, table, intervals }: MapPart, counts: (record: RecordNumber) => boolean): number {

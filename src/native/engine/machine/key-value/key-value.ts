@@ -4,7 +4,7 @@ import { assert } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
-import { readIntervals, withInterval } from '../../../../base/key/key-interval.ts'
+import { type KeyInterval, readIntervals, withInterval } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
@@ -30,7 +30,7 @@ import type { IntervalView } from '../table/leader-view.ts'
 import type { Announcement, Task } from '../table/table.ts'
 import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
-import { keysIn, type MapPart, recordsIn } from './count.ts'
+import { isWithin, keysIn, type MapPart, recordsIn } from './count.ts'
 import { Guards } from './guards.ts'
 import type { NextBlock } from './image.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
@@ -73,6 +73,8 @@ export class KeyValue {
   mapCleared: (map: string) => void = () => {}
   /** Tells whether the shard must keep its expired keys for now: see `IntervalTable.isMoving`. */
   isMoving: () => boolean = () => false
+  /** Returns the intervals that a range shard owns. During a move, it also has keys outside them. */
+  owned: () => readonly KeyInterval[] = () => []
   /** Throws `Barred` for a map that a conversion bars. Undefined while the shard has no marks. */
   guard: ((map: string, isWrite: boolean) => void) | undefined = undefined
   /** The latest end of a key that the last query has hidden; {@link NO_END} if it has hidden none. */
@@ -258,14 +260,16 @@ export class KeyValue {
   }
 
   /** Executes an `evict`. */
-  dropKeys({ reader, end, time, outcome }: Task): void {
+  dropKeys({ reader, end, time, outcome, level }: Task): void {
     const map = this.#readMap(reader)
     const keys: (readonly [Uint8Array, number])[] = []
     while (reader.at < end) keys.push([reader.blob(KEY_LIMIT_BYTES), reader.u53()])
     expectEnd(reader, end)
     outcome.status = STATUS.ok
     outcome.revision = 0
-    for (const [key, revision] of this.isMoving() ? [] : keys) {
+    const intervals = level < STRICT_LEVEL ? [] : this.owned()
+    for (const [key, revision] of keys) {
+      if (this.isMoving() && !isWithin({ map: map.name, intervals }, DECODER.decode(key))) continue
       const record = map.table?.find(keyOf(key, this.#hash)) ?? NONE
       if (record === NONE || map.table?.revisionOf(record) !== revision) continue
       this.#remove(map, record, KEY_COMMAND.evict, time)
@@ -501,7 +505,7 @@ export class KeyValue {
     return true
   }
 
-  /** Answers a `usage` query. A shard whose keys move counts none. */
+  /** Answers a `usage` query. Only the keys that the shard owns count. */
   usage(reader: ByteReader, reply: ByteWriter): boolean {
     const { name, table } = this.#readMap(reader)
     const limit = reader.u32()
@@ -515,8 +519,9 @@ export class KeyValue {
     }
     reply.u8(STATUS.ok)
     reply.u53(this.#revision)
-    const isCounted = table !== undefined && !this.isMoving()
-    writeUsage(reply, isCounted ? usageOf(table, { limit, hugeBytes }, this.#now()) : { keys: 0, bytes: 0, oldest: [] })
+    const part = table !== undefined && this.isMoving() ? { map: name, table, intervals: this.owned() } : undefined
+    const usage = table && usageOf(table, { limit, hugeBytes, part }, this.#now())
+    writeUsage(reply, usage ?? { keys: 0, bytes: 0, oldest: [] })
     return true
   }
 

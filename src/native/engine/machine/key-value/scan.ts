@@ -8,6 +8,7 @@ import { readTtlFlag, STATUS } from '../../../format/command/command.ts'
 import type { Usage, UsedKey } from '../../../format/command/key.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { RecordNumber } from '../../records/record-store.ts'
+import { isWithin, type MapPart, outside, recordsIn } from './count.ts'
 import type { Memtable } from './memtable.ts'
 
 export const MOST_PAGE_ENTRIES = 10_000
@@ -99,18 +100,21 @@ function readSpan(reader: ByteReader): Span {
 /** Returns the size of a table, and up to `limit` of its keys that were used longest ago. */
 export function usageOf(
   table: Memtable,
-  asked: { readonly limit: number; readonly hugeBytes: number },
+  asked: { readonly limit: number; readonly hugeBytes: number; readonly part?: MapPart | undefined },
   now: LeaderMicros,
 ): Usage {
-  const { limit, hugeBytes } = asked
+  const { limit, hugeBytes, part } = asked
   const oldest: UsedKey[] = []
   let keyBytes = 0
   for (const [record, usedAt] of table.uses().inOrder(hugeBytes)) {
     if (oldest.length >= Math.min(limit, MOST_PAGE_ENTRIES) || keyBytes > MOST_PAGE_BYTES) break
     const key = table.keyOf(record)
+    if (part !== undefined && !isWithin(part, DECODER.decode(key))) continue
     keyBytes += key.length
     const idle = Math.max(0, now - usedAt)
     oldest.push({ key: DECODER.decode(key), revision: table.revisionOf(record), idle, bytes: table.lengthOf(record) })
   }
-  return { keys: table.size, bytes: table.bytes, oldest }
+  const foreign = part === undefined ? [] : recordsIn(outside(part))
+  const bytes = foreign.reduce((left, record) => left - table.lengthOf(record), table.bytes)
+  return { keys: table.size - foreign.length, bytes, oldest }
 }

@@ -140,6 +140,7 @@ export class Tables implements LeaderView {
     keyValue.keyChanged = (map, key) => {
       if (this.level >= CORRECTED_LEVEL) this.leases.keyChanged(map, key)
     }
+    keyValue.owned = () => this.intervals.owned
     keyValue.isMoving = () => this.intervals.isMoving
     keyValue.mapCleared = (map) => this.leases.mapCleared(map)
     this.#byType = Array.from({ length: TYPES }, (_, type) => {
