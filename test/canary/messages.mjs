@@ -317,10 +317,10 @@ export const MESSAGES = [
   {
     name: 'take what a calendar says at once',
     file: 'native/engine/cluster/leader/leader-time.js',
-    find: 'return now - this.#aheadSince >= TRUST_MS;',
-    replace: 'return true;',
+    find: 'return side !== 0 && now - this.#apartSince >= TRUST_MS;',
+    replace: 'return side !== 0;',
     seeds: 20,
-    options: ['--workload', 'lifetime', '--faults', 'clocks'],
+    options: ['--workload', 'schedule', '--faults', 'clocks'],
   },
   {
     name: 'forget the last shard when a queue is deleted',

@@ -16,6 +16,15 @@ export interface NodeFacts {
   readonly startedAt: WallMillis
   /** The round-trip time to each other member; undefined for a member that is out of reach or does not answer. */
   readonly roundTrips: Readonly<Record<string, Millis | undefined>>
+  /** The time of the shards that the node leads. Undefined if it leads none, or runs a version before 0.4.0. */
+  readonly clusterTime?: {
+    /** The least by which the calendar of a shard is ahead of the node's clock. */
+    readonly leastAheadMs: Millis
+    /** The most by which the calendar of a shard is ahead of the node's clock. */
+    readonly mostAheadMs: Millis
+    /** The most by which the time in a shard's log is ahead of its calendar, because clocks were ahead once. */
+    readonly leadMs: Millis
+  }
   /** How busy the engine's event loop was in the last seconds, from 0 to 1. */
   readonly engineLoad: number
   /** The longest time for which the engine's event loop did not answer in the last seconds. */

@@ -6,6 +6,7 @@ import type { Selection } from '../../format/command/change.ts'
 import type { Level } from '../../format/command/level.ts'
 import type { WillTake } from '../../format/command/predecessor.ts'
 import type { AdoptBlock, KeepBlock } from '../records/cold-store.ts'
+import type { CalendarState } from './table/calendar.ts'
 import type { LeaderView } from './table/leader-view.ts'
 import type { Piece } from './table/pieces.ts'
 
@@ -53,6 +54,8 @@ export interface Machine {
   readonly revision: number
   /** The time of the newest batch that was executed. */
   readonly time: LeaderMicros
+  /** How `time` relates to the calendar. */
+  readonly calendar: CalendarState
   /**
    * When the next timed change is due, such as a delayed message; Infinity if none is. Then the leader proposes a batch
    * with the time.

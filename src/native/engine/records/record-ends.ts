@@ -9,6 +9,11 @@ import { Rows } from './rows.ts'
 const FIELD = { end: 0, position: 2, heap: 3 } as const
 const ROW_WORDS = 4
 
+/** Returns the end that `RecordEnds.stored` meant when `RecordEnds.postponed` had this value. */
+export function endOf(stored: number, postponed: number): End {
+  return stored === NO_END ? NO_END : Math.min(stored + postponed, Number.MAX_SAFE_INTEGER)
+}
+
 /**
  * A binary heap of record numbers. `Heap` would need an object for each key, and breaks ties by the order of insertion,
  * which differs between a replica that has executed the log and one that has loaded a snapshot.
@@ -17,6 +22,8 @@ export class RecordEnds {
   readonly #rows = new Rows(ROW_WORDS)
   readonly #precedes: (one: RecordNumber, other: RecordNumber) => boolean
   #size = 0
+  /** By how much all ends were postponed. The rows have each end without it. */
+  postponed = 0
 
   /** @param precedes orders the records with equal ends. Call `set` when its answer for a record changes. */
   constructor(precedes: (one: RecordNumber, other: RecordNumber) => boolean) {
@@ -34,14 +41,19 @@ export class RecordEnds {
   }
 
   of(record: RecordNumber): End {
+    return endOf(this.stored(record), this.postponed)
+  }
+
+  /** The end of a record in a form that `postponed` does not change; see {@link endOf}. */
+  stored(record: RecordNumber): number {
     return this.#size === 0 ? NO_END : this.#rows.double(record, FIELD.end)
   }
 
   set(record: RecordNumber, end: End): void {
-    const had = this.of(record) !== NO_END
+    const had = this.stored(record) !== NO_END
     if (!had && end === NO_END) return
     const position = had ? this.#rows.word(record, FIELD.position) : this.#size++
-    this.#rows.setDouble(record, FIELD.end, end)
+    this.#rows.setDouble(record, FIELD.end, end === NO_END ? NO_END : end - this.postponed || Number.MIN_VALUE)
     if (end !== NO_END) this.#settle(record, position)
     else if (--this.#size === 0) this.#rows.clear()
     else if (position < this.#size) this.#settle(this.#at(this.#size), position)

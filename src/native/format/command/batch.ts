@@ -1,7 +1,7 @@
 /** Encodes batches: the commands of one log entry. */
 
 import { ByteReader, ByteWriter, putWord } from '../../../base/binary/bytes.ts'
-import { FIRST_LEVEL, type Level } from './level.ts'
+import { FIRST_LEVEL, type Level, STRICT_LEVEL } from './level.ts'
 
 /** Microseconds since 1970 (UTC) on the clock of the leader that proposed the batch; 0 when it gave none. */
 export type LeaderMicros = number
@@ -42,6 +42,26 @@ export function nameShard(batch: Uint8Array, shard: number): Uint8Array {
 export function readNamed(entry: Uint8Array): { readonly shard: number; readonly batch: Uint8Array } | undefined {
   if (entry[0] !== NAMED) return undefined
   return { shard: new ByteReader(entry, 1).u32(), batch: entry.subarray(NAME_BYTES) }
+}
+
+/** From level 5 on, this bit in the last byte of a batch's time says that `[date u53]` follows the commands. */
+const HAS_DATE = 0x80
+const LAST_TIME_BYTE = 8
+const DATE_BYTES = 8
+/**
+ * Why a shard's calendar may be behind. A batch has one of these numbers in the place of a date. `guessed`: no majority
+ * of the clocks agreed after a full stop. `jumped`: the clocks have jumped ahead, and may still come back.
+ */
+export const DOUBT = { none: 0, guessed: 1, jumped: 2 } as const
+export const FIRST_DATE: LeaderMicros = 3
+
+/** Returns a copy of a batch that tells the machine which date the calendar shows at the batch's time. */
+export function withDate(batch: Uint8Array, date: LeaderMicros): Uint8Array {
+  const writer = new ByteWriter(batch.length + DATE_BYTES)
+  writer.raw(batch)
+  writer.u53(date)
+  writer.bytes[LAST_TIME_BYTE] = HAS_DATE
+  return writer.take(0)
 }
 
 export class BatchWriter {
@@ -108,6 +128,8 @@ export class BatchReader {
   readonly count: number
   /** The level that a machine needs to execute the entry; 0 if the entry has no whole header. */
   readonly level: Level
+  /** The date of `withDate`; undefined for most batches. */
+  readonly date: LeaderMicros | undefined
   /** The index of the current command in the log entry; -1 before the first. */
   position = -1
   end: number = HEADER_BYTES
@@ -118,7 +140,9 @@ export class BatchReader {
     this.level = whole ? this.reader.u8() : 0
     const low = whole ? this.reader.u32() : 0
     const high = whole ? this.reader.u32() : 0
-    this.time = Math.min(high * 2 ** 32 + low, Number.MAX_SAFE_INTEGER)
+    const isDated = high >>> 24 === HAS_DATE && this.level >= STRICT_LEVEL
+    this.time = capped((isDated ? high % 2 ** 24 : high) * 2 ** 32 + low)
+    this.date = isDated ? readDate(entry) : undefined
     const claimed = whole ? this.reader.u32() : 0
     this.count = claimed * 4 <= entry.length - HEADER_BYTES ? claimed : 0
   }
@@ -134,4 +158,9 @@ export class BatchReader {
     this.position++
     return true
   }
+}
+
+function readDate(entry: Uint8Array): LeaderMicros {
+  const reader = new ByteReader(entry, entry.length - DATE_BYTES)
+  return capped(reader.u32() + reader.u32() * 2 ** 32)
 }

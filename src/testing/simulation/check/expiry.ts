@@ -44,13 +44,19 @@ const DRIFT = 0.01
  * Returns a sentence for each broken promise.
  *
  * @param slackMs how far the times of two leaders may differ; Infinity if clocks are wrong
+ * @param lateMs the same for keys that outlive their time
  */
-export function checkExpiry(lives: readonly Life[], watches: readonly Watched[], slackMs: Millis): readonly string[] {
+export function checkExpiry(
+  lives: readonly Life[],
+  watches: readonly Watched[],
+  slackMs: Millis,
+  lateMs: Millis = slackMs,
+): readonly string[] {
   const byKey = new Map(lives.map((life) => [life.key, life]))
   return [
     ...lives.flatMap((life) => [
       ...checkReturn(life),
-      ...life.sightings.flatMap((one) => checkTime(life, one, slackMs)),
+      ...life.sightings.flatMap((one) => checkTime(life, one, slackMs, lateMs)),
     ]),
     ...checkTogether(lives, slackMs),
     ...watches.flatMap((watch) => checkWatch(watch, byKey, slackMs)),
@@ -96,9 +102,9 @@ function checkReturn(life: Life): readonly string[] {
   return []
 }
 
-function checkTime(life: Life, sighting: Sighting, slackMs: Millis): readonly string[] {
+function checkTime(life: Life, sighting: Sighting, slackMs: Millis, lateMs: Millis): readonly string[] {
   const { begun, ended, isPresent, ttl } = sighting
-  const [earliest, latest] = [earliestEnd(life, begun) - slackMs, latestEnd(life) + slackMs]
+  const [earliest, latest] = [earliestEnd(life, begun) - slackMs, latestEnd(life) + lateMs]
   const isCurrent = isLinearizable(sighting) && begun > writtenBy(life)
   const told = (what: string, end: Millis): readonly string[] => [
     `${life.key} ${what} for ${describe(sighting)}, but it ends at ${Math.round(end)} ms`,

@@ -54,6 +54,10 @@ export interface SchedulePromise {
   readonly isComplete: boolean
   /** Whether the schedule sends no message while the last one is not done. */
   readonly isExclusive?: boolean
+  /** Whether the cluster may correct its calendar. An interval then keeps its pace, so its times leave their grid. */
+  readonly mayShift?: boolean
+  /** Whether the calendar may go back. A message keeps its age, so it then seems sent before its time. */
+  readonly mayGoBack?: boolean
 }
 
 /** Checks the history of all schedules. Returns a sentence for each broken promise. */
@@ -67,7 +71,7 @@ export function checkSchedules(
     const pauses = events.filter((event) => event.type === 'pause')
     const dones = promise.isExclusive === true ? events.filter((event) => event.type === 'done') : []
     return [
-      ...checkOnce(firings),
+      ...checkOnce(firings, promise),
       ...checkTimes(firings, promise),
       ...checkPauses(firings, pauses),
       ...checkExclusive(firings, dones),
@@ -95,7 +99,7 @@ function checkPauses(firings: readonly FiringRecord[], pauses: readonly PauseRec
 }
 
 /** Checks that each scheduled time has one message, which is not sent too early. */
-function checkOnce(firings: readonly FiringRecord[]): string[] {
+function checkOnce(firings: readonly FiringRecord[], { mayGoBack = false }: SchedulePromise): string[] {
   const broken: string[] = []
   const ids = new Map<FiringTime, string>()
   const times = new Map<string, FiringTime>()
@@ -104,7 +108,7 @@ function checkOnce(firings: readonly FiringRecord[]): string[] {
     if (other !== undefined && other !== id) broken.push(`${schedule} fired twice for ${time}: as ${other} and ${id}`)
     if (times.has(id) && times.get(id) !== time)
       broken.push(`${id} of ${schedule} was delivered for ${times.get(id)} and ${time}`)
-    if (sentAt < time) broken.push(`${schedule} fired at ${sentAt} for ${time}`)
+    if (sentAt < time && !mayGoBack) broken.push(`${schedule} fired at ${sentAt} for ${time}`)
     ids.set(time, id)
     times.set(id, time)
   }
@@ -113,7 +117,7 @@ function checkOnce(firings: readonly FiringRecord[]): string[] {
 
 /** Checks that a schedule fires only at its times, and skips none if it must be complete. */
 function checkTimes(firings: readonly FiringRecord[], promise: SchedulePromise): string[] {
-  const { schedule, everyMs, isAligned, isComplete } = promise
+  const { schedule, everyMs, isAligned, isComplete, mayShift = false } = promise
   const times = [...new Set(firings.map(({ time }) => time))].sort((a, b) => a - b)
   const [first] = times
   if (first === undefined) return [`${schedule} never fired`]
@@ -121,7 +125,8 @@ function checkTimes(firings: readonly FiringRecord[], promise: SchedulePromise):
   const base = isAligned ? 0 : first
   const every = everyMs * 1000
   for (const [at, time] of times.entries()) {
-    if ((time - base) % every !== 0) broken.push(`${schedule} fired for ${time}, which is none of its times`)
+    if ((time - base) % every !== 0 && (isAligned || !mayShift))
+      broken.push(`${schedule} fired for ${time}, which is none of its times`)
     const next = times[at + 1]
     if (isComplete && next !== undefined && next - time > every) {
       broken.push(`${schedule} did not fire between ${time} and ${next}`)

@@ -90,6 +90,10 @@ const MORE_NODES = 2
 /** The mean time between two of `PROCESS_FAULTS`. */
 const PROCESS_FAULT_EVERY_MS: Millis = 3000
 const HOUR_MS: Millis = 3_600_000
+/** How long all nodes are down before one starts with a wrong clock, and how much later another one may start. */
+const LONGEST_OUTAGE_MS: Millis = 8000
+/** The least error of that clock. Clocks within a second of each other count as agreeing. */
+const LEAST_ERROR_MS: Millis = 2500
 /** How long a node is suspended: longer than leases last in most workloads. */
 const SLEEP_MS: Millis = 10_000
 /** How long a disk hangs: much longer than an election takes. */
@@ -165,6 +169,7 @@ export class Nemesis {
     else if (kind === 'damaged-disk') this.#damageDisk(node)
     else if (kind === 'transfer') this.#transfer(node)
     else if (kind === 'restart') this.#redeploy(node)
+    else if (kind === 'wrong-start') this.#startWrong()
     else if (kind === 'clocks') this.#stepClocks(this.#victim.nodes)
     else if (kind === 'clock') this.#stepClocks([node])
     else this.#injectInto(kind, node)
@@ -282,6 +287,34 @@ export class Nemesis {
     for (const node of victim.nodes) {
       victim.crash(node)
       this.#healLater('power', [node], { for: longestMs, heal: () => victim.restart(node) })
+    }
+  }
+
+  /** Cuts the power, and starts a node with a wrong clock. It is always the same node, so that a majority is right. */
+  #startWrong(): void {
+    const victim = this.#victim
+    const { queue, random, trace, coverage } = this.#ports
+    const wrong = this.#founders[this.#scenario.seed % this.#founders.length]
+    if (wrong === undefined || this.#founders.length < 3) return
+    coverage.reached('all-nodes-down')
+    const downMs = random.next() * LONGEST_OUTAGE_MS
+    // Nobody can tell a clock that is behind by less than the outage from one that is ahead.
+    const size = LEAST_ERROR_MS + random.next() * (random.next() < 0.5 ? downMs / 2 : 24 * HOUR_MS)
+    const by = random.next() < 0.4 ? size : -size
+    const late = victim.nodes[random.below(victim.nodes.length)]
+    trace.record(`fault wrong-start ${wrong} ${Math.round(by)}`)
+    for (const node of victim.nodes) {
+      victim.crash(node)
+      const heal = (): void => {
+        victim.restart(node)
+        if (node === wrong) victim.stepClock(node, by)
+      }
+      const fault = { nodes: [node], heal }
+      this.#active.add(fault)
+      const delayMs = node === late && node !== wrong ? LONGEST_OUTAGE_MS : 100
+      queue.at(queue.now() + downMs + random.next() * delayMs, () => {
+        if (!this.#hasStopped) this.#heal(fault)
+      })
     }
   }
 

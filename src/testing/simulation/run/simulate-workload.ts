@@ -13,6 +13,7 @@ import { actorWorkload } from '../workload/actor.ts'
 import { backupWorkload } from '../workload/backup.ts'
 import { bankWorkload } from '../workload/bank.ts'
 import { bookingsWorkload } from '../workload/bookings.ts'
+import { clocksWorkload, withWrongStarts } from '../workload/clocks.ts'
 import { deletionWorkload } from '../workload/deletion.ts'
 import { deployWorkload } from '../workload/deploy.ts'
 import { drainWorkload } from '../workload/drain.ts'
@@ -90,6 +91,7 @@ export const WORKLOADS = [
   'workflows',
   'conversion',
   'migration',
+  'clocks',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -125,6 +127,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   workflows: workflowsWorkload,
   conversion: conversionWorkload,
   migration: migrationWorkload,
+  clocks: clocksWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -161,6 +164,11 @@ export interface WorkloadResult {
   readonly coverage: Record<RareState, number>
 }
 
+const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Scenario>> = {
+  space: withSmallDisks,
+  clocks: withWrongStarts,
+}
+
 /** The workloads whose programs expect refused calls. */
 const REFUSED: ReadonlySet<WorkloadName> = new Set(['mixed', 'emptied', 'queue', 'topic'])
 
@@ -189,7 +197,7 @@ const MOST_REPORTED = 3
 export async function simulateWorkload(options: WorkloadOptions): Promise<WorkloadResult> {
   const random = new SeededRandom(options.seed)
   const adapted = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
-  const scenario = options.workload === 'space' ? withSmallDisks(adapted) : adapted
+  const scenario = SPECIAL_SCENARIOS[options.workload]?.(adapted) ?? adapted
   const cluster = new SimulatedCluster(scenario, options.print)
   const { queue, coverage, trace, elections } = cluster
   const workload = MAKERS[options.workload]({ cluster, scenario, coverage, elections, random: random.fork() })

@@ -8,7 +8,7 @@ import type { ScheduleTime } from '../../../api/message/schedule/schedule.ts'
 import { checkSchedules, type ScheduleEvent, type SchedulePromise } from '../check/schedule.ts'
 import type { Program } from '../cluster/program.ts'
 import { EPOCH } from '../world/event-queue.ts'
-import { attempt, clocksLie, type Workload, type WorkloadPorts } from './workload.ts'
+import { attempt, clocksLie, mayLoseTime, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CALL_MS = 5000
 const SETTERS = 3
@@ -38,13 +38,14 @@ interface Planned extends SchedulePromise {
 export function scheduleWorkload({ scenario, random }: WorkloadPorts): Workload {
   // Whether leader time is steady. A wrong calendar makes it jump, and a schedule then catches up with at most 64
   // missed times.
-  const isSteady = !clocksLie(scenario)
+  const mayGoBack = clocksLie(scenario)
+  const isSteady = !mayGoBack && !mayLoseTime(scenario)
   const isQuiet = scenario.faults.length === 0
   const everyMs = 1000 + random.below(2000)
   const planned: readonly Planned[] = [
     plan('all', { every: everyMs }, everyMs, isSteady),
     plan('skip', { every: everyMs + 250 }, everyMs + 250, isQuiet),
-    { ...plan('all', { cron: '*/2 * * * * *' }, 2000, isSteady), schedule: 'cron', isAligned: true },
+    { ...plan('all', { cron: '*/2 * * * * *' }, 2000, !mayGoBack), schedule: 'cron', isAligned: true },
     { ...plan('skip', { every: everyMs + 500 }, everyMs + 500, false), schedule: RESTING },
   ]
   const exclusive: Planned = {
@@ -56,7 +57,7 @@ export function scheduleWorkload({ scenario, random }: WorkloadPorts): Workload 
   // Use single times only with a steady calendar: one that jumps may pass a single time by so much that it no longer
   // fires.
   const singles = isSteady ? Array.from({ length: SINGLES }, (_, at) => single(at, scenario.virtualSeconds)) : []
-  const all = [...planned, exclusive, ...singles]
+  const all = [...planned, exclusive, ...singles].map((one) => ({ ...one, mayShift: !isSteady, mayGoBack }))
   const log: ScheduleLog = { events: [], isClosing: false, alive: new Map(), fired: new Set() }
   return {
     programs: [
@@ -69,11 +70,19 @@ export function scheduleWorkload({ scenario, random }: WorkloadPorts): Workload 
     // All nodes must be healed: a pauser whose node stays down could not resume its schedule.
     needsAll: true,
     isDone: () =>
-      planned.every(({ schedule }) => (log.alive.get(schedule)?.size ?? 0) >= ALIVE) &&
-      [exclusive, ...singles].every(({ schedule }) => log.fired.has(schedule)),
+      planned.every(
+        (one) => (log.alive.get(one.schedule)?.size ?? 0) >= ALIVE || (mayGoBack && awaitsCalendar(one, log)),
+      ) && [exclusive, ...singles].every(({ schedule }) => log.fired.has(schedule)),
     judge: () => checkSchedules(log.events, all),
     history: log.events,
   }
+}
+
+/** Whether a cron has fired for a later time than the calendar shows now. It fires for no time twice, so it waits. */
+function awaitsCalendar({ schedule, isAligned }: Planned, { events }: ScheduleLog): boolean {
+  const firings = events.filter((event) => event.type === 'firing')
+  const now = firings.at(-1)?.sentAt ?? Number.POSITIVE_INFINITY
+  return isAligned && firings.some((firing) => firing.schedule === schedule && firing.time > now)
 }
 
 function plan(missed: 'skip' | 'all', time: ScheduleTime, everyMs: number, isComplete: boolean): Planned {

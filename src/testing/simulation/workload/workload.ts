@@ -66,9 +66,14 @@ export function clocksLie({ faults }: Scenario): boolean {
   return faults.includes('clock') || (faults.includes('clocks') && RESTARTS.some((fault) => faults.includes(fault)))
 }
 
-/** Whether faults set the wall clocks of nodes, by up to an hour. */
-export function hasSteppedClocks({ faults }: Scenario): boolean {
-  return faults.includes('clock') || faults.includes('clocks')
+/** Whether the time of a full stop may not count, because no majority of the clocks confirms it. Nothing comes early. */
+export function mayLoseTime({ faults, nodes }: Scenario): boolean {
+  return faults.includes('wrong-start') && nodes >= 3
+}
+
+/** Whether faults set the wall clocks of nodes. */
+export function hasSteppedClocks(scenario: Scenario): boolean {
+  return scenario.faults.includes('clock') || scenario.faults.includes('clocks') || mayLoseTime(scenario)
 }
 
 /** The error codes of calls that exceed a limit. With small limits they are expected, and the call succeeds later. */

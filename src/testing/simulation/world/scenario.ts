@@ -36,6 +36,7 @@ export const FAULTS = [
   'transfer',
   'resize',
   'twin',
+  'wrong-start',
 ] as const
 /**
  * How many faults at the beginning of the list are usual: each of them is in half of the seeds with faults. The others
@@ -65,6 +66,8 @@ export const EXILE_FAULT = 'exile'
  * - `'network'`: frames are lost and delayed, and in some seeds repeated and reordered.
  * - `'slow-link'`: a link passes only a few bytes a millisecond in one direction.
  * - `'clock'`: the wall clock of a node jumps. `'clocks'`: those of all nodes jump by the same amount.
+ * - `'wrong-start'`: all of at least three nodes lose their power, and one starts with a wrong wall clock. Often another
+ *   one starts later.
  * - `'slow-disk'`: syncs take up to two seconds. `'hanging-disk'`: up to half a minute.
  * - `'failing-disk'`: a write or a sync fails, and the node stops.
  * - `'full-disk'`: a disk without a reserve has hardly any room left, and the node stops. See also the workload `space`.

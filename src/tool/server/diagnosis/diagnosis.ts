@@ -39,6 +39,8 @@ const LEAST_FREE = 0.05
 const MOST_MEMORY = 0.85
 /** The largest difference between two clocks that leases and schedules tolerate. */
 const MOST_SKEW_MS = 500
+/** A smaller lead of the log's time also comes from a restore, which adds a minute. */
+const MOST_LEAD_MS = 120_000
 /** The fewest calls in a sample from which to judge whether one key is too busy. */
 const LEAST_CALLS = 100
 const HOT_PART = 0.5
@@ -127,20 +129,47 @@ function pausedMoves({ moves }: Observation): readonly Found[] {
   return [warning('MOVES_PAUSED', `somebody has paused the moves of data. ${effect}: run \`troupe plan --resume\`.`)]
 }
 
-/** Compares each node's clock with the median clock, because most clocks are right. */
+/** Compares each node's clock, and the cluster's time, with the median clock, because most clocks are right. */
 function clocks({ nodes }: Observation): readonly Found[] {
   const known = nodes.filter(({ facts }) => facts !== undefined)
   const sorted = known.map(({ clockAheadMs }) => clockAheadMs).sort((one, other) => one - other)
   const middle = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0
-  return known.flatMap(({ node, clockAheadMs, travelMs }) => {
+  const skews = known.flatMap(({ node, clockAheadMs, travelMs }) => {
     const ahead = clockAheadMs - middle
     if (Math.abs(ahead) < MOST_SKEW_MS + travelMs) return []
     const direction = ahead > 0 ? 'ahead of' : 'behind'
-    const remedy = 'Schedules, delays and expiry are wrong by this time while it leads. Start NTP on its machine.'
+    const remedy = 'The cluster follows the majority of its clocks. Start NTP on its machine.'
     return [
       warning('CLOCK_SKEW', `the clock of ${node} is ${seconds(Math.abs(ahead))} ${direction} the others. ${remedy}`),
     ]
   })
+  return [...skews, ...calendars(known, middle), ...leads(known)]
+}
+
+/** Names the largest difference between the calendar of a shard and the median clock. */
+function calendars(nodes: readonly NodeReport[], middle: number): readonly Found[] {
+  const [ahead] = nodes
+    .flatMap(({ facts, clockAheadMs, travelMs }) => {
+      const time = facts?.clusterTime
+      const both = time === undefined ? [] : [time.leastAheadMs, time.mostAheadMs]
+      return both.map((ms) => ms + clockAheadMs - middle).filter((ms) => Math.abs(ms) >= MOST_SKEW_MS + travelMs)
+    })
+    .sort((one, other) => Math.abs(other) - Math.abs(one))
+  if (ahead === undefined) return []
+  const [direction, effect] = ahead > 0 ? ['ahead of', 'early'] : ['behind', 'late']
+  const message = `the cluster's time is ${seconds(Math.abs(ahead))} ${direction} the clocks of its nodes, so schedules and messages with \`at\` come ${effect}.`
+  const remedy =
+    'Check the clocks. Once an upgrade is finished, the cluster follows a majority of them within ten minutes.'
+  return [warning('CLUSTER_TIME', `${message} ${remedy}`)]
+}
+
+function leads(nodes: readonly NodeReport[]): readonly Found[] {
+  const leadMs = Math.max(0, ...nodes.map(({ facts }) => facts?.clusterTime?.leadMs ?? 0))
+  if (leadMs < MOST_LEAD_MS) return []
+  const message = `the time in the cluster's log is ${seconds(leadMs)} ahead of the clocks, because they were set back.`
+  const effect =
+    'Durations and schedules are right. A backup that you restore in another engine keeps its keys longer by this time.'
+  return [warning('CLOCK_SET_BACK', `${message} ${effect}`)]
 }
 
 function loops({ nodes }: Observation): readonly Found[] {

@@ -267,7 +267,9 @@ export class Execution {
     }
     const { term, leader } = this.#ports.core
     const isNews = entry.term === this.#joinedAt.term && entry.index > this.#joinedAt.index
-    time.observe(machine.time, isNews && entry.term === term && leader !== undefined, this.#lagOf(entry))
+    // A correction of the calendar has let the time jump, and the leader knows how long ago it proposed that.
+    const lag = waiters !== undefined && machine.time > time.issued ? clock.now() - waiters.at : this.#lagOf(entry)
+    time.observe(machine.time, isNews && entry.term === term && leader !== undefined, lag)
     return true
   }
 

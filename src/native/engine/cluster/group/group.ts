@@ -12,7 +12,9 @@ import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { Liveness, LogIndex, LogPosition, Written } from '../../protocol/core.ts'
 import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
+import type { LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
+import type { MajorityClock } from '../leader/majority-clock.ts'
 import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts'
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Containment } from './containment.ts'
@@ -38,6 +40,7 @@ export type GroupEvent =
 export interface GroupPorts extends TimePorts {
   readonly self: NodeId
   readonly liveness: Liveness
+  readonly majority: MajorityClock
   readonly log: LogDevice
   /** Sends a command to the leader of a shard, on whichever node that is. */
   sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void
@@ -147,6 +150,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
         rangeShardOf: (map, key) => ports.rangeShardOf(map, key),
       },
       isNamed,
+      majority: ports.majority,
       isActive: () => this.#isActive() && !machine.isClosed,
       core: this.core,
       level: () => ports.level(),
@@ -342,6 +346,16 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     shard?.answerLocally(source, request, age)
   }
 
+  /** The times of the shards, if this replica leads them. */
+  get ledTimes(): readonly LeaderTime[] {
+    return this.#isActive() ? this.#shards.map(({ time }) => time) : []
+  }
+
+  /** Lets a leader compare its time with the clocks, which have jumped. */
+  reviewTime(): void {
+    if (!this.#isStopped && this.#isActive()) this.contain(() => this.#lead())
+  }
+
   /** Deletes the copies for backups that can hold old values, because the node needs the memory. */
   dropOutdatedCopies(): void {
     for (const { copies } of this.#shards) copies.dropOutdated()
@@ -365,7 +379,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     }
     for (const shard of this.#shards) {
       shard.acks?.review()
-      this.#propose(shard)
+      // The first leader after a restart needs its whole log to tell the time.
+      if (!(shard.time.isStale && this.isLeader && !this.#isActive())) this.#propose(shard)
     }
     const id = ++this.#requests
     if (this.#reads.take(id)) this.core.submit({ type: 'read', id }, now)

@@ -41,7 +41,7 @@ import { changesAfter, EMPTY, reaches } from './recovered-log.ts'
 
 export type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
 
-interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'log' | 'meters'> {
+interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'majority' | 'log' | 'meters'> {
   readonly charter: { readonly facts: StoredFacts }
   readonly random: Random
   readonly snapshots: SnapshotStore

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
-import { type LeaderMicros, nameShard } from '../../../format/command/batch.ts'
+import { type LeaderMicros, nameShard, withDate } from '../../../format/command/batch.ts'
 import { commandsOfBundle } from '../../../format/command/bundle.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
@@ -20,6 +20,7 @@ import type { Raft } from '../../protocol/raft/raft.ts'
 import { isDamagedBlock } from '../../records/cold-store.ts'
 import { DueTimer, LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
+import type { MajorityClock } from '../leader/majority-clock.ts'
 import type { ShardSender } from '../leader/outbox-relay.ts'
 import { LeaderTasks } from '../leader/tasks.ts'
 import { Invalidations } from '../stream/invalidations.ts'
@@ -37,6 +38,7 @@ import type { WritePause } from './write-pause.ts'
 
 export interface ShardPorts extends TimePorts {
   readonly shards: ShardSender
+  readonly majority: MajorityClock
   /** Whether the group's log has other shards before this one, so that its entries must name it. */
   readonly isNamed: boolean
   /** Whether this replica leads the group, and has executed everything that was committed before. */
@@ -91,11 +93,8 @@ export class ShardReplica {
   #isResting = false
   /** The batch that was proposed because something is due: its number, and its index in the log once known. */
   #due: { readonly number: number; index: LogIndex } | undefined
-  /** The time by which reads hide expired keys. After a restart, only the wall clock knows how much has passed. */
-  readonly #now = (): LeaderMicros => {
-    if (this.isActive) return this.time.next()
-    return Math.max(this.time.now(), this.time.isStale ? Math.floor(this.#ports.clock.wallTime() * 1000) : 0)
-  }
+  /** The time by which reads hide expired keys. */
+  readonly #now = (): LeaderMicros => (this.isActive ? this.time.next() : this.time.estimate())
 
   constructor(machine: Machine, ports: ShardPorts) {
     this.shard = ports.shards.shard
@@ -103,7 +102,7 @@ export class ShardReplica {
     this.#ports = ports
     this.watches = new Watches(machine)
     this.#invalidations = new Invalidations(machine, ports)
-    this.time = new LeaderTime(ports.clock, machine.time)
+    this.time = new LeaderTime({ machine, clock: ports.clock, majority: ports.majority, level: ports.level })
     // Begin each object with a named field. Otherwise V8 gives the ports of each shard another shape, which is slow.
     const parts = { time: this.time, machine, ...ports }
     this.#dueTimer = new DueTimer(parts, () => {
@@ -345,7 +344,12 @@ export class ShardReplica {
 
   /** Returns the next log entry. Its outcome is reported under `number`. */
   take(number: number, level: Level): Uint8Array {
-    const batch = this.proposals.take(number, { micros: this.time.next(), at: this.time.at }, level)
+    const { time } = this
+    // Raft refuses the entry of a replica that does not lead.
+    const leads = this.#ports.core.role === 'leader'
+    const plain = this.proposals.take(number, { micros: leads ? time.next() : time.now(), at: time.at }, level)
+    const date = leads ? time.correction() : undefined
+    const batch = date === undefined ? plain : withDate(plain, date)
     this.acks?.taken(number)
     if (this.#isDue) this.#due = { number, index: Number.POSITIVE_INFINITY }
     this.#isDue = false
@@ -382,7 +386,8 @@ export class ShardReplica {
     if (this.machine.view.migration.version !== this.#marksVersion) this.#followMarks()
     if (this.#due !== undefined && applied >= this.#due.index) this.#due = undefined
     if (this.time.isStale) this.tellTime()
-    if (this.#due === undefined && !this.#isDue) this.#dueTimer.set(this.machine.dueAt)
+    if (this.time.isStale && this.hasProposal) this.#ports.touch()
+    if (this.#due === undefined && !this.#isDue) this.#dueTimer.set(Math.min(this.machine.dueAt, this.time.dueAt))
     this.tasks.advance()
   }
 

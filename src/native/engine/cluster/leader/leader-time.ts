@@ -1,47 +1,58 @@
 /**
- * Keeps the time of a Raft group, which each log entry carries. This leader time follows the leader's wall clock, but
- * not its jumps.
+ * Keeps the time of a shard, which each log entry carries. This leader time measures durations: it follows the wall
+ * clocks of a majority, but not their jumps. See decision 8.
  */
 
-import type { Clock, Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import type { Clock, Millis, TimePorts, Timer, WallMillis } from '../../../../base/time.ts'
+import { capped, DOUBT, FIRST_DATE, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import type { Machine } from '../../machine/machine.ts'
+import { GROSS_MICROS } from '../../machine/table/calendar.ts'
 import type { ReplyTarget } from '../stream/source.ts'
+import { type MajorityClock, TOLERANCE_MS } from './majority-clock.ts'
 
-/**
- * The difference between leader time and wall clock from which on the clock counts as having jumped. Smaller
- * differences are always corrected slowly.
- */
-const STEP_MS: Millis = 1000
-/** How long a wall clock must have been ahead before leader time jumps to it. */
+/** How long the clocks must have differed from the calendar before it follows them. */
 const TRUST_MS: Millis = 600_000
-/** How much faster or slower leader time runs while it differs from the wall clock. */
+/** How much faster or slower leader time runs while the calendar differs a little from the clocks. */
 const SLEW = 1 / 256
+
+export interface LeaderTimePorts {
+  readonly clock: Clock
+  readonly majority: MajorityClock
+  readonly machine: Pick<Machine, 'time' | 'calendar'>
+  /** The level that the members have agreed on. */
+  level(): Level
+}
 
 /**
  * Every replica extrapolates the time from the batches that it applies, by its monotonic clock. So a new leader
- * continues the time of the last one, whatever their wall clocks say. Only a node that has heard no leader since it
- * started adopts its wall clock at once, if that is ahead. Otherwise leader time is slewed towards the wall clock. A
- * wall clock that is ahead by more than a second is adopted after ten minutes. A wall clock that is behind is never
- * adopted: leader time runs more slowly until the two agree.
+ * continues the time of the last one, whatever the wall clocks say. Only a leader that has heard no other since it
+ * started asks the clocks how much time has passed. Later, a small difference from them is slewed away. For a large one,
+ * a batch corrects the shard's calendar, which changes no duration.
  *
  * A batch carries the time at which it was proposed. Batches from before this replica's contact with the leader may be
  * of any age, and do not count as hearing the leader.
  */
 export class LeaderTime {
+  readonly #ports: LeaderTimePorts
   readonly #clock: Clock
   #at: Millis
   #time: Millis
   /** Whether this node has heard from a leader, or has led itself. */
   #isSynchronized = false
-  /** Since when this leader's wall clock has been ahead of leader time by more than `STEP_MS`. */
-  #aheadSince: Millis | undefined
+  /** Whether this node began to lead before a majority of the clocks agreed, and they have not agreed since. */
+  #isGuess = false
+  /** Whether the clocks are ahead of the calendar (1), behind it (-1) or agree with it (0), and since when. */
+  #side = 0
+  #apartSince: Millis = 0
   /** The time of the last batch of commands that this node has proposed. */
   #issued: LeaderMicros = 0
 
-  constructor(clock: Clock, applied: LeaderMicros) {
-    this.#clock = clock
-    this.#at = clock.now()
-    this.#time = applied / 1000
+  constructor(ports: LeaderTimePorts) {
+    this.#ports = ports
+    this.#clock = ports.clock
+    this.#at = ports.clock.now()
+    this.#time = ports.machine.time / 1000
   }
 
   /**
@@ -65,19 +76,41 @@ export class LeaderTime {
     if (isCurrent) this.#isSynchronized = true
     // If this time is later than the last one from this node, another node has led meanwhile. `TRUST_MS` then starts
     // again when this node leads next.
-    if (time > this.#issued) this.#aheadSince = undefined
+    if (time > this.#issued) this.#side = 0
   }
 
   /** Returns the time for the next batch. Only a leader calls this. */
   next(): LeaderMicros {
     const now = this.#clock.now()
-    const carried = this.#carried(now)
-    const difference = this.#clock.wallTime() - carried
-    const slew = Math.min(Math.abs(difference), (now - this.#at) * SLEW) * Math.sign(difference)
-    this.#time = this.#shouldAdopt(difference, now) ? carried + difference : Math.max(this.#time, carried + slew)
+    this.#time = this.#isSynchronized ? this.#slewed(now) : this.#resumed(now)
     this.#at = now
+    this.#isGuess ||= !this.#isSynchronized
     this.#isSynchronized = true
     this.#issued = Math.floor(this.#time * 1000)
+    return this.#issued
+  }
+
+  /** Returns the date with which the batch of the last `next` corrects the calendar; undefined if that is right. */
+  correction(): LeaderMicros | undefined {
+    return this.#correction(this.#at)
+  }
+
+  /** When a batch must correct the calendar, even if nothing else is due; Infinity for never. */
+  get dueAt(): LeaderMicros {
+    if (!this.#isSynchronized) return NEVER
+    const now = this.#clock.now()
+    if (this.#correction(now) !== undefined) return 0
+    if (this.#side === 0 || this.#ports.level() < STRICT_LEVEL) return NEVER
+    return Math.ceil(this.#carried(this.#apartSince + TRUST_MS)) * 1000
+  }
+
+  /** How far the calendar is ahead of this node's wall clock, and leader time ahead of the calendar. */
+  get offsets(): { readonly aheadMs: Millis; readonly leadMs: Millis } {
+    return { aheadMs: this.estimate() / 1000 - this.#lead - this.#clock.wallTime(), leadMs: this.#lead }
+  }
+
+  /** The last result of `next`. */
+  get issued(): LeaderMicros {
     return this.#issued
   }
 
@@ -91,6 +124,16 @@ export class LeaderTime {
     return Math.floor(this.#carried() * 1000)
   }
 
+  /** The present date by the shard's calendar. */
+  date(): LeaderMicros {
+    return this.now() - this.#ports.machine.calendar.lead
+  }
+
+  /** Like `now`, but after a restart the clocks tell how much time has passed: the own one, if it is the only one. */
+  estimate(): LeaderMicros {
+    return this.#isSynchronized ? this.now() : Math.floor(this.#resumed(this.#clock.now(), true) * 1000)
+  }
+
   /**
    * Returns the time of the monotonic clock at which leader time has certainly reached `due`, however much it is
    * corrected until then.
@@ -99,19 +142,73 @@ export class LeaderTime {
     return this.#clock.now() + Math.max(0, due / 1000 - this.#carried()) / (1 - SLEW)
   }
 
-  #shouldAdopt(difference: Millis, now: Millis): boolean {
-    if (!this.#isSynchronized) return difference > 0
-    if (difference <= STEP_MS) {
-      this.#aheadSince = undefined
-      return false
+  /** Adds the time since the last batch, as far as a majority of the clocks confirms it. */
+  #resumed(now: Millis, mayTrustOwn = false): Millis {
+    const { majority, machine } = this.#ports
+    const [carried, lead] = [this.#carried(now), this.#lead]
+    if (machine.calendar.doubt !== DOUBT.none) return carried
+    const confirmed = majority.earliestAfter(machine.time / 1000 - lead, now)
+    // Earlier versions do not tell their wall clocks, and a new shard has nothing to lose.
+    const trustsOwn = mayTrustOwn || machine.time === 0 || this.#ports.level() < STRICT_LEVEL
+    const date = trustsOwn && !Number.isFinite(confirmed) ? this.#clock.wallTime() : confirmed
+    // A lead may also come from clocks that were behind, and are right now. The nearer of both explanations counts.
+    return Math.max(carried, date > carried - lead / 2 ? date : date + lead)
+  }
+
+  #slewed(now: Millis): Millis {
+    const { majority } = this.#ports
+    const carried = this.#carried(now)
+    const date = carried - this.#lead
+    const isStrict = this.#ports.level() >= STRICT_LEVEL
+    const earliest = majority.earliest(now)
+    const isAlone = !isStrict && !Number.isFinite(earliest)
+    const nearest = isAlone ? this.#clock.wallTime() : Math.min(Math.max(date, earliest), majority.latest(now))
+    const difference = nearest - date
+    // Lower levels cannot correct the calendar. There the time itself jumps, or runs slowly until the clocks have caught up.
+    if (!isStrict && this.#hasStayed(difference, now) && difference > 0) return carried + difference
+    if (isStrict && Math.abs(difference) > TOLERANCE_MS) return carried
+    return carried + Math.min(Math.abs(difference), (now - this.#at) * SLEW) * Math.sign(difference)
+  }
+
+  #correction(now: Millis): LeaderMicros | undefined {
+    if (this.#ports.level() < STRICT_LEVEL) return undefined
+    const { majority, machine } = this.#ports
+    const { doubt } = machine.calendar
+    const date = this.#carried(now) - this.#lead
+    const latest = majority.latest(now)
+    const difference = Math.min(Math.max(date, majority.earliest(now)), latest) - date
+    const isGuess = this.#isGuess || doubt === DOUBT.guessed
+    // Clocks need not prove themselves if they end a guess, correct a gross error, or undo a step back.
+    const isPlausible = isGuess || (difference < 0 ? difference < -GROSS_MICROS / 1000 : difference < 2 * this.#lead)
+    const isTrusted = this.#hasStayed(difference, now) || isPlausible
+    if (Math.abs(difference) > TOLERANCE_MS && isTrusted) return micros(date + difference)
+    if (latest - date <= TOLERANCE_MS) {
+      this.#isGuess = false
+      return doubt === DOUBT.none ? undefined : micros(date)
     }
-    this.#aheadSince ??= now
-    return now - this.#aheadSince >= TRUST_MS
+    const present = isGuess ? DOUBT.guessed : difference > TOLERANCE_MS ? DOUBT.jumped : doubt
+    return present === doubt ? undefined : present
+  }
+
+  /** Whether the clocks have been this far from the calendar for `TRUST_MS`. */
+  #hasStayed(difference: Millis, now: Millis): boolean {
+    const side = Math.abs(difference) > TOLERANCE_MS ? Math.sign(difference) : 0
+    if (side !== this.#side) this.#apartSince = now
+    this.#side = side
+    return side !== 0 && now - this.#apartSince >= TRUST_MS
+  }
+
+  get #lead(): Millis {
+    return this.#ports.machine.calendar.lead / 1000
   }
 
   #carried(now: Millis = this.#clock.now()): Millis {
     return this.#time + now - this.#at
   }
+}
+
+function micros(date: WallMillis): LeaderMicros {
+  return capped(Math.max(FIRST_DATE, Math.floor(date * 1000)))
 }
 
 /** The services of a replica to the tasks of its leader. */

@@ -99,7 +99,7 @@ export class Planner {
   /** Returns the times from halfway to the present on, if the schedule is far behind and needs no earlier ones. */
   #skipAhead(schedule: UnplannedSchedule, times: readonly number[]): readonly number[] | undefined {
     const { after } = schedule
-    const now = this.#ports.time.now()
+    const now = this.#ports.time.date()
     if (now - after <= MOST_BEHIND * ((times.at(-1) ?? now) - after)) return undefined
     const later = this.#laterTimes.next(schedule, Math.floor((after + now) / 2), KEPT)
     return (later[KEPT.fewest - 1] ?? Number.POSITIVE_INFINITY) <= now ? later.slice(0, TIMES.most) : undefined

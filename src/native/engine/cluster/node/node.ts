@@ -13,6 +13,7 @@ import type { Channel } from '../../../format/wire/channel.ts'
 import { DEFAULT_COPIES } from '../../wire/member.ts'
 import type { Group, GroupEvent } from '../group/group.ts'
 import { type GroupHandlers, Groups } from '../group/groups.ts'
+import { MajorityClock } from '../leader/majority-clock.ts'
 import { Members } from '../member/members.ts'
 import type { MemberRequest } from '../member/request.ts'
 import { Comparisons } from '../snapshot/comparison.ts'
@@ -172,12 +173,24 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const charter = new StoredCharter(ports)
   const transport = new Transport(context)
   const { liveness } = transport
-  const groups = new Groups(context.host, { ...ports, charter, liveness }, { ...settings, level }, handlers)
+  const majority = new MajorityClock({
+    clock: ports.clock,
+    members: () => groups.members,
+    jumped() {
+      for (const group of groups.all.values()) group.reviewTime()
+    },
+  })
+  const groups: Groups = new Groups(
+    context.host,
+    { ...ports, charter, liveness, majority },
+    { ...settings, level },
+    handlers,
+  )
   const introductions = new Introductions(context, { charter, transport, groups })
   const readiness = new Readiness(transport)
   const leaders = new Leaders(groups, { liveness, readiness }, settings.node)
   const requests = new OwnRequests(context, transport, leaders)
-  const core = { charter, transport, liveness, groups, introductions, readiness, leaders, requests }
+  const core = { charter, transport, liveness, majority, groups, introductions, readiness, leaders, requests }
 
   const storage = new NodeStorage(context, core)
   const { disk } = storage
@@ -186,7 +199,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const health = new Health(context, core)
   const recovery = new NodeRecovery(context, { ...core, leaderless })
   const announcer = new Announcer(context, { ...core, leaderless })
-  const replicas = new Replicas(context, { groups, disk, announcer })
+  const replicas = new Replicas(context, { ...core, disk, announcer })
   const members = new Members({ ...settings, ...ports, ...core, copies })
   const inspection = new Inspection(context, core)
   const router = new NodeRouter(context, { ...core, settings, disk, leaderless, members, inspection })

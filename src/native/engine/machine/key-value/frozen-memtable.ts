@@ -7,7 +7,7 @@ import { type End, NO_END } from '../../../format/command/key.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
-import type { RecordEnds } from '../../records/record-ends.ts'
+import { endOf, type RecordEnds } from '../../records/record-ends.ts'
 import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 
@@ -49,6 +49,7 @@ export class FrozenMemtable {
   readonly #generations: FrozenMemtable[]
   readonly #released: () => void
   readonly #before: RecordMap<Version> = new RecordMap()
+  readonly #postponed: number
   #isReleased = false
 
   /** @param generations all generations that are not released, oldest first; the caller appends this one */
@@ -57,6 +58,7 @@ export class FrozenMemtable {
     this.#generations = generations
     this.content = content
     this.expires = content.ends.size > 0
+    this.#postponed = content.ends.postponed
     this.#released = released
   }
 
@@ -145,8 +147,12 @@ export class FrozenMemtable {
     value.start = key.end
     value.end = key.end + valueLength
     found.revision = revision
-    found.end = end
+    found.end = endOf(end, this.#postponed)
     return true
+  }
+
+  endOf(record: RecordNumber): End {
+    return endOf(this.versionOf(record).end, this.#postponed)
   }
 
   /** The version of a record in this generation, unless it is absent or has a later revision. */
@@ -161,7 +167,7 @@ export class FrozenMemtable {
       address: records.address(record),
       keyLength: records.keyLength(record),
       valueLength: records.valueLength(record),
-      end: ends.of(record),
+      end: ends.stored(record),
     }
   }
 

@@ -121,7 +121,7 @@ export class ImageWriter {
   #writeEnds(from: number, until: number): void {
     this.#writer.u8(PART.expiry)
     for (let record = from; record < until; record++) {
-      const end = hasBit(this.#present, record) ? this.#frozen.versionOf(record).end : NO_END
+      const end = hasBit(this.#present, record) ? this.#frozen.endOf(record) : NO_END
       if (end === NO_END) continue
       this.#writer.u32(record)
       this.#writer.u53(end)

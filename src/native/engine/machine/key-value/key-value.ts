@@ -277,6 +277,15 @@ export class KeyValue {
     }
   }
 
+  /** Keeps the remaining time of each key when the shard's time jumps. */
+  postpone(jump: LeaderMicros): void {
+    for (const map of this.#maps.values()) {
+      if (map.table?.expires !== true) continue
+      map.table.postpone(jump)
+      this.#review(map)
+    }
+  }
+
   /** Removes up to `limit` keys that have expired, the same on all replicas. Returns their number. */
   removeExpired(time: LeaderMicros, limit: number): number {
     if (time < this.dueAt) return 0

@@ -153,6 +153,11 @@ export class Memtable {
     return this.#ends.of(record)
   }
 
+  /** Lets all keys end later. Frozen generations keep their ends. */
+  postpone(by: LeaderMicros): void {
+    this.#ends.postponed += by
+  }
+
   get notesUses(): boolean {
     return this.#uses !== undefined
   }
@@ -512,7 +517,7 @@ export class Memtable {
       address: this.#records.address(record),
       keyLength: this.#records.keyLength(record),
       valueLength: this.#records.valueLength(record),
-      end: this.#ends.of(record),
+      end: this.#ends.stored(record),
     })
   }
 

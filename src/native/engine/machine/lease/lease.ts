@@ -210,6 +210,12 @@ export class LeaseTable implements Table, LeaseView {
     this.#updateDueAt()
   }
 
+  /** Keeps the remaining time of each closed lock when the shard's time jumps. Leases run by the leader's monotonic clock. */
+  postpone(jump: LeaderMicros): void {
+    for (const lock of this.#shut) lock.shutUntil += jump
+    this.#updateDueAt()
+  }
+
   /** Freezes the table. Encodes it at once, because leases and locks are few and small beside maps and messages. */
   freeze(): FrozenTable {
     const sections = encodeLeases(this.#state())

@@ -14,6 +14,7 @@ import { Barred } from '../key-value/barred.ts'
 import type { ChangeLog } from '../key-value/changes.ts'
 import { writeMessages } from '../queue/moved.ts'
 import type { QueueState } from '../queue/state.ts'
+import { dateOf } from '../table/calendar.ts'
 import type { MapKey } from '../table/leader-view.ts'
 import type { MigratedTables } from './ports.ts'
 
@@ -137,7 +138,7 @@ export class MigrationAnswers {
       const slot = state.locate(window.id)
       reply.text(id)
       reply.text(slot === -1 ? '' : state.messages.keyOf(slot))
-      reply.u53(window.until)
+      reply.u53(dateOf(window.until, state.calendar))
     })
     if (later.length === 0) this.#windows = undefined
   }

@@ -15,6 +15,7 @@ import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
 import { Barred } from '../key-value/barred.ts'
 import { storeMessage, storeWindow } from '../queue/moved.ts'
+import { dated } from '../table/on-calendar.ts'
 import type { Task } from '../table/table.ts'
 import type { MigratedTables } from './ports.ts'
 
@@ -50,7 +51,7 @@ const LOADERS: ReadonlyMap<number, Loader> = new Map([
   [LOAD_PART.partition, loadPartition],
 ])
 
-export function runLoad(tables: MigratedTables, { reader, end, time, outcome, level }: Task, run: Run): void {
+export function runLoad(tables: MigratedTables, { reader, end, time, lead = 0, outcome, level }: Task, run: Run): void {
   const mark = tables.migration.engineMark
   const isMeant = reader.u53() === mark?.step && mark.state === 'filling'
   outcome.revision = 0
@@ -61,7 +62,7 @@ export function runLoad(tables: MigratedTables, { reader, end, time, outcome, le
       if (outcome.status !== STATUS.ok) return
       const load = LOADERS.get(kind)
       if (load === undefined) run(kind, reader, partEnd)
-      else load(tables, { kind, reader, end: partEnd, time, outcome, level, source: 0 })
+      else load(tables, { kind, reader, end: partEnd, time, lead, outcome, level, source: 0 })
       if (hasSucceeded(kind, outcome.status)) outcome.status = STATUS.ok
     })
   } catch (error) {
@@ -141,7 +142,7 @@ function loadWindow({ queues, keyValue }: MigratedTables, part: Task): void {
 function loadSchedule({ schedules }: MigratedTables, part: Task): void {
   const statuses = decodeScheduleStatuses(part.reader, 1)
   expectEnd(part.reader, part.end)
-  for (const status of statuses) schedules.adopt(status, part)
+  for (const status of statuses) schedules.adopt(status, dated(part))
 }
 
 function loadRecord({ topics }: MigratedTables, part: Task): void {
@@ -152,14 +153,14 @@ function loadRecord({ topics }: MigratedTables, part: Task): void {
   readBody(reader)
   expectEnd(reader, end)
   const content = reader.bytes.subarray(start, end)
-  topics.change(name, number, part, (partition) => partition.adopt({ offset, time, key, content }, level))
+  topics.change(name, number, dated(part), (partition) => partition.adopt({ offset, time, key, content }, level))
 }
 
 function loadPartition({ topics }: MigratedTables, part: Task): void {
   const { reader, level } = part
   const [name, number, first, end] = [readName(reader), reader.u32(), readOffset(reader), readOffset(reader)]
   expectEnd(reader, part.end)
-  topics.change(name, number, part, (partition) => {
+  topics.change(name, number, dated(part), (partition) => {
     partition.skipTo(end, level)
     partition.dropBefore(first)
   })

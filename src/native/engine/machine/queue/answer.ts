@@ -13,6 +13,7 @@ import {
   WAS_REMOVED,
   writeOptional,
 } from '../../../format/command/queue.ts'
+import { dateOf } from '../table/calendar.ts'
 import { FLAG, PLACE } from './messages.ts'
 import { type QueueFacts, QueueState } from './state.ts'
 import type { Uploads } from './uploads.ts'
@@ -89,7 +90,7 @@ function writeStats(queue: QueueState | QueueFacts, reply: ByteWriter): void {
   const { waiting, delayed, leased, dead } = state === undefined ? NO_MESSAGES : countsOf(state)
   for (const count of [waiting, delayed, leased, dead]) reply.u53(count)
   reply.u53(queue.dropped)
-  reply.u53(state === undefined ? 0 : (oldestWaiting(state) ?? 0))
+  reply.u53(state === undefined ? 0 : dateOf(oldestWaiting(state) ?? 0, state.calendar))
   reply.u53(state?.messages.bytes ?? 0)
   reply.u8(queue.isPaused ? 1 : 0)
 }
@@ -118,8 +119,8 @@ function answerPeek(state: QueueState, reader: ByteReader, reply: ByteWriter): v
   for (const time of died) reply.u53(time)
 }
 
-function diedOf({ messages }: QueueState, slot: number): LeaderMicros {
-  return messages.details.get(slot)?.died ?? 0
+function diedOf({ messages, calendar }: QueueState, slot: number): LeaderMicros {
+  return dateOf(messages.details.get(slot)?.died ?? 0, calendar)
 }
 
 function answerInspect(state: QueueState, reader: ByteReader, reply: ByteWriter): void {
@@ -170,8 +171,8 @@ function encodeMessage(reply: ByteWriter, state: QueueState, slot: number): void
   reply.u8(MESSAGE_STATES.indexOf(stateOf(state, slot)))
   reply.text(messages.keyOf(slot))
   reply.u32(messages.attempts.get(slot))
-  reply.u53(messages.timeOf(slot))
-  reply.u53(messages.dueOf(slot))
+  reply.u53(dateOf(messages.timeOf(slot), state.calendar))
+  reply.u53(dateOf(messages.dueOf(slot), state.calendar))
   reply.u8(messages.priorityOf(slot))
   reply.u8(details?.death ?? 0)
   reply.raw(messages.body(slot))

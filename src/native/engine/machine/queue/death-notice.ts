@@ -7,6 +7,7 @@ import type { DeathReason } from '../../../../contract/contract.ts'
 import { type Listener, NOTICE_TTL_MS, noticeHeaders } from '../../../../contract/convention/death-notice.ts'
 import { capped, type LeaderMicros } from '../../../format/command/batch.ts'
 import { encodeBody } from '../../../format/command/queue.ts'
+import { type CalendarState, dateOf } from '../table/calendar.ts'
 import type { Messages, NewMessage } from './messages.ts'
 
 /** A message that has just become a dead letter. */
@@ -17,14 +18,18 @@ export interface Died {
   readonly time: LeaderMicros
 }
 
-export function noticeOf({ messages, slot, death, time }: Died, listener: Listener): NewMessage {
+export function noticeOf(
+  { messages, slot, death, time }: Died,
+  listener: Listener,
+  calendar: CalendarState,
+): NewMessage {
   const reader = new ByteReader(messages.body(slot))
   const headers = noticeHeaders({
     number: messages.idOf(slot),
     death,
     attempts: messages.attempts.get(slot),
-    sentAt: messages.timeOf(slot) / 1000,
-    diedAt: time / 1000,
+    sentAt: dateOf(messages.timeOf(slot), calendar) / 1000,
+    diedAt: dateOf(time, calendar) / 1000,
     error: messages.details.get(slot)?.lastError ?? NO_BYTES,
     headers: readable(reader.blob()),
   })

@@ -2,6 +2,7 @@
 
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { moved } from '../table/calendar.ts'
 import type { NewMessage } from './messages.ts'
 
 export class Window {
@@ -80,6 +81,15 @@ export class Windows {
       window.entry = undefined
       window.until = Number.POSITIVE_INFINITY
       if (window.successor === undefined && !isThere(window.id)) this.#close(window)
+    }
+  }
+
+  postpone(jump: LeaderMicros): void {
+    for (const window of this.#windows.values()) {
+      const { successor: next, entry } = window
+      window.until = moved(window.until, jump)
+      window.successor = next && { ...next, due: moved(next.due, jump), expires: moved(next.expires, jump) }
+      if (entry !== undefined) this.#due.update(entry, window.until)
     }
   }
 

@@ -26,6 +26,11 @@ export class DueHeap {
     return this.#length === 0 ? -1 : (this.#slots[0] ?? -1)
   }
 
+  /** Returns a copy of the slots in the heap. */
+  slots(): Int32Array {
+    return this.#slots.slice(0, this.#length)
+  }
+
   /** Sets when the message in `slot` is due; Infinity removes it. */
   set(slot: number, at: LeaderMicros): void {
     const place = (this.#places[slot] ?? 0) - 1

@@ -14,6 +14,7 @@ import { readLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
 import { readBody } from '../../../format/command/moved-message.ts'
 import { BUNDLE_LIMIT, DEATHS, decodeSettings, oneOf, QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import { timeOf } from '../table/calendar.ts'
 import { flowNameOf } from './flow.ts'
 import type { IdList } from './ids.ts'
 import { FLAG } from './messages.ts'
@@ -56,7 +57,7 @@ export function executeCommand(
   const { outcome } = execution
   if (kind === QUEUE_COMMAND.send || kind === QUEUE_COMMAND.sendFlow || kind === QUEUE_COMMAND.startFlow) {
     const flow = kind === QUEUE_COMMAND.send ? undefined : readFlowHead(reader)
-    const message = readMessage(reader, execution.time, flow, state.behaviour)
+    const message = readMessage(reader, execution.time, flow, state)
     expectEnd(reader, execution.end)
     if (kind === QUEUE_COMMAND.startFlow && isStarted(state, message, execution)) return false
     if (execution.hasRoom) return sendMessage(state, message, execution)
@@ -136,7 +137,7 @@ function sendLarge(state: QueueState, reader: ByteReader, execution: CommandExec
   const { outcome, time } = execution
   const upload = reader.u53()
   const bytes = reader.u53()
-  const message = { ...readMessage(reader, time, undefined, state.behaviour), upload }
+  const message = { ...readMessage(reader, time, undefined, state), upload }
   expectEnd(reader, execution.end)
   if (message.mode === 'requeue' || message.maxDelay !== NEVER)
     throw malformed("a message with a large payload cannot have the deduplication mode 'requeue', or a longest delay")
@@ -173,14 +174,15 @@ function deduplicate(state: QueueState, message: OutgoingMessage, time: LeaderMi
   const latest = isBounded ? sentAt + message.maxDelay : NEVER
   if (message.mode === 'requeue' || latest <= time) {
     // The message of a flow cannot follow another one: its children would be done before it is sent.
-    if (message.flow === undefined) window.successor = { ...message, body: message.body.slice() }
+    if (message.flow === undefined) window.successor = { ...message, isDated: false, body: message.body.slice() }
     return present
   }
   window.successor = undefined
   if (state.behaviour.hasEditions) {
     const keepsTime = message.mode === 'replace' && message.flow === undefined && !state.isWaitingForChildren(slot)
     const due = keepsTime ? state.messages.dueOf(slot) : Math.min(message.due, latest)
-    state.replace(slot, { ...message, due }, time, sentAt)
+    const isDated = keepsTime ? state.messages.has(slot, FLAG.dated) : message.isDated === true && due === message.due
+    state.replace(slot, { ...message, due, isDated }, time, sentAt)
     if (message.mode === 'debounce') openWindow(state, message, present, time)
     return present
   }
@@ -306,7 +308,7 @@ function readMessageCommand(
     }
     case QUEUE_COMMAND.move: {
       const key = reader.text(KEY_LIMIT_BYTES)
-      const due = reader.u53()
+      const due = timeOf(reader.u53(), state.calendar)
       return (slot) => {
         // The message would expire before it is due.
         if (state.behaviour.isLossless && due > time && due >= state.messages.expires.get(slot))
@@ -428,7 +430,7 @@ function redrive(state: QueueState, limit: number, death: number, time: LeaderMi
 
 function sendAll(state: QueueState, reader: ByteReader, execution: CommandExecution): boolean {
   const { time, outcome, end } = execution
-  const message = readMessage(reader, time, undefined, state.behaviour)
+  const message = readMessage(reader, time, undefined, state)
   const bodies = [message.body]
   while (reader.at < end) expectRoom(bodies.push(readBody(reader)))
   expectEnd(reader, end)
@@ -444,7 +446,7 @@ function sendAll(state: QueueState, reader: ByteReader, execution: CommandExecut
 /** Sends all messages of a bundle that `readBundle` has checked, or none. */
 function sendBundle(state: QueueState, reader: ByteReader, execution: CommandExecution): boolean {
   const { time, outcome, end } = execution
-  const message = readMessage(reader, time, undefined, state.behaviour)
+  const message = readMessage(reader, time, undefined, state)
   outcome.status = statusOfSend(state, message, execution.count, execution)
   if (outcome.status !== STATUS.ok) return false
   outcome.revision = state.send(message, time)

@@ -5,6 +5,7 @@ import type { ColdStore } from '../../records/cold-store.ts'
 import { Rows } from '../../records/rows.ts'
 import type { Address } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
+import { type Correction, moved } from '../table/calendar.ts'
 import { resized, roomFor, SparseBits, SparseColumn, SparseTexts } from './column.ts'
 import { DueHeap } from './due.ts'
 import type { Flow } from './flow.ts'
@@ -13,9 +14,9 @@ import type { Uploads } from './uploads.ts'
 
 /**
  * The flags of a message. `delayed`: not delivered before `due`. `retried`: delayed because an attempt failed, so the
- * key waits.
+ * key waits. `dated`: delayed until a date, and not for a duration.
  */
-export const FLAG = { delayed: 1, retried: 2, dead: 4 } as const
+export const FLAG = { delayed: 1, retried: 2, dead: 4, dated: 8 } as const
 
 /** The place of a message in the leader's delivery order. No result of a command depends on it. */
 export const PLACE = { none: 0, inLine: 1, held: 2 } as const
@@ -56,6 +57,8 @@ export interface NewMessage {
   readonly key: string
   readonly priority: number
   readonly due: LeaderMicros
+  /** Whether `due` stands for a date, which a correction of the calendar keeps. */
+  readonly isDated?: boolean
   /** Infinity for never. */
   readonly expires: LeaderMicros
   readonly deduplication: string
@@ -250,6 +253,17 @@ export class Messages extends MessageRows {
 
   detail(slot: number, change: Partial<Details>): void {
     this.details.set(slot, { ...(this.details.get(slot) ?? NO_DETAILS), ...change })
+  }
+
+  /** Moves the times of a message for a correction of the calendar. */
+  postpone(slot: number, { jump, dates }: Correction): void {
+    const details = this.details.get(slot)
+    if (details !== undefined && details.died > 0) this.detail(slot, { died: moved(details.died, jump) })
+    const due = moved(this.dueOf(slot), this.has(slot, FLAG.dated) ? dates : jump)
+    const time = moved(this.timeOf(slot), jump)
+    if (jump > 0) this.rows.setDouble(slot, FIELD.time, time)
+    this.due.set(slot, due === time ? 0 : due)
+    this.expires.set(slot, moved(this.expires.get(slot), jump))
   }
 
   setFlags(slot: number, flags: number): void {

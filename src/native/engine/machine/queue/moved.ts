@@ -3,6 +3,7 @@
 import type { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { type WholeMessage, writeMessageState } from '../../../format/command/moved-message.ts'
+import { moved } from '../table/calendar.ts'
 import { beginFlow } from './flow.ts'
 import { FLAG, NO_DETAILS } from './messages.ts'
 import { ERROR_LIMIT_BYTES, type QueueState } from './state.ts'
@@ -30,7 +31,7 @@ export function writeMessages(state: QueueState, after: number, reply: ByteWrite
 }
 
 /** Writes a message, and then its successor. */
-function writeMessage({ messages, windows }: QueueState, slot: number, reply: ByteWriter): void {
+function writeMessage({ messages, windows, calendar }: QueueState, slot: number, reply: ByteWriter): void {
   const { death, died, firstError, lastError, progress, flow, parents } = messages.details.get(slot) ?? NO_DETAILS
   const message = {
     id: messages.idOf(slot),
@@ -54,19 +55,31 @@ function writeMessage({ messages, windows }: QueueState, slot: number, reply: By
     upload: 0,
     bytes: 0,
   }
-  writeMessageState(reply, message)
+  writeMessageState(reply, withTimesMoved(message, -calendar.lead))
   reply.raw(messages.body(slot))
   const window = windows.get(message.deduplication)
   if (window?.id !== message.id || window.successor === undefined) return
   const { key, priority, due, expires, body } = window.successor
   const unused = { ...NO_DETAILS, attempts: 0, blocksKey: false, flow: '', children: 0 }
-  writeMessageState(reply, { ...message, ...unused, key, priority, due, expires, isSuccessor: true })
+  const successor = { ...message, ...unused, key, priority, due, expires, isSuccessor: true }
+  writeMessageState(reply, withTimesMoved(successor, -calendar.lead))
   reply.raw(body)
 }
 
+/** Other engines know only the calendar. */
+function withTimesMoved<Message extends Pick<WholeMessage, 'time' | 'due' | 'expires' | 'died'>>(
+  message: Message,
+  by: LeaderMicros,
+): Message {
+  if (by === 0) return message
+  const { time, due, expires, died } = message
+  return { ...message, time: moved(time, by), due: moved(due, by), expires: moved(expires, by), died: moved(died, by) }
+}
+
 /** Stores a message under a new id, whatever the limit of the queue. Its payload must be complete. */
-export function storeMessage(state: QueueState, message: WholeMessage, id: number, now: LeaderMicros): void {
+export function storeMessage(state: QueueState, dated: WholeMessage, id: number, now: LeaderMicros): void {
   const { messages, windows } = state
+  const message = withTimesMoved(dated, state.calendar.lead)
   const { key, priority, due, expires, deduplication, body, death, died, parents, upload } = message
   const window = windows.get(deduplication)
   const isInUse = window !== undefined && state.live.find(window.id) !== -1
@@ -99,7 +112,7 @@ function copyOf(error: Uint8Array | undefined): Uint8Array | undefined {
 export function storeWindow(state: QueueState, deduplication: string, until: LeaderMicros, unusedId: number): void {
   const present = state.windows.get(deduplication)
   const id = present?.id ?? (state.dead.newest(deduplication) || unusedId)
-  state.windows.open(deduplication, id, until).successor = present?.successor
+  state.windows.open(deduplication, id, moved(until, state.calendar.lead)).successor = present?.successor
 }
 
 /** Frees the memory of all messages, and revokes their deliveries. The queue must not be used any more. */

@@ -11,6 +11,7 @@ import { headerIn } from '../../../format/command/flow-parent.ts'
 import { FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/level.ts'
 import { encodeArrive, QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import { type Correction, dateOf } from '../table/calendar.ts'
 import type { HeldMessage, QueueView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Piece, PieceStore } from '../table/pieces.ts'
@@ -101,6 +102,7 @@ export class QueueTable implements Table, QueueView {
         services.revise(time)
         services.announce({ map: RESULT_MAP, key, value: NO_BYTES })
       },
+      calendar: services.calendar,
       level: FIRST_LEVEL,
       isLeader: false,
       parents: {
@@ -197,6 +199,16 @@ export class QueueTable implements Table, QueueView {
       if (this.isBarred(state.name)) continue
       state.advance(time)
       this.#settle(state, time)
+    }
+  }
+
+  /** Keeps each remaining duration, and each date, when the calendar is corrected. */
+  correct(correction: Correction): void {
+    this.#uploads.postpone(correction.jump)
+    this.#context.removals.postpone(correction.jump)
+    for (const state of [...this.#queues.allAwake].filter(({ isEmpty }) => !isEmpty)) {
+      state.correct(correction)
+      this.#settle(state, 0)
     }
   }
 
@@ -462,7 +474,7 @@ export class QueueTable implements Table, QueueView {
       const notices = this.#queues.get(noticeQueueOf(queue, listener))
       if (notices === undefined) continue
       notices.makeRoom(died.time)
-      notices.send(noticeOf(died, listener), died.time)
+      notices.send(noticeOf(died, listener, this.#context.calendar), died.time)
       this.#settle(notices, died.time)
     }
   }
@@ -499,14 +511,14 @@ export class QueueTable implements Table, QueueView {
   }
 }
 
-function heldOf({ messages, settings, order }: QueueState, slot: number): HeldMessage {
+function heldOf({ messages, settings, order, calendar }: QueueState, slot: number): HeldMessage {
   const key = messages.keyOf(slot)
   return {
     id: messages.editionOf(slot),
     sentId: messages.idOf(slot),
     key,
     attempts: messages.attempts.get(slot),
-    time: messages.timeOf(slot),
+    time: dateOf(messages.timeOf(slot), calendar),
     body: messages.body(slot),
     leaseMs: settings.leaseMs,
     attemptMs: settings.attemptMs,

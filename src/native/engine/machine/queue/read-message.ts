@@ -6,6 +6,7 @@ import { WAITING_FOR_CHILDREN } from '../../../../contract/convention/flow.ts'
 import { capped, type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import { readBody } from '../../../format/command/moved-message.ts'
 import { BOUNDED, DEDUPLICATION_MODES, oneOf, SPREAD } from '../../../format/command/queue.ts'
+import { type CalendarState, timeOf } from '../table/calendar.ts'
 import { beginFlow, type Flow } from './flow.ts'
 import type { QueueBehaviour } from './levels.ts'
 import type { NewMessage } from './messages.ts'
@@ -37,8 +38,9 @@ export function readMessage(
   reader: ByteReader,
   time: LeaderMicros,
   flow: Flow | undefined,
-  { hasExtendedFormat, hasOwnLimits }: QueueBehaviour,
+  { behaviour, calendar }: { readonly behaviour: QueueBehaviour; readonly calendar: CalendarState },
 ): OutgoingMessage {
+  const { hasExtendedFormat, hasOwnLimits } = behaviour
   const key = reader.text(KEY_LIMIT_BYTES)
   const flags = reader.u8()
   if (flags > (hasOwnLimits ? 15 : hasExtendedFormat ? 7 : 3))
@@ -49,11 +51,14 @@ export function readMessage(
   const deduplication = reader.text(KEY_LIMIT_BYTES)
   const mode = oneOf(DEDUPLICATION_MODES, reader.u8())
   const window = reader.u53() * 1000
+  const isDated = (flags & 1) === 0
+  const dueAt = isDated ? timeOf(due, calendar) : capped(time + due)
   return {
     key,
     priority,
-    due: flow === undefined ? Math.max(time, (flags & 1) !== 0 ? capped(time + due) : due) : WAITING_FOR_CHILDREN,
-    expires: expires === 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : expires,
+    due: flow === undefined ? Math.max(time, dueAt) : WAITING_FOR_CHILDREN,
+    isDated: isDated && flow === undefined,
+    expires: expires === 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : timeOf(expires, calendar),
     deduplication,
     mode,
     window,

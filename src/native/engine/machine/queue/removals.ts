@@ -48,6 +48,10 @@ export class Removals {
     while (this.dueAt <= time) this.#forgetOldest()
   }
 
+  postpone(jump: LeaderMicros): void {
+    for (const removed of this.#queues.values()) removed.until += jump
+  }
+
   /** Returns a section for each queue: `[until u53, through u53, ids]`, after the head that `open` writes. */
   freeze(open: (queue: string) => ByteWriter): readonly Uint8Array[] {
     return Array.from(this.#queues, ([queue, { until, through, ids }]) => {

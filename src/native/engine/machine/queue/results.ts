@@ -2,6 +2,7 @@
 
 import { Heap, type HeapEntry } from '../../../../base/collection/heap.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { moved } from '../table/calendar.ts'
 import type { MachineLimits } from '../table/limits.ts'
 
 export interface Result {
@@ -59,6 +60,14 @@ export class Results {
 
   advance(time: LeaderMicros): void {
     while (this.#due.lowest <= time) this.#remove(this.#due.peek() ?? 0)
+  }
+
+  postpone(jump: LeaderMicros): void {
+    for (const kept of this.#results.values()) {
+      const until = moved(kept.until, jump)
+      this.#results.set(kept.id, { ...kept, until })
+      this.#due.update(kept.entry, until)
+    }
   }
 
   #remove(id: number): void {

@@ -376,7 +376,7 @@ export function loadSection(
 
 function loadLive(state: QueueState, reader: ByteReader, age: LeaderMicros): void {
   const { slot, flags } = loadMessage(state, reader, age)
-  if (flags > (FLAG.delayed | FLAG.retried))
+  if ((flags & ~(FLAG.delayed | FLAG.retried | FLAG.dated)) !== 0)
     throw malformed(`a message in a snapshot has flags that this version does not know: ${flags}`)
   state.restore(slot, flags)
 }

@@ -10,9 +10,10 @@ import { type LeaderMicros, NEVER } from '../../../format/command/batch.ts'
 import type { StoredLoss } from '../../../format/command/child-loss.ts'
 import { differing } from '../../../format/command/command.ts'
 import { headerIn, parentsIn } from '../../../format/command/flow-parent.ts'
-import type { Level } from '../../../format/command/level.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { DEATHS, QUEUE_SETTINGS } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
+import type { CalendarState, Correction } from '../table/calendar.ts'
 import type { MachineLimits } from '../table/limits.ts'
 import type { Died } from './death-notice.ts'
 import { Windows } from './deduplication.ts'
@@ -35,6 +36,7 @@ export interface QueueContext {
   readonly nextId: (time: LeaderMicros) => number
   /** Notifies callers that wait for the result of a message. */
   readonly announce: (queue: string, id: number, time: LeaderMicros) => void
+  readonly calendar: CalendarState
   readonly parents: ParentPorts
   /** Sends the notice of a death to the notice queues of a queue. */
   readonly reportDeath: (queue: string, died: Died) => void
@@ -136,6 +138,10 @@ export class QueueState implements QueueFacts {
     )
   }
 
+  get calendar(): CalendarState {
+    return this.#context.calendar
+  }
+
   /** The behaviour at the level of the entry that is being executed. */
   get behaviour(): QueueBehaviour {
     return behaviourAt(this.#context.level)
@@ -173,7 +179,7 @@ export class QueueState implements QueueFacts {
     const id = this.#context.nextId(time)
     const slot = this.messages.add(id, time, message)
     if (message.flow !== undefined) this.keepFlow(slot, message.flow)
-    this.restore(slot, message.due > time ? FLAG.delayed : 0)
+    this.restore(slot, this.#flagsOf(message, time))
     this.#count('sent')
     return id
   }
@@ -309,7 +315,7 @@ export class QueueState implements QueueFacts {
     this.restoreEdition(next, edition)
     messages.detail(next, { parents })
     if (message.flow !== undefined) this.keepFlow(next, message.flow)
-    this.restore(next, message.due > time ? FLAG.delayed : 0)
+    this.restore(next, this.#flagsOf(message, time))
   }
 
   restoreEdition(slot: number, edition: number): void {
@@ -386,7 +392,7 @@ export class QueueState implements QueueFacts {
     this.order.remove(slot)
     if (this.behaviour.hasEditions) this.#renew(slot, time)
     this.messages.rename(slot, key)
-    this.#shift(slot, Math.max(due, time), due > time ? FLAG.delayed : 0)
+    this.#shift(slot, Math.max(due, time), this.#flagsOf({ due, isDated: true }, time))
   }
 
   /** Gives a message a new edition, so that a settlement by its present consumer has no effect. */
@@ -473,6 +479,24 @@ export class QueueState implements QueueFacts {
     this.spent.advance(time)
   }
 
+  /** Keeps each remaining duration, and each date, when the calendar is corrected. */
+  correct(correction: Correction): void {
+    const { messages } = this
+    for (const slot of messages.dueHeap.slots()) {
+      messages.postpone(slot, correction)
+      if (messages.has(slot, FLAG.dead)) this.#keepDead(slot)
+      else this.#await(slot)
+    }
+    if (correction.jump === 0) return
+    this.windows.postpone(correction.jump)
+    this.results.postpone(correction.jump)
+  }
+
+  #flagsOf({ due, isDated }: Pick<NewMessage, 'due' | 'isDated'>, time: LeaderMicros): number {
+    if (due <= time) return 0
+    return isDated === true && this.#context.level >= STRICT_LEVEL ? FLAG.delayed | FLAG.dated : FLAG.delayed
+  }
+
   #keepDead(slot: number): void {
     const died = this.messages.details.get(slot)?.died ?? 0
     this.messages.dueHeap.set(slot, died + this.settings.deadKeepMs * 1000)
@@ -489,11 +513,16 @@ export class QueueState implements QueueFacts {
   }
 
   #place(slot: number): void {
+    if (this.#await(slot)) this.delayed++
+    this.order.add(slot)
+  }
+
+  /** Notes when a live message becomes due or expires. Returns whether it is delayed. */
+  #await(slot: number): boolean {
     const { messages } = this
     const isDelayed = messages.has(slot, FLAG.delayed)
-    if (isDelayed) this.delayed++
     messages.dueHeap.set(slot, Math.min(isDelayed ? messages.dueOf(slot) : NEVER, messages.expires.get(slot)))
-    this.order.add(slot)
+    return isDelayed
   }
 
   #remove(slot: number): void {

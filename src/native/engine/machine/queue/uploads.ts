@@ -117,6 +117,11 @@ export class Uploads {
     }
   }
 
+  postpone(jump: LeaderMicros): void {
+    for (const { deadline } of this.#uploads.values())
+      if (deadline !== undefined) this.#deadlines.update(deadline, deadline.priority + jump)
+  }
+
   /** Returns the piece of an upload that begins at this offset. */
   find(id: number, offset: number): Piece | undefined {
     return this.#uploads.get(id)?.pieces.get(offset)

@@ -16,6 +16,7 @@ import {
   type ScheduleStatus,
   scheduleKey,
 } from '../../../format/command/schedule.ts'
+import { type Correction, GROSS_MICROS, moved } from '../table/calendar.ts'
 
 /**
  * The value of `patience` after the restoration of a backup: all due times are from before, and have fired in the old
@@ -188,6 +189,23 @@ export class Schedule {
     if (rule !== 'cron' || this.#planState === 'exhausted') return false
     this.#planState = this.#through <= time && !isDecided ? 'behind' : 'open'
     return this.isBehind
+  }
+
+  /**
+   * Follows a correction of the calendar. An interval without a beginning keeps its pace. Other schedules go back with
+   * the calendar, but repeat times only after a gross error. Returns whether a cron needs a new plan.
+   */
+  correct({ jump, dates, date }: Correction): boolean {
+    const { rule, at } = this.#definition
+    const by = jump - dates
+    const from = by < -GROSS_MICROS ? date : Math.max(date, this.firedAt)
+    if (rule === 'every' && at === 0) this.#next = moved(this.#next, by)
+    else if (rule === 'every' && by < 0) this.#next = Math.min(this.#next, this.#skipTo(at, from + 1))
+    if (rule !== 'cron' || by >= 0 || this.#through <= from) return false
+    this.#planned = this.#planned.filter((time) => time <= from)
+    this.#through = from
+    this.#planState = 'open'
+    return true
   }
 
   /** Skips a single time that had passed long before the schedule was set. */

@@ -19,6 +19,7 @@ import {
   type ScheduleStatus,
   scheduleKey,
 } from '../../../format/command/schedule.ts'
+import type { Correction } from '../table/calendar.ts'
 import type { ScheduleView, UnplannedSchedule } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import { expectVersion, type FrozenTable, type ShardServices, TABLE, type Table, type Task } from '../table/table.ts'
@@ -124,6 +125,14 @@ export class ScheduleTable implements Table, ScheduleView {
     this.#level = level
     const behind = [...this.#unplanned].filter(({ isBehind, queue }) => isBehind && !this.isBarred(queue))
     this.#fireAll([...this.#takeDue(time), ...behind], time, OF_THE_PAST)
+  }
+
+  correct(correction: Correction): void {
+    for (const schedule of this.#sorted().filter(({ ended }) => ended === 0)) {
+      // A new generation refuses the plans that are under way.
+      if (schedule.correct(correction)) schedule.generation = this.#services.revise(correction.date)
+      this.#place(schedule, correction.date)
+    }
   }
 
   resume(queue: string): void {

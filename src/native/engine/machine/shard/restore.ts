@@ -5,7 +5,7 @@ import { FrameReader } from '../../../../base/binary/frame.ts'
 import { isRanged } from '../../../../base/key/ranged-name.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { isCatalogue } from '../../../../contract/convention/catalogue.ts'
-import type { LeaderMicros } from '../../../format/command/batch.ts'
+import { DOUBT, type LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
 import { NO_END } from '../../../format/command/key.ts'
 import { type Level, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
@@ -157,7 +157,9 @@ export class ShardRestore {
       if (header.level > level)
         throw malformed(`a backup has commands of level ${header.level}, but this cluster uses only level ${level}`)
       keyValue.raise(header.revision)
-      this.#ports.reached(header.time)
+      this.#ports.reached(Math.max(header.time, time - tables.calendar.lead + header.calendar.lead))
+      // The data has the times of the old shard. The leader corrects the calendar at once if that was wrong.
+      if (level >= STRICT_LEVEL) tables.calendar.adopt({ lead: header.calendar.lead, doubt: DOUBT.guessed })
       this.state = { ...this.state, savedAt: header.time }
     } else if (kind === SNAPSHOT_FRAME.records || kind === SNAPSHOT_FRAME.expiringRecords)
       loadRecords(frame, keyValue, kind === SNAPSHOT_FRAME.expiringRecords)

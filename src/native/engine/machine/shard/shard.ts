@@ -47,10 +47,12 @@ import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts
 import { isAboutShard, isMigrationQuery, MigrationAnswers } from '../migration/answers.ts'
 import { barsCommand, barsQuery, isAwaited } from '../migration/gate.ts'
 import { runLoad, runPause } from '../migration/load.ts'
+import type { CalendarState } from '../table/calendar.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
+import type { Executor } from '../table/on-calendar.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
-import { TABLE, type Table, type Task, tableOf } from '../table/table.ts'
+import { TABLE, type Task, tableOf } from '../table/table.ts'
 import { runApart, runTogether, writeOutcome } from './bundle.ts'
 import { encodeImage, ImageLoader } from './image.ts'
 import { laneNameOf, type OutboxTable } from './outbox.ts'
@@ -104,6 +106,7 @@ export class Shard implements Machine {
     reader: this.#nothing,
     end: 0,
     time: 0,
+    lead: 0,
     outcome: this.#outcome,
     level: 0,
     source: 0,
@@ -145,6 +148,10 @@ export class Shard implements Machine {
     return this.#time
   }
 
+  get calendar(): CalendarState {
+    return this.#tables.calendar
+  }
+
   get dueAt(): LeaderMicros {
     const rests = this.isClosed || this.#tables.migration.engine !== undefined
     return rests ? Number.POSITIVE_INFINITY : this.#tables.dueAt
@@ -170,7 +177,9 @@ export class Shard implements Machine {
     this.#tables.level = level
     this.changes.begin(entry)
     this.#time = Math.max(this.#time, batch.time)
+    if (batch.date !== undefined && !this.isClosed) this.#time = this.#tables.correct(this.#time, batch.date)
     this.#task.time = this.#time
+    this.#task.lead = this.#tables.calendar.lead
     this.#tables.outbox.time = this.#time
     if (this.#time >= this.dueAt) {
       this.#tables.advance(this.#time, level)
@@ -263,8 +272,16 @@ export class Shard implements Machine {
     const { revision } = this
     const { hasForgottenIds, dated } = this.#sessions
     const { state: restore } = this.#restore
-    const time = this.#time
-    const header = { revision, time, hasForgottenIds, forgotten: dated.forgotten, level: this.#level, restore }
+    const { time, calendar } = this
+    const header = {
+      revision,
+      time,
+      calendar,
+      hasForgottenIds,
+      forgotten: dated.forgotten,
+      level: this.#level,
+      restore,
+    }
     const beginning = encodeBeginning(header, this.#sessions)
     const maps = this.#keyValue
       .maps()
@@ -303,6 +320,7 @@ export class Shard implements Machine {
         time = header.time
         level = header.level
         restore = header.restore
+        tables.calendar.adopt(header.calendar)
         keyValue.begin(header.revision)
         sessions.begin(header)
       },
@@ -611,7 +629,7 @@ export class Shard implements Machine {
     }
   }
 
-  #tableOf(kind: number): Table {
+  #tableOf(kind: number): Executor {
     return this.#tables.of(kind, this.#task.level)
   }
 
@@ -653,7 +671,7 @@ export class Shard implements Machine {
   /** Replaces the state by an empty one, whose revisions go on. */
   #clear(): void {
     const { revision } = this.#keyValue
-    const { migration } = this.#tables
+    const { migration, calendar } = this.#tables
     for (const upload of this.#tables.queues.uploads) this.#pieces.delete(upload)
     this.#tables.discard()
     this.#keyValue = new KeyValue(this.changes, this.#hash, this.#cold)
@@ -661,6 +679,7 @@ export class Shard implements Machine {
     this.#tables = new Tables(this.#keyValue, this.#pieces, this.#limits, this.#cold)
     this.#tables.level = this.#task.level
     this.#tables.migration.inherit(migration)
+    this.#tables.calendar.adopt(calendar)
   }
 
   #fail(status: number): void {

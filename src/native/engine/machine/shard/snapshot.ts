@@ -18,6 +18,7 @@ import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { FrozenMemtable, FrozenRecord } from '../key-value/frozen-memtable.ts'
 import type { LoadedRecord } from '../key-value/memtable.ts'
 import type { Restoration } from '../machine.ts'
+import { type CalendarState, ON_TIME } from '../table/calendar.ts'
 import type { Piece } from '../table/pieces.ts'
 import { expectVersion, type FrozenTable } from '../table/table.ts'
 import type { DatedSessions, SessionsPart } from './dated-sessions.ts'
@@ -27,9 +28,9 @@ import type { Sessions } from './sessions.ts'
 
 /**
  * The formats of a snapshot. Version 2 adds `forgotten` and `level` to the header, and is written after an entry of
- * level 3.
+ * level 3. Version 3 adds the calendar, and is written only while that differs from the shard's time.
  */
-const [VERSION, LEVEL_VERSION] = [1, 2]
+const [VERSION, LEVEL_VERSION, CALENDAR_VERSION] = [1, 2, 3]
 /** The length at which a frame ends. With one more small record it stays below 64 KiB. */
 const FULL_BYTES = 60_000
 const FIRST_ROOM = 1024
@@ -72,6 +73,7 @@ export interface SnapshotHeader {
   readonly forgotten: number
   /** The highest level of an executed entry; 1 until an entry of level 3 or higher was executed. */
   readonly level: Level
+  readonly calendar: CalendarState
   readonly restore: RestoreState
 }
 
@@ -112,12 +114,16 @@ export function encodeBeginning(header: SnapshotHeader, sessions: Sessions): rea
   const { writer } = frames
   frames.open(FRAME.header)
   const hasLevel = header.level > FIRST_LEVEL
-  writer.u8(hasLevel ? LEVEL_VERSION : VERSION)
+  const { lead, doubt } = header.calendar
+  const hasCalendar = lead > 0 || doubt > 0
+  writer.u8(hasCalendar ? CALENDAR_VERSION : hasLevel ? LEVEL_VERSION : VERSION)
   writer.u53(header.revision)
   writer.u53(header.time)
   writer.u8(header.hasForgottenIds ? 1 : 0)
   if (hasLevel) writer.u53(header.forgotten)
   if (hasLevel) writer.u8(header.level)
+  if (hasCalendar) writer.u53(lead)
+  if (hasCalendar) writer.u8(doubt)
   if (hasLevel) writeRestoreState(writer, header.restore)
   const encoded = [frames.close()]
   for (const session of sessions.live) {
@@ -411,11 +417,12 @@ export function checkSnapshot(records: SnapshotSink['records'] = () => {}): Rest
 /** Reads the content of the first frame, after its kind. */
 export function readSnapshotHeader(reader: ByteReader): SnapshotHeader {
   const version = reader.u8()
-  const hasLevel = version === LEVEL_VERSION
+  const hasLevel = version === LEVEL_VERSION || version === CALENDAR_VERSION
   if (!hasLevel) expectVersion('snapshots', version, VERSION)
   const [revision, time, hasForgottenIds] = [reader.u53(), reader.u53(), reader.u8() === 1]
   const [forgotten, level] = hasLevel ? [reader.u53(), reader.u8()] : [0, FIRST_LEVEL]
-  return { revision, time, hasForgottenIds, forgotten, level, restore: readRestoreState(reader) }
+  const calendar = version === CALENDAR_VERSION ? { lead: reader.u53(), doubt: reader.u8() } : ON_TIME
+  return { revision, time, hasForgottenIds, forgotten, level, calendar, restore: readRestoreState(reader) }
 }
 
 const NO_HEADER: SnapshotHeader = {
@@ -424,6 +431,7 @@ const NO_HEADER: SnapshotHeader = {
   hasForgottenIds: false,
   forgotten: 0,
   level: FIRST_LEVEL,
+  calendar: ON_TIME,
   restore: NOT_RESTORED,
 }
 

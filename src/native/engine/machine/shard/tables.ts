@@ -20,8 +20,10 @@ import type { MigrationAnswers } from '../migration/answers.ts'
 import { MIGRATION_TABLE, MigrationMarks } from '../migration/marks.ts'
 import { QueueTable } from '../queue/queue.ts'
 import { ScheduleTable } from '../schedule/schedule.ts'
+import { Calendar, dateOf } from '../table/calendar.ts'
 import type { LeaderView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
+import { type Executor, onCalendar } from '../table/on-calendar.ts'
 import type { PieceStore } from '../table/pieces.ts'
 import { type FrozenTable, type Renewal, type ShardServices, type Table, type Task, tableOf } from '../table/table.ts'
 import type { RecordLog } from '../topic/record-log.ts'
@@ -68,6 +70,7 @@ const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_,
 export class Tables implements LeaderView {
   /** The level of the log entry that is being executed. */
   level: Level = FIRST_LEVEL
+  readonly calendar: Calendar = new Calendar()
   readonly outbox: OutboxTable
   readonly queues: QueueTable
   readonly topics: TopicTable
@@ -96,6 +99,7 @@ export class Tables implements LeaderView {
     this.keyValue = keyValue
     this.#cold = cold
     const services: ShardServices = {
+      calendar: this.calendar,
       revise: (time) => keyValue.revise(time),
       announce: (change) => keyValue.announce(change),
       emit: (shard, part) => this.outbox.emit(shard, part, this.level),
@@ -103,10 +107,11 @@ export class Tables implements LeaderView {
         if (!this.intents.defersDeletion(map, key, since, time)) keyValue.deleteKey(map, key, since, time)
       },
       reportNextChange: (map, key, since) => keyValue.reportNextChange(map, key, since),
-      enqueue: (message, time, level) => this.queues.enqueue(message, time, level),
+      enqueue: (message, date, level) => this.queues.enqueue(message, date + this.calendar.lead, level),
       isLive: (queue, deduplicationId) => this.queues.isLive(queue, deduplicationId),
       isOrdered: (queue, id) => this.schedules.isOrdered(queue, id),
-      leaseEnded: (lease, time) => this.topics.leaseEnded(lease, { time, level: this.level }),
+      leaseEnded: (lease, time) =>
+        this.topics.leaseEnded(lease, { time: dateOf(time, this.calendar), level: this.level }),
       hasLease: (lease) => this.leases.has(lease),
     }
     this.outbox = new OutboxTable(limits)
@@ -154,11 +159,32 @@ export class Tables implements LeaderView {
    */
   get dueAt(): LeaderMicros {
     const { outbox, leases, schedules, queues, topics } = this
-    return Math.min(outbox.dueAt, leases.dueAt, schedules.dueAt, queues.dueAt, topics.dueAt, this.keyValue.dueAt)
+    const ofDates = Math.min(schedules.dueAt, topics.dueAt) + this.calendar.lead
+    return Math.min(outbox.dueAt, leases.dueAt, queues.dueAt, ofDates, this.keyValue.dueAt)
   }
 
   advance(time: LeaderMicros, level: Level): void {
-    for (const table of this.all) if (table.dueAt <= time) table.advance(time, level)
+    for (const table of this.all) {
+      const now = this.#isOnCalendar(table) ? time - this.calendar.lead : time
+      if (table.dueAt <= now) table.advance(now, level)
+    }
+  }
+
+  /** Notes that the calendar shows `date` at the shard's `time`. Returns the shard's time, which may have jumped. */
+  correct(time: LeaderMicros, date: LeaderMicros): LeaderMicros {
+    const correction = this.calendar.correct(time, date)
+    if (correction === undefined) return time
+    const { jump } = correction
+    this.keyValue.postpone(jump)
+    this.leases.postpone(jump)
+    this.queues.correct(correction)
+    this.schedules.correct(correction)
+    if (jump > 0) this.topics.renew(date)
+    return time + jump
+  }
+
+  #isOnCalendar(table: Table): boolean {
+    return this.calendar.lead > 0 && (table === this.schedules || table === this.topics)
   }
 
   /** Whether there are queues, topics or schedules. */
@@ -202,8 +228,8 @@ export class Tables implements LeaderView {
 
   /** Begins to serve after the restoration of a backup; see the tables' own functions. */
   reopen(time: LeaderMicros, { level, gap }: { readonly level: Level; readonly gap: number }): void {
-    this.topics.reopen(time, gap, level)
-    this.schedules.reopen(time, level)
+    this.topics.reopen(dateOf(time, this.calendar), gap, level)
+    this.schedules.reopen(dateOf(time, this.calendar), level)
   }
 
   /** Returns the table for a query. For an unknown type this is an empty table, which answers nothing. */
@@ -215,8 +241,9 @@ export class Tables implements LeaderView {
    * Returns the table for a command in an entry of this level. For kinds that the level lacks, this is a table that
    * answers `unsupported`.
    */
-  of(kind: number, level: Level): Table {
-    return (LEVEL_OF_KIND[kind] ?? FIRST_LEVEL) > level ? this.#unknown : this.asked(kind)
+  of(kind: number, level: Level): Executor {
+    const table = (LEVEL_OF_KIND[kind] ?? FIRST_LEVEL) > level ? this.#unknown : this.asked(kind)
+    return this.#isOnCalendar(table) ? onCalendar(table) : table
   }
 
   load(type: number, section: ByteReader, renewal?: Renewal): void {

@@ -6,6 +6,7 @@ import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Outcome } from '../../../format/command/command.ts'
 import type { Level } from '../../../format/command/level.ts'
 import type { Part } from '../../../format/command/transaction.ts'
+import type { CalendarState } from './calendar.ts'
 
 /** A command for a table. The shard reuses one object for all commands. */
 export interface Task {
@@ -15,6 +16,8 @@ export interface Task {
   readonly end: number
   /** The time of the command's log entry, which is never earlier than that of a previous task. */
   readonly time: LeaderMicros
+  /** How far `time` is ahead of the calendar, on which all shards agree. Default: 0. */
+  readonly lead?: LeaderMicros
   readonly outcome: Outcome
   /** The level of the command's log entry. */
   readonly level: Level
@@ -85,6 +88,7 @@ export interface FrozenTable {
 
 /** The services of a shard for its tables: revisions, announcements, and calls to other tables. */
 export interface ShardServices {
+  readonly calendar: CalendarState
   /** Returns the shard's next revision: above all earlier ones, and at least `time`. Ids and tokens are revisions. */
   revise(time: LeaderMicros): number
   /**

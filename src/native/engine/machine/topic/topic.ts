@@ -199,10 +199,14 @@ export class TopicTable implements Table, TopicView {
    */
   reopen(time: LeaderMicros, gap: number, level: Level): void {
     this.#beginning += gap
-    for (const topic of this.#topics.values()) {
-      if (topic.used > 0) topic.used = time
+    for (const topic of this.#topics.values())
       for (const partition of topic.partitions?.values() ?? []) partition.skip(gap, level)
-    }
+    this.renew(time)
+  }
+
+  /** Keeps unused topics and groups as long as if they had just been used. */
+  renew(time: LeaderMicros): void {
+    for (const topic of this.#topics.values()) if (topic.used > 0) topic.used = time
     this.#groups.reopen(time)
   }
 

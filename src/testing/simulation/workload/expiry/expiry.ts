@@ -9,7 +9,7 @@ import { type AtomicCall, checkAtomics } from '../../check/atomics.ts'
 import { awaitedBy, checkExpiry } from '../../check/expiry.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
 import { Mover, pick } from '../strong-maps.ts'
-import { auditor, clocksLie, lagOf, producer, type Workload, type WorkloadPorts } from '../workload.ts'
+import { auditor, clocksLie, lagOf, mayLoseTime, producer, type Workload, type WorkloadPorts } from '../workload.ts'
 import { AtomicCalls, RATE, VALUES } from './atomics.ts'
 import { SESSIONS, Sessions } from './sessions.ts'
 
@@ -44,7 +44,12 @@ export function expiryWorkload({ cluster, scenario, random, coverage }: Workload
   }
   const promises = { rate: RATE, slackMs, isQuiet: scenario.faults.length === 0 }
   const judge = (): readonly string[] => [
-    ...checkExpiry(sessions.lives, sessions.watches, slackMs),
+    ...checkExpiry(
+      sessions.lives,
+      sessions.watches,
+      slackMs,
+      mayLoseTime(scenario) ? Number.POSITIVE_INFINITY : slackMs,
+    ),
     ...(log.isAudited
       ? checkAtomics(calls, promises)
       : awaited().map((key) => `a watch has not shown the end of ${key}`)),

@@ -107,6 +107,7 @@ export function services(): ShardServices {
     emit: () => undefined,
     deleteKey: () => undefined,
     reportNextChange: () => undefined,
+    calendar: { lead: 0, doubt: 0 },
     isLive: () => false,
     isOrdered: () => false,
     leaseEnded: () => undefined,

@@ -50,6 +50,20 @@ test('if one of three clocks is wrong, `troupe doctor` names it, unless the node
   expect(codesOf(observed(nodes.map((each) => ({ ...each, travelMs: 1_000 }))))).toEqual([])
 })
 
+test("`troupe doctor` names a difference between the cluster's time and the clocks, but not that of one wrong clock", () => {
+  const leading = (aheadMs: number, leadMs = 0) => ({
+    clusterTime: { leastAheadMs: aheadMs, mostAheadMs: aheadMs, leadMs },
+  })
+  const right = [report('n2', leading(0)), report('n3')]
+  expect(codesOf(observed([report('n1', leading(-9000), 9000), ...right]))).toEqual(['CLOCK_SKEW'])
+  expect(diagnose(observed([report('n1', leading(-9000)), ...right]))).toEqual([
+    expect.objectContaining({ code: 'CLUSTER_TIME', message: expect.stringContaining('9.0 s behind the clocks') }),
+  ])
+  expect(diagnose(observed([report('n1', leading(0, 3_600_000))]))).toEqual([
+    expect.objectContaining({ code: 'CLOCK_SET_BACK', message: expect.stringContaining('3600 s ahead of the clocks') }),
+  ])
+})
+
 test('`troupe doctor` names a lock only if the same holder has kept it while somebody waits', () => {
   const lock = (token: bigint, waiting: number) => [
     { name: 'l', holders: [{ token, value: undefined, permits: 1 }], waiting },

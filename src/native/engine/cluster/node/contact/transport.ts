@@ -252,7 +252,10 @@ export class Transport implements NodePart {
   }
 
   #unpack(peer: Peer, frame: Uint8Array): void {
-    if (!peer.isTrusted && frame[0] !== FRAME.introduction) {
+    if (frame[0] === FRAME.clock) {
+      const times = [new ByteReader(frame, 1).f64(), this.liveness.time, this.#context.ports.clock.wallTime()]
+      this.#network.send(peer.node, timeFrame(FRAME.clockReply, times))
+    } else if (!peer.isTrusted && frame[0] !== FRAME.introduction) {
       if (isForApplications(frame)) this.#keepEarly(peer, frame)
     } else if (frame[0] === FRAME.envelope) {
       // An envelope without messages is a heartbeat.
@@ -261,17 +264,22 @@ export class Transport implements NodePart {
       this.#context.dispatch(peer.node, frame)
     } else if (frame[0] === FRAME.unheard) {
       this.liveness.unheard(peer.node)
-    } else if (frame[0] === FRAME.clock) {
-      this.#network.send(peer.node, timeFrame(FRAME.clockReply, [new ByteReader(frame, 1).f64(), this.liveness.time]))
     } else if (frame[0] === FRAME.clockReply) {
-      const reader = new ByteReader(frame, 1)
-      this.liveness.toldTime(peer.node, reader.f64(), reader.f64())
+      this.#toldTime(peer.node, new ByteReader(frame, 1))
     } else if (frame[0] === FRAME.handled) {
       peer.window?.confirmed(new ByteReader(frame, 1).u32())
     } else {
       this.#context.dispatch(peer.node, frame)
       if (isForApplications(frame)) peer.handledBytes += frame.length
     }
+  }
+
+  #toldTime(node: NodeId, reader: ByteReader): void {
+    const asked = reader.f64()
+    this.liveness.toldTime(node, asked, reader.f64())
+    // Versions before 0.4.0 do not tell their wall clock.
+    const wallTime = reader.remaining === 0 ? Number.NaN : reader.f64()
+    if (Number.isFinite(wallTime)) for (const part of this.#context.parts) part.toldTime?.(node, asked, wallTime)
   }
 
   /** Keeps a frame until this node trusts its sender. Disconnects a peer that exceeds the window, as earlier versions may. */

@@ -22,7 +22,7 @@ const NOTHING = new TextEncoder().encode('null')
 const UNSUPPORTED = refusal('UNSUPPORTED', 'the node gives no information about itself: ask about another one')
 
 /** The facts that the node measures by itself; those of its process come from the platform. */
-export type Measured = Pick<NodeFacts, 'roundTrips' | 'busyKeys' | 'shardRates' | 'redrives'>
+export type Measured = Pick<NodeFacts, 'roundTrips' | 'busyKeys' | 'shardRates' | 'redrives' | 'clusterTime'>
 
 interface InspectionParts {
   readonly transport: Transport
@@ -85,7 +85,7 @@ export class Inspection {
       if (hasEnded) return
       hasEnded = true
       timer.cancel()
-      done({ roundTrips, ...finish(), redrives: this.activity.redrives })
+      done({ roundTrips, ...finish(), redrives: this.activity.redrives, ...clusterTimeOf(groups) })
     }
     const began = clock.now()
     const timer = scheduler.at(began + Math.max(PATIENCE_MS, sampleMs), end)
@@ -104,6 +104,14 @@ export class Inspection {
       if (missing === 0) end()
     })
   }
+}
+
+function clusterTimeOf(groups: Groups): Pick<Measured, 'clusterTime'> {
+  const all = [...groups.all.values()].flatMap(({ ledTimes }) => ledTimes.map(({ offsets }) => offsets))
+  if (all.length === 0) return {}
+  const ahead = all.map(({ aheadMs }) => aheadMs)
+  const leadMs = Math.max(...all.map(({ leadMs }) => leadMs))
+  return { clusterTime: { leastAheadMs: Math.min(...ahead), mostAheadMs: Math.max(...ahead), leadMs } }
 }
 
 /** Refuses a question because of a bug in the node, which otherwise goes on. */

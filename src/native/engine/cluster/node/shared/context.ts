@@ -5,7 +5,7 @@
 
 import { malformed } from '../../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
-import type { Millis, Timer } from '../../../../../base/time.ts'
+import type { Millis, Timer, WallMillis } from '../../../../../base/time.ts'
 import { Host } from '../../../host/host.ts'
 import type { ZonedMember } from '../../../wire/member.ts'
 import type { Group } from '../../group/group.ts'
@@ -28,6 +28,8 @@ export interface NodePart {
    * @param isCurrent false for version 0.1.0, which knows few frames
    */
   trusted?(node: NodeId, isCurrent: boolean): void
+  /** A peer has told its wall clock, for which this node asked at `asked` of its monotonic clock. */
+  toldTime?(node: NodeId, asked: Millis, wallTime: WallMillis): void
   /** A peer has sent nothing for a moment. */
   silent?(node: NodeId): void
   /** Data no longer passes in both directions, although the connection is open. */

@@ -10,6 +10,7 @@ import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
 import { EventualMaps } from '../../eventual/eventual-maps.ts'
 import type { Groups } from '../../group/groups.ts'
+import type { MajorityClock } from '../../leader/majority-clock.ts'
 import { staying } from '../../member/plan.ts'
 import type { AcceptorReport } from '../../member/request.ts'
 import { AcceptorChanges, unusedAt } from '../../paxos/acceptor-changes.ts'
@@ -24,6 +25,7 @@ import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import type { NodeStorage } from './storage.ts'
 
 interface LeaderlessParts {
+  readonly majority: MajorityClock
   readonly charter: StoredCharter
   readonly transport: Transport
   readonly groups: Groups
@@ -84,6 +86,7 @@ export class Leaderless implements NodePart {
     }
     this.eventual = new EventualMaps({
       ...shared,
+      clock: parts.majority,
       life: starts.at(-1) ?? hashText(directory) * 2 ** 20 + generation,
       log: storage.eventualLog,
       hashSecret: settings.hashSecret,

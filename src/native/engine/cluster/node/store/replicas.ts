@@ -2,10 +2,15 @@
 
 import { ByteReader } from '../../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
+import type { Millis, WallMillis } from '../../../../../base/time.ts'
+import { STRICT_LEVEL } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
+import type { RaftMessage } from '../../../protocol/raft/message.ts'
 import { readGroupMessage } from '../../../wire/envelope.ts'
 import type { Groups } from '../../group/groups.ts'
+import type { MajorityClock } from '../../leader/majority-clock.ts'
 import type { Announcer } from '../contact/announcer.ts'
+import type { Transport } from '../contact/transport.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import type { DiskBudget } from './disk-budget.ts'
 
@@ -13,6 +18,8 @@ interface ReplicaParts {
   readonly groups: Groups
   readonly disk: DiskBudget
   readonly announcer: Announcer
+  readonly majority: MajorityClock
+  readonly transport: Transport
 }
 
 export class Replicas implements NodePart {
@@ -30,11 +37,28 @@ export class Replicas implements NodePart {
     const reader = new ByteReader(frame, 1)
     while (reader.remaining > 0) {
       const { group, message } = readGroupMessage(reader)
-      if (!disk.declines(message)) groups.receive(from, group, message)
+      if (!disk.declines(message) && !this.#lacksClock(from, message)) groups.receive(from, group, message)
     }
   }
 
+  /** A vote counts only once the voter has told its wall clock. So a new leader knows the clocks of a majority. */
+  #lacksClock(from: NodeId, message: RaftMessage): boolean {
+    if (message.type !== 'vote-reply' && message.type !== 'pre-vote-reply') return false
+    if (!message.granted || this.#parts.majority.knows(from) || this.#parts.groups.level < STRICT_LEVEL) return false
+    this.#askTime(from)
+    return message.type === 'vote-reply'
+  }
+
+  #askTime(node: NodeId): void {
+    this.#parts.transport.askTime(node, this.#context.ports.clock.now())
+  }
+
+  toldTime(node: NodeId, asked: Millis, wallTime: WallMillis): void {
+    this.#parts.majority.told(node, asked, wallTime)
+  }
+
   trusted(node: NodeId): void {
+    this.#askTime(node)
     this.#context.isTopologyStale = true
     this.#parts.groups.submit({ type: 'reachable', node })
     this.#parts.announcer.rebalance()
@@ -44,7 +68,8 @@ export class Replicas implements NodePart {
     this.#parts.groups.submit({ type: 'silent', node })
   }
 
-  disconnected(): void {
+  disconnected(node: NodeId): void {
+    this.#parts.majority.forget(node)
     for (const { core } of this.#parts.groups.all.values()) core.noteContact(this.#context.ports.clock.now())
   }
 
@@ -53,7 +78,8 @@ export class Replicas implements NodePart {
   }
 
   review(): boolean {
-    const { groups } = this.#parts
+    const { groups, majority } = this.#parts
+    majority.review()
     groups.reviewLevel()
     if (this.#context.ports.memory?.isFull === true) for (const group of groups.all.values()) group.dropOutdatedCopies()
     return false

@@ -2,6 +2,10 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Clock, Millis } from '../../../../../../src/base/time.ts'
 import { LeaderTime } from '../../../../../../src/native/engine/cluster/leader/leader-time.ts'
+import { MajorityClock } from '../../../../../../src/native/engine/cluster/leader/majority-clock.ts'
+import { ON_TIME } from '../../../../../../src/native/engine/machine/table/calendar.ts'
+import { DOUBT } from '../../../../../../src/native/format/command/batch.ts'
+import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../../../../src/native/format/command/level.ts'
 
 const START: Millis = 1_900_000_000_000
 const HOUR: Millis = 3_600_000
@@ -35,11 +39,17 @@ class Computer implements Clock {
   }
 }
 
+/** The time of a shard on a single node, whose log ends at `applied`. */
+function timeOn(clock: Computer, applied: number, level = LOSSLESS_LEVEL, calendar = ON_TIME): LeaderTime {
+  const majority = new MajorityClock({ clock, members: () => [], jumped: () => {} })
+  return new LeaderTime({ clock, majority, machine: { time: applied, calendar }, level: () => level })
+}
+
 const millis = (time: LeaderTime) => time.next() / 1000
 
 /** A node that has led for a while, with a correct wall clock. */
 function leading(computer: Computer): LeaderTime {
-  const time = new LeaderTime(computer, 0)
+  const time = timeOn(computer, 0)
   time.next()
   return time
 }
@@ -94,7 +104,7 @@ describe('a delay of 30 s', () => {
     (away) => {
       const [first, second] = [new Computer(5), new Computer(77, START + away)]
       const old = leading(first)
-      const follower = new LeaderTime(second, 0)
+      const follower = timeOn(second, 0)
       const due = old.next() + 30_000_000
       follower.observe(old.next(), true)
       for (const computer of [first, second]) computer.pass(10_000)
@@ -107,7 +117,47 @@ describe('a delay of 30 s', () => {
   )
 })
 
-describe('the wall clock of a leader', () => {
+describe('the calendar of a shard', () => {
+  /** Returns what the next batch says about the calendar. */
+  function told(time: LeaderTime): number | undefined {
+    time.next()
+    return time.correction()
+  }
+
+  test.each([
+    [HOUR, DOUBT.jumped],
+    [-HOUR, undefined],
+  ])('the calendar follows a step of %d ms after ten minutes, and the time does not', (step, doubt) => {
+    const computer = new Computer(5)
+    const time = timeOn(computer, 0, STRICT_LEVEL)
+    expect(told(time)).toBeUndefined()
+    computer.step(step)
+    expect(told(time)).toBe(doubt)
+    computer.pass(10 * MINUTE - 1)
+    expect(told(time)).toBe(doubt)
+    computer.pass(1)
+    expect([told(time), millis(time)]).toEqual([computer.wallTime() * 1000, START + 10 * MINUTE])
+  })
+
+  test('the calendar follows a step back of more than three hours at once', () => {
+    const computer = new Computer(5)
+    const time = timeOn(computer, 0, STRICT_LEVEL)
+    told(time)
+    computer.step(-4 * HOUR)
+    expect(told(time)).toBe(computer.wallTime() * 1000)
+  })
+
+  test.each([
+    ['that is still a day behind the log adds the stop', START + 24 * HOUR - MINUTE, START + 24 * HOUR],
+    ['that has caught up with the log does not add the lead', START - MINUTE, START],
+    ['that is just before the log does not add the lead', START + 5, START + 5],
+  ])('with a lead of a day, a clock %s', (_, logged, expected) => {
+    const calendar = { ...ON_TIME, lead: 24 * HOUR * 1000 }
+    expect(millis(timeOn(new Computer(5), logged * 1000, STRICT_LEVEL, calendar))).toBe(expected)
+  })
+})
+
+describe('the wall clock of a single node below level 5', () => {
   test('a leader adopts the time of its wall clock only if the clock has been ahead for ten minutes', () => {
     const computer = new Computer(5)
     const time = leading(computer)
@@ -160,13 +210,13 @@ describe('the wall clock of a leader', () => {
 
   test('a leader that knows of no earlier leader takes the time of its wall clock at once, unless that would set the time back', () => {
     const computer = new Computer(5)
-    expect(millis(new LeaderTime(computer, (START - 24 * HOUR) * 1000))).toBe(START)
-    expect(millis(new LeaderTime(computer, (START + HOUR) * 1000))).toBe(START + HOUR)
+    expect(millis(timeOn(computer, (START - 24 * HOUR) * 1000))).toBe(START)
+    expect(millis(timeOn(computer, (START + HOUR) * 1000))).toBe(START + HOUR)
   })
 
   test('a leader that knows of an earlier leader does not take the time of its wall clock at once', () => {
     const computer = new Computer(5, START + HOUR)
-    const time = new LeaderTime(computer, 0)
+    const time = timeOn(computer, 0)
     time.observe((START - 5000) * 1000, false)
     time.observe(START * 1000, true)
     computer.pass(1000)

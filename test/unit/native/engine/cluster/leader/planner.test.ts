@@ -10,7 +10,7 @@ test.each([
   const underWay: ReplyTarget[] = []
   const planner = new Planner({
     isActive: () => true,
-    time: { now: () => 0 } as unknown as PlannerPorts['time'],
+    time: { date: () => 0 } as unknown as PlannerPorts['time'],
     schedules: () => ({
       version: 1,
       *unplanned() {

@@ -44,6 +44,7 @@ function openRegistry(): QueueRegistry {
   return new QueueRegistry({
     level: CORRECTED_LEVEL,
     isLeader: false,
+    calendar: { lead: 0, doubt: 0 },
     nextId: () => 1,
     announce: () => undefined,
     reportDeath: () => undefined,

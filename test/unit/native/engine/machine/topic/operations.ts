@@ -48,6 +48,7 @@ export function recordedServices(): RecordedServices {
     deleteKey: () => {},
     leaseEnded: () => {},
     reportNextChange: () => undefined,
+    calendar: { lead: 0, doubt: 0 },
     isLive: () => false,
     isOrdered: () => false,
     hasLease: (lease) => leases.has(lease),
