@@ -1,6 +1,7 @@
 /** Canaries are bugs that measure the simulation. Each breaks a promise of Troupe, and random seeds must find it. */
 
 import { ACTORS } from './actors.mjs'
+import { CLOCKS } from './clocks.mjs'
 import { CONSENSUS } from './consensus.mjs'
 import { LOCKS } from './locks.mjs'
 import { MAPS } from './maps.mjs'
@@ -21,4 +22,14 @@ import { WORKFLOWS } from './workflows.mjs'
  */
 
 /** @type {readonly Canary[]} */
-export const CANARIES = [...CONSENSUS, ...STORAGE, ...MESSAGES, ...LOCKS, ...MAPS, ...ACTORS, ...WORKFLOWS, ...TOOLS]
+export const CANARIES = [
+  ...CONSENSUS,
+  ...STORAGE,
+  ...MESSAGES,
+  ...LOCKS,
+  ...MAPS,
+  ...ACTORS,
+  ...WORKFLOWS,
+  ...TOOLS,
+  ...CLOCKS,
+]
