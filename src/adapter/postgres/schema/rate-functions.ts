@@ -1,4 +1,4 @@
-/** Contains the SQL of rate limits, which does the same as `contract/convention/rate.ts`. It belongs to version 4. */
+/** Contains the SQL of rate limits (see `contract/convention/rate.ts`), and of changed rates of queues. It belongs to version 4. */
 
 export const RATE_FUNCTIONS: string = `
 -- Returns the numbers of a state: 'fullAt', 'at', 'whole', 'part', 'units' and 'micros'. Older states have only the first.
@@ -56,5 +56,19 @@ BEGIN
     moment + div(used, micros) * step + div(used % micros + units - 1, units), moment, div(ticks, micros), ticks % micros,
     units, micros
   ];
+END $$;
+
+-- The messages that the former rate of their key holds back are visited at once. Those that wait for a retry are not due.
+ALTER FUNCTION @.define RENAME TO define_rules;
+CREATE FUNCTION @.define(in_queue text, rules json) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  replaced text := @.define_rules(in_queue, rules);
+BEGIN
+  IF replaced LIKE '%key_rate%' THEN
+    UPDATE @.visits SET at = 0 WHERE queue = in_queue AND id IN (
+      SELECT id FROM @.messages WHERE queue = in_queue AND state = 'retrying' AND due_at <= (SELECT @.clock())
+    );
+  END IF;
+  RETURN replaced;
 END $$;
 `
