@@ -9,6 +9,7 @@ import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
 import { checkBound, checkKey, checkKeyOf, checkValue } from '../key.ts'
 import type { MapDefinition } from '../map/map.ts'
+import type { Trimmer } from '../map/trimmer.ts'
 import { checkStrongMap } from '../name.ts'
 import { unreadable, whenValid } from '../schema.ts'
 import { afterwards } from '../waiting.ts'
@@ -220,7 +221,7 @@ export async function useHeld<Held extends AsyncDisposable, Result>(
 }
 
 export async function openLease(
-  parts: LockParts & TimePorts,
+  parts: { readonly trimmer: Pick<Trimmer, 'written'> } & LockParts & TimePorts,
   options: CallOptions & { readonly ttl?: Millis },
 ): Promise<Lease> {
   checkCall('troupe.lease', options, LEASE_OPTIONS)
@@ -242,7 +243,8 @@ export async function openLease(
       checkValue(key, value)
       const { name, schema } = map
       const encode = (valid: unknown): Uint8Array => parts.codec.encode(valid)
-      const put = (bytes: Uint8Array, left: CallOptions): Promise<void> => lease.set(name, key, bytes, left)
+      const put = (bytes: Uint8Array, left: CallOptions): Promise<void> =>
+        lease.set(name, key, bytes, left).finally(() => parts.trimmer.written(map))
       if (schema === undefined) return put(encode(value), setOptions)
       const gate = { schema, codec: parts.codec }
       const promised = Promise.resolve(whenValid(gate, value, `the value for '${key}'`, encode))

@@ -123,6 +123,14 @@ describe('eviction', () => {
     expect(await keysOf(one.map(definition))).toContain('hot')
   })
 
+  test('a write through a lease keeps a map within its limit', async () => {
+    const { one, pass } = begin()
+    const [online, lease] = [defineMap<number>('online', { limit: { keys: 1 } }), await one.lease()]
+    for (const key of ['a', 'b']) await lease.set(online, key, 1)
+    await pass(100)
+    expect(await keysOf(one.map(online))).toEqual(['b'])
+  })
+
   test.each([12_000, 19_000, 30_000])('a value of %i bytes does not flush a cache of 20,000', async (size) => {
     const { one, settled } = begin()
     const map = one.map(defineMap<string>('pages', { cache: { bytes: 20_000 } }))
