@@ -193,4 +193,12 @@ export const MAPS = [
     seeds: 15,
     options: ['--workload', 'watch'],
   },
+  {
+    name: 'keep the guard of an absent key that is deleted',
+    file: 'native/engine/machine/key-value/key-value.js',
+    find: 'if (!isConflict) this.guards.changed(map.name, reader.bytes, start);',
+    replace: '',
+    seeds: 10,
+    options: ['--workload', 'expiry'],
+  },
 ]

@@ -340,9 +340,9 @@ export interface UpdateOptions extends CallOptions {
 
 /** Options of `map.increment`. */
 export interface IncrementOptions extends CallOptions {
-  /** The lowest result. Default: the lowest safe integer. */
+  /** The count does not fall below this. A lower count can still rise. Default: the lowest safe integer. */
   readonly min?: number
-  /** The highest result. Default: the highest safe integer. */
+  /** The count does not rise above this. A higher count can still fall. Default: the highest safe integer. */
   readonly max?: number
   /** The time to live of a key that the call creates. A present key keeps its own. Default: that of the map. */
   readonly ttl?: Millis
@@ -450,7 +450,7 @@ export interface TroupeMap<Value, Input = Value> {
 
   /**
    * Adds an integer to the value of a key, in the shard and in one round trip. An absent key counts as 0. The call fails
-   * with `CONFLICT` if the sum would be out of bounds; `details.value` is then the present count. It fails with
+   * with `CONFLICT` if the count would move beyond a bound; `details.value` is then the present count. It fails with
    * `VALIDATION` if the key has another value than a safe integer. The schema does not check the sum.
    *
    * @param by default 1; may be negative
@@ -491,7 +491,8 @@ export interface TroupeMap<Value, Input = Value> {
 
   /**
    * Resolves with the value of a key. If the key is absent, one caller in the cluster runs `compute` and stores the
-   * result, while the others wait for it. The `timeout` covers the wait and the computation.
+   * result, while the others wait for it. The `timeout` ends only the wait: the computation goes on, and its result is
+   * stored. After a deletion or write of the key, an earlier computation stores nothing, and later calls do not wait for it.
    *
    * If `compute` throws, nothing is stored: the callers in its program get the error, and another program tries next.
    * That happens also if the computing program dies or stalls for 5 s. The first stored value counts for all.

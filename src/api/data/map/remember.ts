@@ -142,6 +142,8 @@ class Computation {
     try {
       // Another program may have stored the value, and released its claim, since the guard was set.
       const found = await this.#read()
+      // The members of a new cluster may have agreed on guards only now.
+      if (this.guard === UNGUARDED && (await guardOf(this.#ports, this.#call)) !== UNGUARDED) return found
       if (found !== undefined || this.callers === 0) return found
       const made = await this.#call.compute().catch((error: unknown) => new Failure(error))
       return made instanceof Failure ? made : await this.#store(made)

@@ -39,7 +39,14 @@ export interface Recall extends KeyCall {
   value: string
 }
 
-export type AtomicCall = Count | Swap | Take | Recall
+/** A deletion of a key, or a call of `remember` on such a key. */
+export interface Refresh extends KeyCall {
+  readonly type: 'invalidate' | 'refresh'
+  /** When the computation of the returned value began. */
+  computedAt: Millis
+}
+
+export type AtomicCall = Count | Swap | Take | Recall | Refresh
 
 export interface AtomicPromises {
   /** The rule of the rate limit. */
@@ -65,6 +72,7 @@ export function checkAtomics(history: readonly AtomicCall[], promises: AtomicPro
         calls.filter((call) => call.type === 'remember'),
         promises,
       ),
+      ...checkRefreshes(calls.filter((call): call is Refresh => call.type === 'invalidate' || call.type === 'refresh')),
     ]
     return broken.map((sentence) => `${key}: ${sentence}`)
   })
@@ -128,4 +136,17 @@ function checkRecalls(calls: readonly Recall[], { isQuiet }: AtomicPromises): re
   const computed = calls.filter(({ hasComputed }) => hasComputed).length
   if (values.size > 1) return [`callers of remember got different values: ${[...values].join(' ')}`]
   return isQuiet && computed > 1 ? [`${computed} callers of remember have computed the value`] : []
+}
+
+/** A `remember` that begins after a deletion gets no value whose computation began before it. */
+function checkRefreshes(calls: readonly Refresh[]): readonly string[] {
+  const answered = calls.filter(({ outcome }) => outcome === 'ok')
+  return answered.flatMap(({ type, begun, computedAt }) => {
+    const isBetween = (call: Refresh): boolean =>
+      call.type === 'invalidate' && computedAt < call.begun && call.ended < begun
+    const deletion = type === 'refresh' ? answered.find(isBetween) : undefined
+    if (deletion === undefined) return []
+    const [at, deleted] = [begun.toFixed(1), deletion.begun.toFixed(1)]
+    return [`remember at ${at} ms returns a value that was computed before the deletion at ${deleted} ms`]
+  })
 }

@@ -3,7 +3,7 @@
 import type { MapDefinition } from '../../../../api/data/map/map.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import type { Millis } from '../../../../base/time.ts'
-import type { AtomicCall, AtomicPromises, Count, Recall, Swap, Take } from '../../check/atomics.ts'
+import type { AtomicCall, AtomicPromises, Count, Recall, Refresh, Swap, Take } from '../../check/atomics.ts'
 import type { ProgramContext } from '../../cluster/program.ts'
 import { defineStrongMaps, NOT_AGREED, OWNERS, pick, type StrongMaps } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
@@ -16,6 +16,7 @@ const CALL = { timeout: 3000 }
 /** The keys belong to the owner whose keys move. */
 const COUNTER = `${OWNERS[1]}/counter`
 const SLOT = `${OWNERS[1]}/slot`
+const PRICE = `${OWNERS[1]}/price`
 /** How long programs ask `remember` for the same key. */
 const RECALL_MS: Millis = 2000
 
@@ -49,6 +50,7 @@ export class AtomicCalls {
       () => this.#read(this.#cached),
       () => this.swap(random.below(4) === 0 ? undefined : `value-${this.#history.length}`),
       () => (random.below(2) === 0 ? this.#take() : this.#remember()),
+      () => this.#invalidate(),
     ])()
   }
 
@@ -107,6 +109,38 @@ export class AtomicCalls {
     }
     const recalling = this.#troupe.map(this.#map).remember(key, compute, CALL)
     return this.#end(call, recalling, (found) => ({ value: String(found) }))
+  }
+
+  /** Deletes a key at about the time at which its value is computed, and then asks for the value again. */
+  async #invalidate(): Promise<boolean> {
+    const { sleep, random } = this.#context
+    const map = this.#troupe.map(this.#map)
+    const remove = (): Promise<boolean> => {
+      const call: Refresh = { type: 'invalidate', ...this.#begin(PRICE), computedAt: 0 }
+      const deleting = pick<() => Promise<unknown>>(random, [
+        () => map.delete(PRICE, CALL),
+        () => map.getAndDelete(PRICE, CALL),
+        () => this.#troupe.transaction((t) => t.delete(this.#map, PRICE), CALL),
+      ])
+      return this.#end(call, deleting(), () => ({}))
+    }
+    const later = async (): Promise<boolean> => {
+      await sleep(random.below(200))
+      return (await remove()) && this.#refresh()
+    }
+    return (await remove()) && (await Promise.all([this.#refresh(), later()])).every(Boolean)
+  }
+
+  #refresh(): Promise<boolean> {
+    const { now, sleep, random } = this.#context
+    const call: Refresh = { type: 'refresh', ...this.#begin(PRICE), computedAt: 0 }
+    const compute = async (): Promise<Millis> => {
+      const begun = now()
+      await sleep(random.below(200))
+      return begun
+    }
+    const recalling = this.#troupe.map(this.#map).remember(PRICE, compute, CALL)
+    return this.#end(call, recalling, (value) => ({ computedAt: Number(value) }))
   }
 
   #begin(key: string): Pick<AtomicCall, 'key' | 'program' | 'begun' | 'ended' | 'outcome'> {

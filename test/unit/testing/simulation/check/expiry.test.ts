@@ -85,6 +85,14 @@ test.each<[string, AtomicCall[], RegExp]>([
   ['a value that no swap returns', [swap(0, 'a'), swap(10)], /no swap has returned a/],
   ['a request too many', [take(0), take(500)], /2 requests were allowed/],
   ['two values of remember', [recall('a'), recall('b')], /different values/],
+  [
+    'a value of remember from before a deletion',
+    [
+      { ...call(100), type: 'invalidate', computedAt: 0 },
+      { ...call(200), type: 'refresh', computedAt: 50 },
+    ],
+    /computed before the deletion/,
+  ],
   ['two computations without a fault', [recall('a'), recall('a')], /2 callers/],
 ])('the check of operations in the shard reports %s', (_, history, sentence) => {
   expect(checkAtomics(history, PROMISES)).toContainEqual(expect.stringMatching(sentence))
