@@ -2,6 +2,7 @@
 
 import { ACTORS } from './actors.mjs'
 import { CLOCKS } from './clocks.mjs'
+import { COMMIT } from './commit.mjs'
 import { CONSENSUS } from './consensus.mjs'
 import { LOCKS } from './locks.mjs'
 import { MAPS } from './maps.mjs'
@@ -28,6 +29,7 @@ export const CANARIES = [
   ...MESSAGES,
   ...LOCKS,
   ...MAPS,
+  ...COMMIT,
   ...ACTORS,
   ...WORKFLOWS,
   ...TOOLS,

@@ -278,6 +278,24 @@ test('messages and records with one key keep the order of their transactions, al
   expect({ messages, records }).toEqual({ messages: numbers, records: numbers })
 })
 
+test('a migration of a queue waits for the messages of intents, and refuses further ones', {
+  tags: 'long',
+}, async () => {
+  const scene = await begin()
+  const [{ troupe, computer }, { migration }] = [scene.application(), operator(scene).driver]
+  const jobs = defineQueue<number>('jobs')
+  const key = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].find((one) => new HashSharding(SHARDS).shardOf('jobs', one) === 1)
+  const emit = (): Promise<void> => troupe.transaction('m', A.key, (t) => t.emit(jobs, 1, { key: key ?? '' }))
+  emit().catch(() => {})
+  await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
+  computer.pause()
+  expect(heldKeys(scene, 1)).toBe(1)
+  await scene.settled(migration.mark(['queue jobs'], { state: 'frozen', step: 1, other: 'other', note: '' }, PATIENT))
+  expect(heldKeys(scene, 1)).toBe(0)
+  computer.resume()
+  await expect(scene.settled(emit())).rejects.toMatchObject({ code: 'MIGRATING' })
+})
+
 test('a full disk refuses a transaction that adds data, frees its keys at once, and allows deletions', {
   tags: 'long',
 }, async () => {

@@ -32,8 +32,11 @@ async function transfer({ get, set }: Transaction, work?: () => Promise<void>): 
 }
 
 /** Increments some keys every 40 ms. `stop` resolves with the number of writes and the longest wait of one. */
-function increments(keys: readonly string[]): { stop(): Promise<{ count: number; slowestMs: Millis }> } {
-  const map = scene.application().troupe.map(accounts)
+function increments(
+  keys: readonly string[],
+  { troupe }: Application = scene.application(),
+): { stop(): Promise<{ count: number; slowestMs: Millis }> } {
+  const map = troupe.map(accounts)
   const seen = { count: 0, slowestMs: 0 }
   let isOn = true
   const running = (async (): Promise<void> => {
@@ -102,18 +105,23 @@ test.each([300, 4000])(
   },
 )
 
-test('a function that writes a new key in each run still commits in its second', LONG, async () => {
-  await begin()
-  const counting = increments(['bob'])
-  let runs = 0
-  const use = async (t: Transaction): Promise<void> => {
-    await transfer(t, () => sleep(200))
-    t.set(accounts, `receipt ${++runs}`, 1)
-  }
-  await scene.settled(scene.application().troupe.transaction(use))
-  await counting.stop()
-  expect(runs).toBe(2)
-})
+test(
+  'a function that writes a new key in each run commits in its second, while its own program increments',
+  LONG,
+  async () => {
+    await begin()
+    const program = scene.application()
+    const counting = increments(['bob'], program)
+    let runs = 0
+    const use = async (t: Transaction): Promise<void> => {
+      await transfer(t, () => sleep(200))
+      t.set(accounts, `receipt ${++runs}`, 1)
+    }
+    await scene.settled(program.troupe.transaction(use))
+    await counting.stop()
+    expect(runs).toBe(2)
+  },
+)
 
 test.each([
   ['hangs', 10, 1500],

@@ -22,6 +22,8 @@ export interface Program {
   run(troupe: Troupe, context: ProgramContext): Promise<void>
   /** Whether the simulation never kills or suspends this program. */
   readonly isSpared?: boolean
+  /** How much longer each frame takes between the program and a node. Default 0. */
+  readonly lagMs?: Millis
   /** Whether the program makes spans, if somebody collects them. */
   readonly isTraced?: boolean
   /** The entities that the program runs. */
@@ -134,6 +136,7 @@ export class SimulatedPrograms {
     if (state.computer !== undefined) return
     const { queue } = this.#cluster
     const computer = new Computer(queue, `${name}-${++state.starts}`)
+    computer.lagMs = state.program.lagMs ?? 0
     state.computer = computer
     state.isRunning = true
     state.closing = new AbortController()

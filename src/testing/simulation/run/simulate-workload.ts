@@ -6,7 +6,7 @@ import { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { describeFailure, Violation } from '../check/ledger.ts'
 import { SimulatedCluster } from '../cluster/cluster.ts'
-import { ProgramNemesis, SimulatedPrograms } from '../cluster/program.ts'
+import { type Program, ProgramNemesis, SimulatedPrograms } from '../cluster/program.ts'
 import { Nemesis } from '../fault/nemesis.ts'
 import { accountsWorkload } from '../workload/accounts/accounts.ts'
 import { actorWorkload } from '../workload/actor.ts'
@@ -37,6 +37,7 @@ import { migrationWorkload } from '../workload/tools/migration.ts'
 import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
+import { turnsWorkload } from '../workload/turns.ts'
 import { watchWorkload } from '../workload/watch.ts'
 import { workflowsWorkload } from '../workload/workflows/workflows.ts'
 import type { Workload, WorkloadPorts } from '../workload/workload.ts'
@@ -87,6 +88,7 @@ export const WORKLOADS = [
   'space',
   'accounts',
   'bookings',
+  'turns',
   'expiry',
   'workflows',
   'conversion',
@@ -123,6 +125,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   space: spaceWorkload,
   accounts: accountsWorkload,
   bookings: bookingsWorkload,
+  turns: turnsWorkload,
   expiry: expiryWorkload,
   workflows: workflowsWorkload,
   conversion: conversionWorkload,
@@ -172,6 +175,11 @@ const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Sc
 /** The workloads whose programs expect refused calls. */
 const REFUSED: ReadonlySet<WorkloadName> = new Set(['mixed', 'emptied', 'queue', 'topic'])
 
+/** The workloads with commits over several shards. In every third seed, half of their programs are far from the nodes. */
+const DISTANT: ReadonlySet<WorkloadName> = new Set(['accounts', 'turns', 'expiry', 'transaction', 'transfer'])
+/** The delay of each frame of a distant program: a round trip to another continent takes twice as long. */
+const DISTANCE_MS: Millis = 110
+
 /** The faults of nodes in three of four seeds of the workload `actor`. */
 const ACTOR_FAULTS: readonly (readonly FaultKind[])[] = [[], ['restart'], ['restart']]
 
@@ -201,7 +209,7 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
   const cluster = new SimulatedCluster(scenario, options.print)
   const { queue, coverage, trace, elections } = cluster
   const workload = MAKERS[options.workload]({ cluster, scenario, coverage, elections, random: random.fork() })
-  const programs = new SimulatedPrograms(cluster, workload.programs)
+  const programs = new SimulatedPrograms(cluster, withDistance(workload.programs, options))
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
   const programNemesis = new ProgramNemesis(programs, scenario, { queue, random: random.fork() })
   try {
@@ -262,6 +270,12 @@ function adapt(drawn: Scenario, options: WorkloadOptions, random: SeededRandom):
     ...(workload === 'backup' ? { compareMs: COMPARE_MS } : {}),
     ...(isSmall ? { limits: drawSmallLimits(random, REFUSED.has(workload)) } : {}),
   }
+}
+
+function withDistance(programs: readonly Program[], { workload, seed }: WorkloadOptions): readonly Program[] {
+  if (!DISTANT.has(workload) || seed % 3 !== 0) return programs
+  const isFar = ({ isSpared }: Program, at: number): boolean => isSpared !== true && (at + seed) % 2 === 0
+  return programs.map((program, at) => (isFar(program, at) ? { ...program, lagMs: DISTANCE_MS } : program))
 }
 
 /**

@@ -1,0 +1,80 @@
+/** Planted bugs of transactions over several shards; see `canaries.mjs`. */
+
+const INTENTS = 'native/engine/machine/intent/intent.js'
+const TURNS = ['--workload', 'turns', '--shards', '3']
+const ACCOUNTS = ['--workload', 'accounts', '--shards', '3']
+
+export const COMMIT = [
+  {
+    name: 'commit although the home has given the transaction up',
+    file: INTENTS,
+    find: 'readDecision(task).tickets.some(isRefused) ? STATUS.busy : STATUS.ok',
+    replace: 'STATUS.ok',
+    seeds: 20,
+    options: [...ACCOUNTS, '--nodes', '1', '--faults', 'stall'],
+  },
+  {
+    name: 'read a key without waiting for its intent',
+    file: INTENTS,
+    find: 'return holder === undefined ? [] : [holder.ticket];',
+    replace: 'return [];',
+    seeds: 10,
+    options: ACCOUNTS,
+  },
+  {
+    name: 'prepare a shard without checking the conditions of its keys',
+    file: INTENTS,
+    find: 'this.#ports.keyValue.check(part);',
+    replace: 'answer(outcome, STATUS.ok);',
+    seeds: 10,
+    options: ACCOUNTS,
+  },
+  {
+    name: 'decide in a home whose keys another transaction holds',
+    file: INTENTS,
+    find: 'return !this.#mayDecide(decided, task) && answer(outcome, STATUS.busy);',
+    replace: 'return !this.#mayDecide(decided, task) && false;',
+    seeds: 20,
+    options: ACCOUNTS,
+  },
+  {
+    name: 'count the ttl of a key from when its shard applies the intent',
+    file: INTENTS,
+    find: 'keyValue.apply({ ...part, time: Math.min(since, part.time) });',
+    replace: 'keyValue.apply(part);',
+    seeds: 100,
+    options: ['--workload', 'expiry', '--nodes', '3', '--faults', 'crash,pause,partition'],
+  },
+  {
+    name: 'send the keyed messages of a commit through the outbox',
+    file: 'native/client/queue/effects.js',
+    find: 'const isHeld = order !== undefined && this.#ports.router.sessions.level >= STRICT_LEVEL;',
+    replace: 'const isHeld = false;',
+    seeds: 10,
+    options: TURNS,
+  },
+  {
+    name: 'let a plain send overtake the message of an intent',
+    file: INTENTS,
+    find: 'const isMessage = isStrict && head.session !== 0 && isOrdered(kind);',
+    replace: 'const isMessage = false;',
+    seeds: 10,
+    options: TURNS,
+  },
+  {
+    name: 'give a transaction no turn after a conflict',
+    file: 'api/message/transaction-turn.js',
+    find: 'const holdMs = Math.min(Math.ceil(HOLD_MS + 2 * this.#longestMs), TURN_LIMIT_MS);',
+    replace: 'const holdMs = HOLD_MS; if (holdMs > 0) return undefined;',
+    seeds: 5,
+    options: TURNS,
+  },
+  {
+    name: 'let the turn of a dead program hold its keys for good',
+    file: 'native/engine/machine/intent/reservations.js',
+    find: 'isGranted(claim) && claim.until <= now',
+    replace: 'isGranted(claim) && claim.until < 0',
+    seeds: 20,
+    options: [...TURNS, '--faults', 'kill'],
+  },
+]
