@@ -2,6 +2,22 @@
 
 export const MAPS = [
   {
+    name: 'commit although a scanned range has other keys',
+    file: 'native/engine/machine/key-value/range-check.js',
+    find: 'return present.equals(digest) ? firstEnd : 0;',
+    replace: 'return firstEnd;',
+    seeds: 5,
+    options: ['--workload', 'bookings'],
+  },
+  {
+    name: 'let others write in a scanned range that an intent holds',
+    file: 'native/engine/machine/intent/claims.js',
+    find: '(claim) => collideInRange(locks, claim.locks)',
+    replace: '() => false',
+    seeds: 10,
+    options: ['--workload', 'bookings'],
+  },
+  {
     name: 'give a tenant the keys of those that come after it',
     file: 'native/format/sharding/ranges.js',
     find: 'if (last !== undefined) next.push(isKept ? last : { ...bare(last), from: until });',
