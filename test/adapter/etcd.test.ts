@@ -109,6 +109,12 @@ describe.skipIf(!hasEtcd)('the etcd driver (these tests are skipped without etcd
     await server?.end()
   })
 
+  test('a clear comes after the writes that were called before it', async () => {
+    const writes = Array.from({ length: 10 }, (_, at) => driver.maps.set('cleared', 'a', Uint8Array.of(at), {}))
+    await Promise.all([...writes, driver.maps.clear?.('cleared', {})])
+    expect((await driver.maps.get('cleared', 'a', {})).value).toBeUndefined()
+  })
+
   test('a watch from a revision that etcd has compacted ends with COMPACTED', async () => {
     const { revision } = await driver.maps.set('compacted', 'a', new Uint8Array(1), {})
     await driver.maps.set('compacted', 'a', new Uint8Array(2), {})

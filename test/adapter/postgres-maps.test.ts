@@ -244,6 +244,14 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     expect(await sql('SELECT revision FROM @.compactions')).toBe('25000')
   })
 
+  test.each(['clear', 'transaction'])('a %s comes after the writes that were called before it', async (call) => {
+    const troupe = await connect()
+    const map = troupe.map(counts)
+    const writes = Array.from({ length: 30 }, (_, at) => map.set('a', at))
+    await Promise.all([...writes, call === 'clear' ? map.clear() : troupe.transaction((t) => t.delete(counts, 'a'))])
+    expect(await map.get('a')).toBeUndefined()
+  })
+
   test("entities are refused at once with `codec: 'json'`", async () => {
     const cart = defineEntity('cart', { state: () => 0, handlers: { add: () => 1 } })
     const troupe = await connect({ codec: 'json' })

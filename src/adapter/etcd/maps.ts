@@ -91,9 +91,11 @@ export class EtcdMaps implements Maps {
 
   clear(map: string, options: CallOptions): Promise<number> {
     const folder = this.#names.mapFolder(map)
-    return this.#write(map, folder, options, async (signal) =>
-      deletedOf(await this.#client.send(METHODS.deleteRange, deleteRequest(below(folder)), signal)),
-    )
+    const earlier = this.#order.allEnded(folder)
+    return this.#write(map, folder, options, async (signal) => {
+      await orAborted(earlier, signal)
+      return deletedOf(await this.#client.send(METHODS.deleteRange, deleteRequest(below(folder)), signal))
+    })
   }
 
   async *scan(map: string, { from, until }: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {

@@ -1,5 +1,6 @@
 /** Provides maps in PostgreSQL: each entry is a row. */
 
+import { orAborted } from '../../call/pause.ts'
 import type {
   Absent,
   CallOptions,
@@ -79,7 +80,11 @@ export class PostgresMaps implements Maps {
   }
 
   async clear(map: string, options: CallOptions): Promise<number> {
-    const [answer] = await this.#parts.database.query<{ count: bigint }>(options, CLEAR, [map])
+    const { database } = this.#parts
+    const [answer] = await database.calls.run(options, async (signal) => {
+      await orAborted(this.#writes.allEnded(map), signal)
+      return database.run<{ count: bigint }>(CLEAR, [map], signal)
+    })
     this.#parts.notifier.notify(topicOf('map', map))
     return Number(answer?.count ?? 0)
   }

@@ -174,7 +174,7 @@ function driverOf(
     maps: new PostgresMaps(parts, writes),
     expiry: atomics,
     atomics,
-    transactions: new PostgresTransactions(parts),
+    transactions: new PostgresTransactions(parts, writes),
     watches: new PostgresWatches(parts),
     locks,
     elections: locks,

@@ -41,7 +41,7 @@ import {
   TRANSACT_ALL,
   type Verdict,
 } from './shared-commits.ts'
-import { fenceValues } from './writes.ts'
+import { fenceValues, type PostgresWrites } from './writes.ts'
 
 const TRANSACT: Statement = { text: `SELECT @.transact(${parametersAfter(4)}) AS revision`, isWrite: true }
 /** About the bytes of an effect without its key and value. */
@@ -60,10 +60,12 @@ type Answer = bigint | typeof DEFERRED
 
 export class PostgresTransactions implements Transactions {
   readonly #parts: PostgresParts
+  readonly #writes: PostgresWrites
   readonly #commits: PostgresBatches<Commit, Answer>
 
-  constructor(parts: PostgresParts) {
+  constructor(parts: PostgresParts, writes: PostgresWrites) {
     this.#parts = parts
+    this.#writes = writes
     this.#commits = new PostgresBatches(parts.database.calls, {
       send: (_, commits, signal) => this.#send(commits, signal),
       // The statements of a map commit one after the other, so a second one would only divide the waiting commits.
@@ -99,8 +101,9 @@ export class PostgresTransactions implements Transactions {
     if (conditions !== undefined) return this.#check(conditions, options)
     const { clock } = REAL_TIME
     const end = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    const prepared = await database.calls.run(options, (signal) =>
-      orAborted(prepareEffects(this.#parts, effects), signal),
+    const earlier = this.#writes.ended(effects.filter((effect) => effect.type === 'set' || effect.type === 'delete'))
+    const [prepared] = await database.calls.run(options, (signal) =>
+      orAborted(Promise.all([prepareEffects(this.#parts, effects), earlier]), signal),
     )
     const map = place.map || (effects.find((effect) => 'map' in effect)?.map ?? '')
     const isAlone = needsOwnStatement(effects)

@@ -2,9 +2,10 @@
 
 import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Fence, WriteOptions } from '../../contract/contract.ts'
+import type { Fence, Place, WriteOptions } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
 import { leaseEnded } from '../shared/errors.ts'
+import { WriteOrder } from '../shared/write-order.ts'
 import { PostgresBatches } from './batches.ts'
 import type { Statement, Values } from './database.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
@@ -64,6 +65,7 @@ export interface Applied {
 export class PostgresWrites {
   readonly #parts: PostgresParts
   readonly #batches: PostgresBatches<Write, Applied>
+  readonly #order = new WriteOrder()
 
   constructor(parts: PostgresParts) {
     this.#parts = parts
@@ -89,13 +91,25 @@ export class PostgresWrites {
     const write: Write = { kind, key, value, lease, sum, condition, fence, ttl, keepTtl, sent: undefined }
     let applied: Applied
     try {
-      applied = await this.#batches.add(map, write, options)
+      const answer = this.#batches.add(map, write, options)
+      this.#order.note(nameOf(map, key), answer)
+      applied = await answer
     } catch (error) {
       throw outcomes.errorOf(error, write)
     }
     const present = applied.present ?? 0n
     if (condition !== undefined && condition !== present) throw wrongRevision(condition, present)
     return applied
+  }
+
+  /** Resolves once the writes to these keys that are under way now have ended. */
+  ended(places: readonly Place[]): Promise<unknown> {
+    return this.#order.ended(places.map(({ map, key }) => nameOf(map, key)))
+  }
+
+  /** Like `ended`, for all keys of a map. */
+  allEnded(map: string): Promise<unknown> {
+    return this.#order.allEnded(nameOf(map, ''))
   }
 
   async #send(map: string, writes: readonly Write[], signal: AbortSignal): Promise<(Applied | TroupeError)[]> {
@@ -121,6 +135,10 @@ export class PostgresWrites {
     const sums = (['amount', 'low', 'high'] as const).map((part) => numbersArray(writes.map(({ sum }) => sum?.[part])))
     return [APPLY, [writes.map(() => map), ...keyColumns(writes), ...sums, ...this.#parts.outcomes.begin(writes)]]
   }
+}
+
+function nameOf(map: string, key: string): string {
+  return `${map}\0${key}`
 }
 
 function isPlain({ kind, ttl, keepTtl }: KeyCall): boolean {
