@@ -14,6 +14,7 @@ import type { Caches } from '../data/cache/caches.ts'
 import type { HotReload } from '../data/hot-reload.ts'
 import type { Definitions } from '../data/map/definitions.ts'
 import type { Trimmer } from '../data/map/trimmer.ts'
+import type { WriteQueues } from '../data/map/write-queue.ts'
 import type { HistoryOption, HistoryTopics } from './history.ts'
 import type { ReturnedValues } from './returned-values.ts'
 import type { WorkerProblems } from './worker-problems.ts'
@@ -53,6 +54,8 @@ export interface MessageParts extends TimePorts {
   readonly workers: Set<Working>
   /** The messages that do not fit a schema of this process, by queue and id. */
   readonly mismatches: Map<string, SchemaMismatch>
+  /** The messages and records with a key that wait for a schema, or for earlier ones. */
+  readonly sends: WriteQueues
   readonly problems: WorkerProblems
   readonly histories: QueueHistories
   readonly returned: ReturnedValues

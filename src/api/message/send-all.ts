@@ -3,6 +3,7 @@
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { VALUE_LIMIT_BYTES } from '../../base/limit.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
+import type { HeldLine } from '../data/map/write-queue.ts'
 
 /** How many messages are validated together before the first of them is sent. */
 const CHECKED_AT_ONCE = 1024
@@ -13,8 +14,10 @@ const BYTES_LIMIT = 16 * 1024 * 1024
 export interface SendAllPorts<Input, Message, Answer> {
   /** Checks and encodes the value of a message. */
   readonly prepare: (value: Input) => Message | Promise<Message>
-  /** Waits for an asynchronous schema, within the time of the call. */
-  readonly wait: (message: Promise<Message>) => Promise<Message>
+  /** Waits for an asynchronous schema or for earlier calls, within the time of the call. */
+  readonly wait: <Result>(promised: Promise<Result>, what: string) => Promise<Result>
+  /** The place of the call among those with its key; undefined if their order does not matter. */
+  readonly held?: HeldLine | undefined
   readonly send: (message: Message) => Promise<Answer>
   readonly words: Words<Answer>
 }
@@ -32,7 +35,7 @@ export interface Words<Answer> {
 /** Sends all values. After the first failure it sends nothing more, and waits for what is under way. */
 export async function sendAll<Input, Message extends { readonly payload: Uint8Array }, Answer>(
   values: readonly Input[],
-  { prepare, wait, send, words }: SendAllPorts<Input, Message, Answer>,
+  { prepare, wait, held, send, words }: SendAllPorts<Input, Message, Answer>,
 ): Promise<readonly Answer[]> {
   const sent: (Answer | undefined)[] = []
   const underWay: Promise<void>[] = []
@@ -51,11 +54,12 @@ export async function sendAll<Input, Message extends { readonly payload: Uint8Ar
   }
   const check = async (value: Input): Promise<Message> => {
     const message = prepare(value)
-    return message instanceof Promise ? wait(message) : message
+    return message instanceof Promise ? wait(message, 'the schema') : message
   }
   for (let from = 0; from < values.length && failures.length === 0; from += CHECKED_AT_ONCE) {
     const checked = Promise.all(values.slice(from, from + CHECKED_AT_ONCE).map(check))
-    const messages = await checked.catch((error: unknown) => {
+    const earlier = held?.earlier && wait(held.earlier, 'an earlier call for this key')
+    const [messages = []] = await Promise.all([checked, earlier]).catch((error: unknown) => {
       failures.push(error)
       return []
     })
@@ -70,6 +74,7 @@ export async function sendAll<Input, Message extends { readonly payload: Uint8Ar
       if (message.payload.length > VALUE_LIMIT_BYTES) await sending
     }
   }
+  held?.leave()
   await Promise.all(underWay)
   // An abort ends calls that were under way with `OUTCOME_UNKNOWN`, and the others with its reason.
   const isUnknown = (error: unknown): boolean => isTroupeError(error) && error.outcome === 'unknown'

@@ -147,6 +147,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       definitions: this.#definitionsOf(parts, { ...ports, driver: untraced }),
       updates: new UpdateQueues(),
       writes: new WriteQueues(),
+      sends: new WriteQueues(),
       ending: this.signal,
       workers: this.#ending.workers,
       mismatches: new Map(),

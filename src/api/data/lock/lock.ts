@@ -10,9 +10,9 @@ import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
 import { checkBound, checkKey, checkKeyOf, checkValue } from '../key.ts'
 import type { MapDefinition } from '../map/map.ts'
 import type { Trimmer } from '../map/trimmer.ts'
+import type { WriteQueues } from '../map/write-queue.ts'
 import { checkStrongMap } from '../name.ts'
 import { unreadable, whenValid } from '../schema.ts'
-import { afterwards } from '../waiting.ts'
 
 /** Options of a lock. */
 export interface LockOptions extends CallOptions {
@@ -221,7 +221,7 @@ export async function useHeld<Held extends AsyncDisposable, Result>(
 }
 
 export async function openLease(
-  parts: { readonly trimmer: Pick<Trimmer, 'written'> } & LockParts & TimePorts,
+  parts: { readonly trimmer: Pick<Trimmer, 'written'>; readonly writes: WriteQueues } & LockParts & TimePorts,
   options: CallOptions & { readonly ttl?: Millis },
 ): Promise<Lease> {
   checkCall('troupe.lease', options, LEASE_OPTIONS)
@@ -245,10 +245,11 @@ export async function openLease(
       const encode = (valid: unknown): Uint8Array => parts.codec.encode(valid)
       const put = (bytes: Uint8Array, left: CallOptions): Promise<void> =>
         lease.set(name, key, bytes, left).finally(() => parts.trimmer.written(map))
-      if (schema === undefined) return put(encode(value), setOptions)
-      const gate = { schema, codec: parts.codec }
-      const promised = Promise.resolve(whenValid(gate, value, `the value for '${key}'`, encode))
-      return afterwards({ promised, what: `the schema of '${name}'` }, setOptions, parts, put)
+      const bytes =
+        schema === undefined
+          ? encode(value)
+          : whenValid({ schema, codec: parts.codec }, value, `the value for '${key}'`, encode)
+      return parts.writes.enter({ map: name, key, value: bytes, options: setOptions, hasSteps: true }, parts, put)
     },
     end,
     [Symbol.asyncDispose]: () => end().catch(() => undefined),

@@ -277,7 +277,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   async clear(options: CallOptions = NO_OPTIONS): Promise<number> {
     checkCall('map.clear', options, CALL_OPTIONS)
     const clear = this.#maps.clear?.bind(this.#maps)
-    const write = { map: this.name, key: ALL_KEYS, value: undefined, options }
+    const write = { map: this.name, key: ALL_KEYS, value: undefined, options, hasSteps: true } as const
     if (clear !== undefined) return this.#parts.writes.enter(write, this.#parts, (_, left) => clear(this.name, left))
     const { name } = this.#parts.driver
     throw new TroupeError('UNSUPPORTED', `the driver '${name}' cannot clear a map with one call: delete each key`)

@@ -1,6 +1,6 @@
 /**
- * Passes the writes of a key to the driver in the order of their calls. A write waits here only for an asynchronous
- * schema, for an `update` of its key, for a `clear` of its map, or for an earlier write that waits.
+ * Passes the writes or messages of a key to the driver in the order of their calls. They wait here only for an
+ * asynchronous schema, or for an earlier call that takes several steps, such as `update`, `clear` or `sendAll`.
  */
 
 import { TroupeError } from '../../../base/error.ts'
@@ -18,9 +18,11 @@ export interface QueuedWrite<Value, Options> {
   /** A promise while the schema checks the value. */
   readonly value: Value | Promise<Value>
   readonly options: Options
+  /** Whether later writes wait for the end of this one, because the driver needs several steps for it. */
+  readonly hasSteps?: true
 }
 
-/** The place of an update among the writes of its key. */
+/** The place of an update, or of a call with many messages, among the writes of its key. */
 export interface HeldLine {
   /** Resolves when the earlier writes have left; undefined if there are none. */
   readonly earlier: Promise<unknown> | undefined
@@ -52,9 +54,9 @@ export class WriteQueues {
     return this.#last.size === 0 || this.#before(map, key).length === 0
   }
 
-  /** Calls `send` after the earlier writes. Later writes wait until then; after a write of all keys, until its end. */
+  /** Calls `send` after the earlier writes. Later writes wait until then; see `hasSteps`. */
   async enter<Value, Options extends CallOptions, Result>(
-    { map, key, value, options }: QueuedWrite<Value, Options>,
+    { map, key, value, options, hasSteps }: QueuedWrite<Value, Options>,
     parts: TimePorts,
     send: (value: Value, options: Options) => Promise<Result>,
   ): Promise<Result> {
@@ -63,7 +65,7 @@ export class WriteQueues {
     promised.catch(() => {})
     const leave = this.#join(lineOf(map, key), before, false)
     const sendNow = ([checked]: readonly [Value, ...unknown[]], left: Options): Promise<Result> => {
-      if (key !== ALL_KEYS) leave()
+      if (hasSteps !== true) leave()
       return send(checked, left)
     }
     try {
@@ -75,7 +77,7 @@ export class WriteQueues {
     }
   }
 
-  /** Holds back the later writes of a key, until an update has read the key and written it. */
+  /** Holds back the later writes of a key, until the caller has made all of its own. */
   hold(map: string, key: string): HeldLine {
     const before = this.#before(map, key)
     return {
@@ -93,7 +95,7 @@ export class WriteQueues {
   /** Adds a write to the end of a line. Returns the function by which it leaves. */
   #join(line: string, before: readonly Waiting[], isUpdate: boolean): () => void {
     if (this.#waiting >= WAITING_LIMIT) {
-      const message = `${WAITING_LIMIT} writes wait for a schema, an \`update\` or a \`clear\` already: wait until some have finished`
+      const message = `${WAITING_LIMIT} calls wait for a schema or for earlier calls with their keys already: wait until some have finished`
       throw new TroupeError('OVERLOADED', message)
     }
     let leave = (): void => {}

@@ -26,6 +26,7 @@ import type {
   InspectedMessage,
   NamedQueue,
   NamedQueueStats,
+  OutgoingMessage,
   PeekRange,
   QueueAdmin,
   QueueStats,
@@ -113,10 +114,13 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       const { queues } = this.#parts.driver
       const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
       const call = fencedCallOf(options)
-      if (!(message instanceof Promise)) return queues.send(this.#queue, message, call)
-      return afterwards(this.#checked(message), call, this.#parts, (valid, left) =>
-        queues.send(this.#queue, valid, left),
-      )
+      const { sends } = this.#parts
+      const key = this.#orderingKey(options)
+      if (!(message instanceof Promise) && (key === '' || sends.isFree(this.name, key)))
+        return queues.send(this.#queue, message, call)
+      const send = (valid: OutgoingMessage, left: typeof call): Promise<Sent> => queues.send(this.#queue, valid, left)
+      if (key === '') return afterwards(this.#checked(Promise.resolve(message)), call, this.#parts, send)
+      return sends.enter({ map: this.name, key, value: message, options: call }, this.#parts, send)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -189,9 +193,12 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const all = Array.from(values)
     checkDeduplicated(all.length, options)
     checkDueInTime(options, this.#parts.clock)
+    const key = this.#orderingKey(options)
     return sendAll(all, {
+      held: key === '' ? undefined : this.#parts.sends.hold(this.name, key),
       prepare: (value) => outgoingMessage(this.#definition, value, options, this.#largeCodec),
-      wait: (message) => within(message, `the schema of '${this.name}'`, endOfCall(this.#parts, options), this.#parts),
+      wait: (promised, what) =>
+        within(promised, `${what} of '${this.name}'`, endOfCall(this.#parts, options), this.#parts),
       send: (message) => queues.send(this.#queue, message, call),
       words: WORDS,
     })
@@ -442,6 +449,11 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       progress: progress === undefined ? undefined : codec.decode(progress),
       result: result === undefined ? undefined : codec.decode(result),
     }
+  }
+
+  /** The key whose messages keep the order of their calls; `''` for none. */
+  #orderingKey({ key = '' }: SendOptions): string {
+    return this.#queue.rules?.order === 'none' ? '' : key
   }
 
   #checked<Valid>(promised: Promise<Valid>): { readonly promised: Promise<Valid>; readonly what: string } {

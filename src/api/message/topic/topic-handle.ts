@@ -16,6 +16,7 @@ import type {
   CallOptions,
   GroupOffsets,
   NamedTopic,
+  OutgoingRecord,
   PartitionStatus,
   Position,
   Published,
@@ -83,9 +84,19 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
       const call = fencedCallOf(options)
       const { topics } = this.#parts.driver
       const record = outgoingRecord(this.#definition, value, options, this.#codec)
-      if (!(record instanceof Promise)) return topics.publish(this.#topic, record, call)
-      const checked = { promised: record, what: `the schema of '${this.name}'` }
-      return afterwards(checked, call, this.#parts, (valid, left) => topics.publish(this.#topic, valid, left))
+      const { sends } = this.#parts
+      const { key = '' } = options
+      if (!(record instanceof Promise) && (key === '' || sends.isFree(this.name, key)))
+        return topics.publish(this.#topic, record, call)
+      const publish = (valid: OutgoingRecord, left: typeof call): Promise<Published> =>
+        topics.publish(this.#topic, valid, left)
+      if (key !== '') return sends.enter({ map: this.name, key, value: record, options: call }, this.#parts, publish)
+      return afterwards(
+        { promised: Promise.resolve(record), what: `the schema of '${this.name}'` },
+        call,
+        this.#parts,
+        publish,
+      )
     } catch (error) {
       return Promise.reject(error)
     }
@@ -98,9 +109,13 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     const { topics } = this.#parts.driver
     const call = fencedCallOf(options)
     // Read all values first, so that nothing is published if the iterable throws.
-    return sendAll(Array.from(values), {
+    const all = Array.from(values)
+    const { key = '' } = options
+    return sendAll(all, {
+      held: key === '' ? undefined : this.#parts.sends.hold(this.name, key),
       prepare: (value) => outgoingRecord(this.#definition, value, options, this.#codec),
-      wait: (record) => within(record, `the schema of '${this.name}'`, endOfCall(this.#parts, options), this.#parts),
+      wait: (promised, what) =>
+        within(promised, `${what} of '${this.name}'`, endOfCall(this.#parts, options), this.#parts),
       send: (record) => topics.publish(this.#topic, record, call),
       words: WORDS,
     })

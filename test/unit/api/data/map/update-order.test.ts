@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
+import { World } from '../../../native/client/world.ts'
+import { openWith } from '../../message/open-with.ts'
 import { openWorld } from '../../message/world.ts'
 
 const texts = defineMap<string>('texts')
@@ -82,5 +84,22 @@ describe('the order of updates and other writes', () => {
     await pass(100)
     expect([runs, await read()]).toEqual([2, 'BTa'])
     await Promise.all([transaction, later])
+  })
+})
+
+describe('the order of `lease.set` and other writes', () => {
+  test('it waits for an earlier update', async () => {
+    const { troupe, map, pass, slowly, read } = begin()
+    const lease = await troupe.lease()
+    await Promise.all([map.update('k', slowly('a', 100)), lease.set(texts, 'k', 'L'), pass(200)])
+    expect(await read()).toBe('L')
+  })
+
+  test('a later write waits for it, although the engine must first grant the lease in the shard', async () => {
+    const world = new World({ shards: 1 })
+    const troupe = openWith(world.driver())
+    const [map, lease] = [troupe.map(texts), await world.time.until(troupe.lease())]
+    await world.time.until(Promise.all([lease.set(texts, 'k', 'L'), map.set('k', 'B')]))
+    expect((await world.time.until(map.get('k')))?.value).toBe('B')
   })
 })
