@@ -11,11 +11,11 @@ import { allEnded, inSteps } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { COMMAND } from '../../format/command/command.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
-import { commandVerb } from '../route/body.ts'
-import { Moved } from '../route/operation.ts'
+import { commandVerb, type Done, orderedVerb } from '../route/body.ts'
+import { Moved, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 
-const CLEAR = commandVerb(COMMAND.clear)
+export const CLEAR: Verb<Done> = orderedVerb(commandVerb(COMMAND.clear))
 
 /**
  * Resolves with the number of deleted keys.
@@ -32,12 +32,12 @@ export function clearRanges(
   let count = 0
   return inSteps(async (step) => {
     const clear = async (shard: number, intervals: readonly KeyInterval[]): Promise<void> => {
-      const cleared = router.ask(CLEAR, shard, options, (writer) => {
+      const value = router.bodies.write((writer) => {
         writer.text(map)
         for (const interval of intervals) writeInterval(writer, interval)
       })
       try {
-        const { revision } = await step(cleared)
+        const { revision } = await step(router.submit(new Operation(CLEAR, { map, shard, value }), options))
         count += revision
         left = intervals.reduce(withoutInterval, left)
       } catch (error) {

@@ -52,10 +52,11 @@ import type { WatchedPlace } from '../stream/layout.ts'
 import { watch } from '../stream/watch.ts'
 import { FILL, GUARD, INCREMENT, type KeyVerb, SWAP, SWAP_OUT, TAKE, THROTTLE, TOUCH } from './atomic.ts'
 import { askChangedKeys } from './changed-keys.ts'
+import { CLEAR } from './clear.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
 import { CONVEY, markMap, PEEK } from './marks.ts'
-import { CLEAR, RangedMaps } from './ranged.ts'
+import { RangedMaps } from './ranged.ts'
 import {
   DELETE,
   explained,
@@ -269,19 +270,31 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     const fence = required(options.fence, 'the fence of a fenced write')
     const change = isHashRanged(given.map) ? { ...given, key: storedKey(given.key) } : given
     const { map, key } = change
-    const send: GuardedWrite<Written & { readonly existed: boolean }> = async (first, shard, call) => {
-      const value = router.bodies.transaction([first, changePart(change)])
-      const done = await router.submit(new Operation(verbs[change.type], { map, key, shard, value }), call)
-      return { existed: done.status === 'ok', revision: BigInt(done.revision), receipt: done.receipt }
-    }
-    if (isRanged(map)) return this.#guarded.fenced(change, fence, options, send)
-    return new Promise((resolve, reject) => {
-      const sendNow = (): void => {
-        const shard = router.shardOf(map, key)
-        resolve(send(fenceOf(router, fence, shard), shard, options))
-      }
-      router.onReady(sendNow, reject, options)
-    })
+    const verb = verbs[change.type]
+    const asked = { map, key, value: change.type === 'set' ? change.value : NO_BYTES }
+    const last = changePart(change)
+    const done = isRanged(map)
+      ? this.#guarded.fenced(change, fence, options, (first, shard, call) =>
+          router.submit(
+            new Operation(
+              inTransaction(verb, () => [first, last]),
+              { ...asked, shard },
+            ),
+            call,
+          ),
+        )
+      : router.submit(
+          new Operation(
+            inTransaction(verb, ({ shard }) => [fenceOf(router, fence, shard), last]),
+            asked,
+          ),
+          options,
+        )
+    return done.then(({ status, revision, receipt }) => ({
+      existed: status === 'ok',
+      revision: BigInt(revision),
+      receipt,
+    }))
   }
 
   async clear(map: string, options: CallOptions): Promise<number> {
@@ -289,7 +302,7 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     const shards = await this.#router.whenReady(options)
     const value = this.#router.bodies.write((writer) => writer.text(map))
     const clear = (shard: number): Promise<Done> =>
-      this.#router.submit(new Operation(CLEAR_IN_ORDER, { map, shard, value }), options)
+      this.#router.submit(new Operation(CLEAR, { map, shard, value }), options)
     const cleared = await inSteps((step) => allEnded(shards.map((shard) => step(clear(shard)))))
     this.#router.meters?.deleted('map', map)
     return cleared.reduce((total, { revision }) => total + revision, 0)
@@ -312,7 +325,6 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
   }
 }
 
-const CLEAR_IN_ORDER = orderedVerb(CLEAR)
 const KEEP_TTL = { keepTtl: true } as const
 const FENCED = {
   set: orderedVerb(commandVerb(COMMAND.transaction, SET.measured)),
@@ -326,10 +338,17 @@ const WITH_ACK = {
 
 /** Makes a verb send its command in a transaction, behind the part that `firstOf` returns for the shard. */
 function withFirstPart<Answer>(verb: KeyVerb<Answer>, firstOf: (shard: number) => Part): Verb<Answer> {
+  return inTransaction(verb, (operation) => [
+    firstOf(operation.shard),
+    { kind: verb.kind, encode: (writer) => encodePut(writer, operation) },
+  ])
+}
+
+/** Makes a verb send a transaction, whose parts are made once the shard is known. */
+function inTransaction<Answer>(verb: Verb<Answer>, partsOf: (operation: Operation<Answer>) => Part[]): Verb<Answer> {
   const encode: Verb<Answer>['encode'] = (writer, operation) => {
     encodeHead(writer, COMMAND.transaction, operation)
-    const part = { kind: verb.kind, encode: (): void => encodePut(writer, operation) }
-    encodeTransaction(writer, [firstOf(operation.shard), part])
+    encodeTransaction(writer, partsOf(operation))
   }
   return { ...verb, encode }
 }

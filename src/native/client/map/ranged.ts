@@ -9,23 +9,21 @@ import { pause } from '../../../call/pause.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
 import { allEnded, inSteps, type Step } from '../../../call/steps.ts'
 import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
-import { COMMAND, type Page, type ScanQuery } from '../../format/command/command.ts'
+import type { Page, ScanQuery } from '../../format/command/command.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
-import { commandVerb, type Done } from '../route/body.ts'
 import { askForChange } from '../route/nodes.ts'
-import { Moved, Operation, RANGES_READY, READY, type Verb } from '../route/operation.ts'
+import { Moved, Operation, RANGES_READY, READY } from '../route/operation.ts'
 import { PAUSES } from '../route/retry-timer.ts'
 import { ENDLESS, type Router } from '../route/router.ts'
 import type { WatchedPlace } from '../stream/layout.ts'
-import { clearRanges } from './clear.ts'
+import { CLEAR, clearRanges } from './clear.ts'
 import { DELETE } from './record.ts'
 import { missingOf, PAGE_BYTES, PAGE_ENTRIES, type Pages, type RangePage, readPage } from './scan.ts'
 
 /** How long a watch that begins waits for the revision of a shard whose keys it does not watch. */
 const REVISION_MS: Millis = 1000
 const ALL: KeyRange = { from: '', until: '' }
-export const CLEAR: Verb<Done> = commandVerb(COMMAND.clear)
 
 export class RangedMaps {
   readonly #router: Router
@@ -97,7 +95,8 @@ export class RangedMaps {
     )
     const value = this.#router.bodies.write((writer) => writer.text(map))
     const clear = async (shard: number): Promise<number> =>
-      (await this.#router.submit(new Operation(CLEAR, { shard, value }), options).catch(ignoreMoved))?.revision ?? 0
+      (await this.#router.submit(new Operation(CLEAR, { map, shard, value }), options).catch(ignoreMoved))?.revision ??
+      0
     return inSteps(async (step) => {
       const counts = await allEnded([...new Set(parts.map(({ shard }) => shard))].map((shard) => step(clear(shard))))
       for (const part of parts) {

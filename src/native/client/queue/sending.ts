@@ -24,7 +24,7 @@ import {
   SPREAD,
 } from '../../format/command/queue.ts'
 import type { Part } from '../../format/command/transaction.ts'
-import { answeringVerb, commandVerb, type Done, orderedVerb, ruledVerb } from '../route/body.ts'
+import { answeringVerb, commandVerb, type Done, ruledVerb } from '../route/body.ts'
 import { BUNDLED_BYTES, type BundleName, type Bundling, bundleVerb } from '../route/bundle.ts'
 import { noRoomError } from '../route/failure.ts'
 import { Caller, Operation, type Verb } from '../route/operation.ts'
@@ -45,10 +45,12 @@ interface SenderPorts {
 /** How many messages without a key go to one shard in a row, unless that is a large part of the queue's limit. */
 const MOST_ALONE = 64
 const SEND: Measured = { kind: 'queue', operation: 'send' }
-const FENCED = orderedVerb(commandVerb(COMMAND.transaction, SEND))
+const FENCED = messageVerb(commandVerb(COMMAND.transaction, SEND))
 /** Bundles messages that have a key, and no other options but headers. */
-const SEND_BUNDLE = shardBundleVerb(QUEUE_COMMAND.send, (writer, { value }, isFirst) =>
-  isFirst ? writer.raw(value) : encodeFurtherSend(writer, value),
+const SEND_BUNDLE = messageVerb(
+  shardBundleVerb(QUEUE_COMMAND.send, (writer, { value }, isFirst) =>
+    isFirst ? writer.raw(value) : encodeFurtherSend(writer, value),
+  ),
 )
 
 /** A message has up to four steps: upload of a large payload, wait for room, transaction with a fence, command. */
@@ -65,10 +67,10 @@ export class Sender {
     this.#spread = new Spread(ports.router.scheduler)
     const unruled = (name: string): void => ports.rules.renew(name)
     this.#sendVerb = spreadingVerb(
-      orderedVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf)),
+      messageVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.send, SEND, unruled), sentOf)),
       ports,
     )
-    this.#sendLargeVerb = orderedVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf))
+    this.#sendLargeVerb = messageVerb(answeringVerb(ruledVerb(QUEUE_COMMAND.sendLarge, SEND, unruled), sentOf))
     this.#bundling = {
       one: this.#sendVerb,
       all: bundleVerb(ruledVerb(QUEUE_COMMAND.sendAll, SEND, unruled)),
@@ -228,6 +230,11 @@ export class Sender {
   isSingle({ name, rules }: RuledQueue): boolean {
     return rules.single || this.#ports.rules.isSingle(name)
   }
+}
+
+/** Lets the messages of a verb stand in the lane of their queue. */
+function messageVerb<Answer>(verb: Verb<Answer>): Verb<Answer> {
+  return { ...verb, isOrdered: true, isForQueue: true }
 }
 
 /**

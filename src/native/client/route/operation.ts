@@ -26,6 +26,8 @@ export interface Verb<Answer> {
   readonly isSentOnce?: true
   /** Whether the write takes effect after the program's earlier writes to its key; see `WriteOrder`. */
   readonly isOrdered?: true
+  /** Whether such a write is a message for a queue, and so has another lane than a map of the same name. */
+  readonly isForQueue?: true
   /** Whether the operation cancels a write whose outcome is unknown, and has its place in the order until it succeeds. */
   readonly isStandIn?: true
   /** Whether the operation releases something, such as a lease: it is then sent even while the driver closes. */

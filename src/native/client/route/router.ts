@@ -2,7 +2,8 @@
 
 import type { TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Clock, Millis, Scheduler, TimePorts } from '../../../base/time.ts'
+import { type Clock, DEFAULT_TIMEOUT_MS, type Millis, type Scheduler, type TimePorts } from '../../../base/time.ts'
+import { timeLeft } from '../../../call/deadlines.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
 import type { CallOptions, Place } from '../../../contract/contract.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
@@ -211,7 +212,14 @@ export class Router implements LinkHandler, RetryPorts {
   /** Resolves once the writes to these stored keys that are under way now have ended; undefined if there are none. */
   afterWrites(places: readonly Place[], options: CallOptions): Promise<unknown> | undefined {
     this.#queue.sendBundles()
-    if (this.#queue.admission.isEmpty || !this.order.hasWrites(places, this.routes)) return undefined
+    if (this.#queue.admission.isEmpty || places.length === 0) return undefined
+    // Writes join the lanes of their shards only once these are known.
+    if (!this.routes.isKnown) {
+      const deadline = this.clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+      const left = (): CallOptions => ({ ...options, timeout: timeLeft(deadline, this.clock.now()) })
+      return this.whenReady(options).then(() => this.afterWrites(places, left()))
+    }
+    if (!this.order.hasWrites(places, this.routes)) return undefined
     const barrier = new Operation(READY, {})
     this.order.joinLast(barrier, places, this.routes)
     return this.submit(barrier, options).finally(() => this.order.leave(barrier))

@@ -159,7 +159,7 @@ export class SendQueue {
     if (route === undefined)
       return void this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
     operation.receipt = route.receipt
-    this.order.joinShard(operation, route.lanes)
+    this.order.joinShard(operation, route)
     return route
   }
 
@@ -192,8 +192,12 @@ export class SendQueue {
   #sendOne(operation: Operation<unknown>): void {
     const { routes, links, sessions } = this.#ports
     const route = routes.of(operation)
-    this.order.joinShard(operation, route.lanes)
+    this.order.joinShard(operation, route)
     if (this.order.holds(operation)) return
+    if (this.order.awaitsClear(operation, route)) {
+      this.#replace(operation, 'an earlier `clear` of its map may still be under way')
+      return
+    }
     if (route.pause !== undefined) operation.verb = operation.verb.stale ?? operation.verb
     const { verb } = operation
     const isLocal = operation.maxAge >= 0 || verb.fresh !== undefined
@@ -358,8 +362,11 @@ export class SendQueue {
     if (!isFinal || this.#ports.links.concernsOneNode(refusal)) {
       this.order.setBack(operation)
       this.park(operation)
-    } else if (operation.verb.isStandIn === true) this.#replace(operation, refusal.message)
-    else if (!this.#awaitsRoom(operation, refusal)) this.reject(operation, refusal)
+    } else if (operation.verb.isStandIn === true) {
+      // The node would refuse the waiting writes too, and its reason tells more than their timeouts.
+      for (const write of this.order.unsentBehind(operation)) this.reject(write, refusal)
+      this.#replace(operation, refusal.message)
+    } else if (!this.#awaitsRoom(operation, refusal)) this.reject(operation, refusal)
   }
 
   /** Handles the reply of a node that does not lead the shard, and may name the leader. */
@@ -391,7 +398,7 @@ export class SendQueue {
   /** Takes back an operation whose last copy had no effect. */
   #takeBack(operation: Operation<unknown>): void {
     detach(operation)
-    this.order.joinShard(operation, this.#ports.routes.of(operation).lanes)
+    this.order.joinShard(operation, this.#ports.routes.of(operation))
     this.order.setBack(operation)
   }
 

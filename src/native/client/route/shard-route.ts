@@ -30,8 +30,10 @@ export class ShardRoute {
   link: Link | undefined
   /** The timer of a pause, in which nothing is sent because the shard had no leader a moment ago. */
   pause: Timer | undefined
-  /** The lanes of the maps, queues and topics that have writes to this shard, by their names. */
+  /** The lanes of the maps and topics that have writes to this shard, by their names. */
   readonly lanes: Map<string, Lane<Operation<unknown>>> = new Map()
+  /** The lanes of the queues, in which a message may wait long for room. */
+  readonly queueLanes: Map<string, Lane<Operation<unknown>>> = new Map()
   /** The link that all operations use while the leader cannot be reached. */
   #detour: Link | undefined
   #pauses = 0

@@ -14,7 +14,7 @@ import { OPERATION } from '../../format/wire/request.ts'
 import { Lane } from './lane.ts'
 import { type Carrier, type Operation, takeAll, wait } from './operation.ts'
 import type { Session } from './session.ts'
-import type { ShardRoutes } from './shard-route.ts'
+import type { ShardRoute, ShardRoutes } from './shard-route.ts'
 
 /** Names a key in `Operation.ordered`. */
 export function orderedKey(map: string, key: string): string {
@@ -63,10 +63,15 @@ export class WriteOrder {
   }
 
   /** Puts a write whose key cannot move into the lane that its map, queue or topic has in its shard. */
-  joinShard(operation: Operation<unknown>, lanes: Map<string, Lane<Operation<unknown>>>): void {
-    const { verb, map, turns } = operation
-    if (verb.isOrdered === true && turns === undefined && !isRanged(map))
-      operation.turns = [Lane.of(lanes, map).add(operation)]
+  joinShard(operation: Operation<unknown>, route: ShardRoute): void {
+    const { verb, map, key, turns } = operation
+    if (verb.isOrdered === true && turns === undefined && (key === '' || !isRanged(map)))
+      operation.turns = [Lane.of(verb.isForQueue === true ? route.queueLanes : route.lanes, map).add(operation)]
+  }
+
+  /** Whether a write to a key that can move must wait for a `clear` of its map in this shard, or for its cancellation. */
+  awaitsClear({ verb, map, key }: Operation<unknown>, { lanes }: ShardRoute): boolean {
+    return verb.isOrdered === true && key !== '' && isRanged(map) && lanes.has(map)
   }
 
   /** Whether the lane of one of these stored keys has a write to that key, or a cancellation. */
@@ -142,6 +147,15 @@ export class WriteOrder {
   /** Whether later writes wait for this one. */
   isAwaited({ turns }: Operation<unknown>): boolean {
     return turns?.[0]?.lane.last?.operation.isBehind === true
+  }
+
+  /** The writes that cannot have happened, and wait between this cancellation and the next one. */
+  unsentBehind({ turns = [] }: Operation<unknown>): readonly Operation<unknown>[] {
+    const writes: Operation<unknown>[] = []
+    for (const turn of turns)
+      for (let { next } = turn; next !== undefined && next.operation.verb.isStandIn !== true; next = next.next)
+        if (next.operation.verb.isWrite && !next.operation.mayHaveHappened) writes.push(next.operation)
+    return writes
   }
 
   /** Notes that a write has come back without effect. The shard refuses those behind it, so no more may follow them. */

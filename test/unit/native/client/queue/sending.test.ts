@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { openWith } from '../../../api/message/open-with.ts'
 import { World } from '../world.ts'
@@ -46,4 +47,17 @@ test('a message does not take the room that opens just after an earlier one of i
   const sent = [1, 2].map((value) => queue.send(value, { key: 'a', signal: new AbortController().signal }))
   expect(await time.until(Promise.race(sent.map((each, at) => each.then(() => at))))).toBe(0)
   await time.until(Promise.allSettled([removed, ...sent]))
+})
+
+test('a message that waits for room holds up no write to a map with the name of its queue', async () => {
+  const world = new World({ shards: 1 })
+  const { time } = world
+  const troupe = openWith(world.driver())
+  const queue = troupe.queue(defineQueue<number>('jobs', { limit: 1, overflow: 'block' }))
+  const { id } = await time.until(queue.send(0, { key: 'a' }))
+  const waiting = queue.send(1, { key: 'a' })
+  await time.advance(10)
+  await time.until(troupe.map(defineMap<number>('jobs')).set('a', 0, { timeout: 100 }))
+  await time.until(Promise.all([queue.remove(id), waiting]))
+  expect((await time.until(troupe.map(defineMap<number>('jobs')).get('a')))?.value).toBe(0)
 })

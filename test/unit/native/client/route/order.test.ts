@@ -1,5 +1,9 @@
 import { expect, test } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
+import { FIRST_POINT } from '../../../../../src/base/key/key-interval.ts'
+import { rangedName } from '../../../../../src/base/key/ranged-name.ts'
+import { placeOfLock } from '../../../../../src/native/format/command/lease.ts'
+import { HashSharding } from '../../../../../src/native/format/sharding/hash.ts'
 import { OPERATION } from '../../../../../src/native/format/wire/request.ts'
 import { type Conduct, text, World } from '../world.ts'
 
@@ -205,4 +209,59 @@ test('a late copy of a transaction with an unknown outcome undoes no later write
   await world.time.until(maps.set('m', 'a', text('later'), {}))
   world.execute(0, required(commands[0], 'the lost command'))
   expect(await read()).toEqual(text('later'))
+})
+
+test('a fenced write keeps its place although the driver has not connected yet', async () => {
+  const world = new World({ shards: 2, direct: true })
+  const { maps } = world.driver()
+  treat(world, 'not-leader')
+  // The lock lives in the other shard, so the key's shard accepts any token that is not outdated.
+  const fence = { name: 'lock', token: 1n }
+  const [sharding, lock] = [new HashSharding(2), placeOfLock(fence.name)]
+  const key = required(
+    ['a', 'b', 'c', 'd', 'e'].find((each) => sharding.shardOf('m', each) !== sharding.shardOf(lock.map, lock.key)),
+    'a key',
+  )
+  await world.time.until(Promise.all([maps.set('m', key, text('1'), { fence }), maps.set('m', key, text('2'), {})]))
+  expect((await world.time.until(maps.get('m', key, {}))).value).toEqual(text('2'))
+})
+
+test('a transaction does not overtake a write that was called before the driver had connected', async () => {
+  const world = new World({ shards: 1, direct: true })
+  const { maps, transactions } = world.driver()
+  treat(world, 'leader-lost', 'leader-lost')
+  const place = { map: 'm', key: 'a' }
+  const writes = ['1', '2'].map((value) => maps.set('m', 'a', text(value), ALONE))
+  writes.push(transactions.commit(place, [{ type: 'set', ...place, value: text('3') }], {}))
+  await world.time.until(Promise.all(writes))
+  expect((await world.time.until(maps.get('m', 'a', {}))).value).toEqual(text('3'))
+})
+
+test.each([5, 4])('a late copy of the `clear` of a range map deletes no later write, at level %d', async (level) => {
+  const world = new World({ shards: 2, direct: true, level })
+  const topology = world.topology.bind(world)
+  // The second shard becomes the only range shard.
+  world.topology = (self) => {
+    const { shards, ...rest } = topology(self)
+    const ranges = shards.slice(1).map((owner) => ({ ...owner, shard: 1, from: FIRST_POINT }))
+    return { ...rest, shards: shards.slice(0, 1), ranges }
+  }
+  const { maps } = world.driver()
+  const map = rangedName('m')
+  await world.time.until(maps.set(map, 'a', text('0'), {}))
+  const commands = treat(world, 'ignore')
+  const cleared = required(maps.clear?.(map, { timeout: 100 }), 'the call')
+  await expect(world.time.until(cleared)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
+  await world.time.until(maps.set(map, 'a', text('later'), {}))
+  world.execute(1, required(commands[0], 'the lost command'))
+  expect((await world.time.until(maps.get(map, 'a', {}))).value).toEqual(text('later'))
+})
+
+test('a write that waits for a cancellation fails with the reason for which a node refuses that', async () => {
+  const { world, maps, read } = await connected()
+  treat(world, 'ignore', 'unsupported')
+  const lost = maps.set('m', 'a', text('lost'), { timeout: 100 }).catch(() => maps.set('m', 'a', text('later'), {}))
+  await expect(world.time.until(lost)).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+  await world.time.until(maps.set('m', 'a', text('last'), {}))
+  expect(await read()).toEqual(text('last'))
 })
