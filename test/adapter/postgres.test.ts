@@ -14,7 +14,14 @@ import { outputOfPage } from './page.ts'
 import { Pgbouncer } from './pgbouncer.ts'
 
 /** Facets that the driver does not have. */
-const LACKED: readonly Lack[] = ['eventualMaps', 'registers', 'nodes', 'maps.changedKeys', 'flows.outcomes']
+const LACKED: readonly Lack[] = [
+  'eventualMaps',
+  'registers',
+  'nodes',
+  'maps.changedKeys',
+  'flows.outcomes',
+  'transactions.reserve',
+]
 const isHere = Postgres.programs() !== undefined
 
 afterAll(endAll)

@@ -293,7 +293,10 @@ test('a migration of a queue waits for the messages of intents, and refuses furt
   await scene.settled(migration.mark(['queue jobs'], { state: 'frozen', step: 1, other: 'other', note: '' }, PATIENT))
   expect(heldKeys(scene, 1)).toBe(0)
   computer.resume()
-  await expect(scene.settled(emit())).rejects.toMatchObject({ code: 'MIGRATING' })
+  await expect(scene.settled(emit())).rejects.toMatchObject({
+    code: 'OVERLOADED',
+    message: expect.stringContaining('troupe migrate'),
+  })
 })
 
 test('a full disk refuses a transaction that adds data, frees its keys at once, and allows deletions', {

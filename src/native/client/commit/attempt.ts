@@ -12,10 +12,10 @@ import { encodeValue, idempotentVerb } from '../route/body.ts'
 import { Busy, Moved } from '../route/operation.ts'
 import { PAUSES } from '../route/retry-timer.ts'
 import type { Router } from '../route/router.ts'
-import { abortIn, type Deadline, ticketOf } from './requests.ts'
+import { type Arrival, abortIn, type Deadline, grantOf } from './requests.ts'
 import { type Hold, NativeTurn, type Ranks } from './turn.ts'
 
-const PREPARE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, ticketOf)
+const PREPARE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, grantOf)
 
 export interface Plan {
   readonly home: number
@@ -31,7 +31,7 @@ export interface Plan {
 /** The parts of a transaction, by their shards. */
 export type PartsByShard = ReadonlyMap<number, readonly Part[]>
 
-export interface Prepared extends Ticket {
+export interface Prepared extends Ticket, Pick<Arrival, 'date'> {
   /** When the client has asked for the intent, and when it has got the answer. */
   readonly sentAt: Millis
   readonly answeredAt: Millis
@@ -101,11 +101,11 @@ export class Attempt {
     const body = router.bodies.transaction(parts)
     const sentAt = router.clock.now()
     this.#asked.add(shard)
-    const number = await router.ask(PREPARE, shard, deadline.options(), (writer) => {
+    const { ticket: number, date } = await router.ask(PREPARE, shard, deadline.options(), (writer) => {
       writePreparation(writer, { id: this.id, home, waits: this.waits, settles, isStrict: this.isStrict })
       writer.raw(body)
     })
-    return { shard, isRanged: shard >= router.shards.length, number, sentAt, answeredAt: router.clock.now() }
+    return { shard, isRanged: shard >= router.shards.length, number, date, sentAt, answeredAt: router.clock.now() }
   }
 }
 

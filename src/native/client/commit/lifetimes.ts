@@ -15,17 +15,17 @@ export function hasLifetimes(parts: readonly Part[] = []): boolean {
 }
 
 /**
- * Adds the moment to the tickets of the shards whose keys expire. It is the latest of their tickets: the time at which the
+ * Adds the moment to the tickets of the shards whose keys expire. It is the latest of their dates: the time at which the
  * last of these shards was prepared. If a shard's own time cannot have reached that yet, its clock is behind the others.
  * It then gets a time that it has certainly reached, so that no key outlives its `ttl`.
  */
 export function dated(tickets: readonly Prepared[], parts: PartsByShard, now: Millis): readonly Ticket[] {
   const expires = ({ shard }: Ticket): boolean => hasLifetimes(parts.get(shard))
-  const latest = Math.max(...tickets.filter(expires).map(({ number }) => number))
+  const latest = Math.max(...tickets.filter(expires).map(({ date }) => date))
   return tickets.map((ticket) => {
     if (!expires(ticket)) return ticket
-    const { number, sentAt, answeredAt } = ticket
-    const agrees = latest - number <= (now - sentAt + TOLERANCE_MS) * 1000
-    return { ...ticket, since: agrees ? latest : number + Math.floor((now - answeredAt) * 1000) }
+    const { number, date, sentAt, answeredAt } = ticket
+    const agrees = latest - date <= (now - sentAt + TOLERANCE_MS) * 1000
+    return { ...ticket, since: number + (agrees ? latest - date : Math.floor((now - answeredAt) * 1000)) }
   })
 }

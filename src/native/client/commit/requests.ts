@@ -1,9 +1,11 @@
 /** The parts that attempts and turns share: the deadline of their call, and their requests to shards. */
 
+import { ByteReader } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { decodeCommandReply } from '../../format/command/command.ts'
+import type { LeaderMicros } from '../../format/command/batch.ts'
+import { ANSWER_HEAD_BYTES, decodeCommandReply } from '../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../format/command/intent.ts'
 import { encodeValue, idempotentVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
@@ -20,10 +22,23 @@ export function abortIn(router: Router, shard: number, id: number, options: Call
   return router.ask(ABORT, shard, options, (writer) => writer.u53(id))
 }
 
-/** Reads the reply to a `prepare`. */
-export function ticketOf(reply: Uint8Array): number {
+/** The arrival of a `prepare` in its shard. */
+export interface Arrival {
+  readonly ticket: number
+  /** The ticket on the calendar that all shards share. A wrong clock can leave a shard's own time ahead of that. */
+  readonly date: LeaderMicros
+}
+
+export function arrivalOf(reply: Uint8Array): Arrival {
+  const { revision: ticket } = decodeCommandReply(reply)
+  const lead = reply.length > ANSWER_HEAD_BYTES ? new ByteReader(reply, ANSWER_HEAD_BYTES).u53() : 0
+  return { ticket, date: ticket - lead }
+}
+
+/** Reads the reply to a `prepare`. Throws unless that has got its keys. */
+export function grantOf(reply: Uint8Array): Arrival {
   const { status, revision } = decodeCommandReply(reply)
-  if (status === 'ok') return revision
+  if (status === 'ok') return arrivalOf(reply)
   if (status !== 'full') throw refusal(status, revision)
   throw new TroupeError(
     'FULL',

@@ -11,21 +11,20 @@ import type { Part } from '../../format/command/transaction.ts'
 import { encodeValue, idempotentVerb } from '../route/body.ts'
 import { Busy } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import { abortIn, type Deadline, ticketOf } from './requests.ts'
+import { type Arrival, abortIn, arrivalOf, type Deadline, grantOf } from './requests.ts'
 
 /** How far a rank may be ahead of the time of a shard. Beyond that, all later turns would overtake it. */
 const SKEW_MICROS: LeaderMicros = 250_000
 /** The share of its time that a reservation may spend while others of its turn still wait. Then it is renewed. */
 const STAGGER = 1 / 4
 
-interface Answer {
-  readonly ticket: number
+interface Answer extends Arrival {
   readonly isGranted: boolean
 }
 
 const RESERVE = idempotentVerb(INTENT_COMMAND.prepare, encodeValue, (bytes): Answer => {
-  const { status, revision } = decodeCommandReply(bytes)
-  return status === 'busy' ? { ticket: revision, isGranted: false } : { ticket: ticketOf(bytes), isGranted: true }
+  const isGranted = decodeCommandReply(bytes).status !== 'busy'
+  return { isGranted, ...(isGranted ? grantOf(bytes) : arrivalOf(bytes)) }
 })
 
 /** Something that a turn holds in one shard. */
@@ -66,8 +65,8 @@ export class Ranks {
     return Math.max(1, Math.floor(time))
   }
 
-  observe(ticket: number, sentAt: Millis): void {
-    this.#ahead = ticket - sentAt * 1000
+  observe(date: LeaderMicros, sentAt: Millis): void {
+    this.#ahead = date - sentAt * 1000
   }
 }
 
@@ -182,16 +181,16 @@ export class NativeTurn implements Turn {
     const reservation = { turn: this.id, rank: this.#rank, holdMs }
     while (!this.#isOver) {
       const sentAt = router.clock.now()
-      const { ticket, isGranted } = await router.ask(RESERVE, shard, deadline.options(), (writer) => {
+      const { ticket, date, isGranted } = await router.ask(RESERVE, shard, deadline.options(), (writer) => {
         writePreparation(writer, { id, home: 0, waits: true, settles, reservation })
         writer.raw(body)
       })
-      if (ticket !== request.ticket) this.#ranks.observe(ticket, sentAt)
+      if (ticket !== request.ticket) this.#ranks.observe(date, sentAt)
       if (isGranted) {
         request.ticket = ticket
         return
       }
-      if (this.#rank > ticket + SKEW_MICROS) throw new Busy()
+      if (this.#rank > date + SKEW_MICROS) throw new Busy()
     }
   }
 }

@@ -27,7 +27,8 @@ import type { Part } from './transaction.ts'
  *
  * Level 5 adds the following. A client uses it only once all members have that level.
  *
- * - A *strict* `prepare` may have messages and records as parts. `moved`: the entry has a lower level.
+ * - A *strict* `prepare` may have messages and records as parts. `moved`: the entry has a lower level. If the shard's
+ *   time is ahead of the calendar, `[lead u53]` follows the ticket in the reply.
  * - A `prepare` with a {@link Reservation} stores no intent. It only holds its keys, until `abort`, or until the `prepare`
  *   or `decide` with the id of its turn takes them over. A further copy renews it. `busy`, with its ticket: it has lost
  *   its place in line.

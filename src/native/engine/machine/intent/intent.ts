@@ -234,6 +234,7 @@ export class IntentTable implements Table, IntentView {
     else if (!isWanted || task.time >= claim.ticket + INTENT_MICROS)
       answer(task.outcome, STATUS.busy, claim.reservation === undefined ? 0 : claim.ticket)
     else if (this.#passes(task, claim.preparation)) this.#hold(claim, task)
+    if (claim.preparation?.isStrict === true) addLead(task)
     // A dismissed claim comes twice: for its answer, and once it has reached the front of its lines.
     const isOver = claim.state === 'waiting' || claim.state === 'cancelled'
     if (isOver && claim.awaited === 0 && this.has(claim.ticket)) this.#claims.remove(claim)
@@ -312,6 +313,7 @@ export class IntentTable implements Table, IntentView {
     else if (time < this.#state.drainsUntil || (isStrict && level < STRICT_LEVEL)) answer(outcome, STATUS.moved)
     else if (this.#isFull) answer(outcome, STATUS.full)
     else this.#admit(task, preparation, locks)
+    if (isStrict) addLead(task)
   }
 
   /** Answers a further copy of a `prepare`. */
@@ -473,6 +475,14 @@ function answer(outcome: Outcome, status: number, revision = 0): true {
   outcome.status = status
   outcome.revision = revision
   return true
+}
+
+/** Lets the client turn the ticket in a reply into a date, which it can compare with those of other shards. */
+function addLead({ outcome, lead = 0 }: Task): void {
+  if (lead === 0 || (outcome.status !== STATUS.ok && outcome.status !== STATUS.busy)) return
+  const extra = new ByteWriter(8)
+  extra.u53(lead)
+  outcome.extra = extra.bytes
 }
 
 /** Visits the parts of an intent. Each has a view of its own, because the log of changes copies all that a reader has. */

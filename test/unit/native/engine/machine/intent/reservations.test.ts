@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
+import { arrivalOf } from '../../../../../../src/native/client/commit/requests.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
+import { withDate } from '../../../../../../src/native/format/command/batch.ts'
 import { COMMAND, decodeCommandReply, encodeDelete } from '../../../../../../src/native/format/command/command.ts'
 import {
   abortCommand,
@@ -74,6 +76,14 @@ test('a reservation that an intent has taken over neither lapses nor gives way, 
 test('an older client, which waits while it holds intents elsewhere, never waits for a reservation', () => {
   const older = preparing(2, [A], { waits: true, isStrict: false })
   expect(run(new Shard(), 1, [reserving(1, [A]), older])).toEqual(['ok', 'held', 'then ok'])
+})
+
+test('a shard whose time is ahead of the calendar tells the date of a ticket', () => {
+  const [date, lead] = [Date.UTC(2030, 0) * 1000, 60_000_000]
+  const arrivals: unknown[] = []
+  const entry = withDate(batchOf(date + lead, [preparing(1, [A])], LEVEL), date)
+  new Shard().apply(entry, (_, reply) => void arrivals.push(arrivalOf(reply)))
+  expect(arrivals).toEqual([{ ticket: date + lead, date }])
 })
 
 test('an entry of level 4 sends a strict prepare back, so that its client tries again', () => {
