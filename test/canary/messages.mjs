@@ -124,8 +124,8 @@ export const MESSAGES = [
   {
     name: 'deliver before the delay is over',
     file: 'native/engine/machine/queue/read-message.js',
-    find: 'capped(time + due) : due)',
-    replace: 'capped(time + due / 2) : due)',
+    find: 'timeOf(due, calendar) : capped(time + due);',
+    replace: 'timeOf(due, calendar) : capped(time + due / 2);',
     seeds: 30,
     options: ['--workload', 'queue'],
   },
@@ -180,7 +180,7 @@ export const MESSAGES = [
   {
     name: 'forget what is to follow a message',
     file: 'native/engine/machine/queue/execute.js',
-    find: 'window.successor = { ...message, body: message.body.slice() };',
+    find: 'window.successor = { ...message, isDated: false, body: message.body.slice() };',
     replace: '',
     seeds: 100,
     options: ['--workload', 'lifetime'],
@@ -188,7 +188,7 @@ export const MESSAGES = [
   {
     name: 'send at once what is to follow a message',
     file: 'native/engine/machine/queue/execute.js',
-    find: 'window.successor = { ...message, body: message.body.slice() };',
+    find: 'window.successor = { ...message, isDated: false, body: message.body.slice() };',
     replace: 'state.send(message, time);',
     seeds: 60,
     options: ['--workload', 'lifetime'],
@@ -212,9 +212,9 @@ export const MESSAGES = [
   {
     name: 'let no message expire',
     file: 'native/engine/machine/queue/read-message.js',
-    find: 'priority, due: flow === undefined ? Math.max(time, (flags & 1) !== 0 ? capped(time + due) : due) : WAITING_FOR_CHILDREN, expires: expires === 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : expires, deduplication, mode, window,',
+    find: 'expires: expires === 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : timeOf(expires, calendar), deduplication, mode, window,',
     replace:
-      'priority, due: flow === undefined ? Math.max(time, (flags & 1) !== 0 ? capped(time + due) : due) : WAITING_FOR_CHILDREN, expires: expires >= 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : expires, deduplication, mode, window,',
+      'expires: expires >= 0 ? NEVER : (flags & 2) !== 0 ? capped(time + expires) : timeOf(expires, calendar), deduplication, mode, window,',
     seeds: 30,
     options: ['--workload', 'lifetime', '--faults', ''],
   },
