@@ -8,13 +8,14 @@ import { catalogueOf, entryKey, isSameMap } from '../../../../api/data/map/catal
 import { knownMap } from '../../../../api/data/map/definitions.ts'
 import { defineMap, type MapDefinition } from '../../../../api/data/map/map.ts'
 import type { ConvertOptions } from '../../../../api/runtime/conversion/convert.ts'
+import { createTroupe } from '../../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import type { Millis } from '../../../../base/time.ts'
-import type { ProgramContext } from '../../cluster/program.ts'
+import type { Program, ProgramContext } from '../../cluster/program.ts'
 import { NEED_ALL_NODES } from '../../world/scenario.ts'
 import { type Audited, attempt, auditor, producer, type Workload, type WorkloadPorts } from '../workload.ts'
-import { entriesOf, insist, PossibleValues, REFUSALS, stallSoon } from './shared.ts'
+import { entriesOf, insist, PossibleValues, REFUSALS, stalling, stallSoon } from './shared.ts'
 
 const OPERATORS = 3
 const KEYS = 6
@@ -47,6 +48,7 @@ interface Round {
 interface Log extends Audited {
   readonly kinds: readonly Kind[]
   readonly rounds: Round[]
+  readonly tools: WeakMap<ProgramContext, Troupe>
   readonly broken: string[]
   readonly history: object[]
 }
@@ -55,11 +57,19 @@ export function conversionWorkload({ scenario }: WorkloadPorts): Workload {
   // A fault that destroys a disk may lose acknowledged keys of an eventually consistent map.
   const losesKeys = NEED_ALL_NODES.some((fault) => scenario.faults.includes(fault))
   const kinds = (Object.keys(KINDS) as Kind[]).filter((kind) => kind !== 'eventual' || !losesKeys)
-  const log: Log = { kinds, rounds: [], broken: [], history: [], working: new Set(), isAudited: false }
+  const log: Log = {
+    kinds,
+    rounds: [],
+    tools: new WeakMap(),
+    broken: [],
+    history: [],
+    working: new Set(),
+    isAudited: false,
+  }
   const { working } = log
   const owner = producer('owner', { working, pauseMs: 100, make: (...given) => own(log, ...given) })
-  const operator = (_: unknown, at: number) =>
-    producer(`operator-${at}`, { working, pauseMs: 150, make: (context, __, troupe) => operate(log, context, troupe) })
+  const operator = (_: unknown, at: number): Program =>
+    producer(`operator-${at}`, { working, pauseMs: 150, make: (context) => operate(log, context) })
   return {
     programs: [
       auditor(log, (troupe, context) => audit(log, context, troupe)),
@@ -113,7 +123,24 @@ async function end({ from, to }: Round, troupe: Troupe, finishes: boolean): Prom
   }
 }
 
-async function operate(log: Log, context: ProgramContext, troupe: Troupe): Promise<void> {
+/** Returns the Troupe of an operator, some of whose writes arrive late. */
+function toolOf({ tools }: Log, context: ProgramContext): Troupe {
+  const known = tools.get(context)
+  if (known !== undefined) return known
+  const { driver: steady, computer, random } = context
+  const driver = {
+    ...steady,
+    maps: stalling(context, steady.maps, { mark: 0.03, convey: 0.01, set: 0.02 }),
+    eventualMaps: stalling(context, steady.eventualMaps, { write: 0.1 }),
+    registers: stalling(context, steady.registers, { set: 0.1, delete: 0.1 }),
+  }
+  const tool = createTroupe({ driver, clock: computer, scheduler: computer, random: random.fork() })
+  tools.set(context, tool)
+  return tool
+}
+
+async function operate(log: Log, context: ProgramContext): Promise<void> {
+  const troupe = toolOf(log, context)
   const { random, name } = context
   const round = log.rounds.at(-1)
   if (round?.isOpen !== true) return
@@ -122,10 +149,10 @@ async function operate(log: Log, context: ProgramContext, troupe: Troupe): Promi
     // A run that has stored nothing yet cannot be fenced. It would be a new conversion, of a map that is in use.
     const isTooLate = phase === 'checking' && !round.isOpen
     if (isTooLate || random.next() < 0.1) stop.abort(new TroupeError('TIMEOUT', 'the operator has ended the command'))
-    else if (random.next() < 0.15) stallSoon(context, 10)
+    else if (random.next() < 0.05) stallSoon(context, 10)
   }
   const cancel = random.next() < 0.4
-  if (random.next() < 0.4) stallSoon(context, 300)
+  if (random.next() < 0.2) stallSoon(context, 300)
   const options = { ...STOPPED, cancel, onProgress, signal: stop.signal }
   const result = await attempt(troupe.cluster.convert(round.from, round.to, options), ...REFUSALS)
   log.history.push({ name, map: round.from.name, cancel, ...result })

@@ -16,12 +16,20 @@ import type { Millis } from '../../../../base/time.ts'
 import type { MigrationMark } from '../../../../contract/contract.ts'
 import type { NativeDriver } from '../../../../native/client/native.ts'
 import type { SimulatedCluster } from '../../cluster/cluster.ts'
-import type { ProgramContext } from '../../cluster/program.ts'
+import type { Program, ProgramContext } from '../../cluster/program.ts'
 import { QUIET } from '../../world/scenario.ts'
-import { type Audited, attempt, auditor, producer, type Workload, type WorkloadPorts } from '../workload.ts'
-import { entriesOf, insist, PossibleValues, REFUSALS, stallSoon } from './shared.ts'
+import {
+  type Attempt,
+  type Audited,
+  attempt,
+  auditor,
+  producer,
+  type Workload,
+  type WorkloadPorts,
+} from '../workload.ts'
+import { entriesOf, insist, PossibleValues, REFUSALS, stalling, stallSoon } from './shared.ts'
 
-const OPERATORS = 2
+const OPERATORS = 3
 const KEYS = 8
 const CALL = { timeout: 3000 } as const
 const ABSENCE_MS: Millis = 500
@@ -75,10 +83,10 @@ export function migrationWorkload({ cluster, scenario }: WorkloadPorts): Workloa
     pauseMs: 150,
     make: (context, number, troupe) => write(log, context, number, enginesOf(log, context, troupe)),
   })
-  const operator = (_: unknown, at: number) =>
+  const operator = (_: unknown, at: number): Program =>
     producer(`operator-${at}`, {
       working,
-      pauseMs: 800,
+      pauseMs: 1000,
       make: (context, __, troupe) => operate(log, context, enginesOf(log, context, troupe)),
     })
   return {
@@ -110,10 +118,10 @@ function enginesOf({ engines, second }: Log, context: ProgramContext, troupe: Tr
 }
 
 async function write(log: Log, { random }: ProgramContext, number: number, engines: Engines): Promise<void> {
-  const { troupe } = engines[log.isInSecond ? 1 : 0]
-  const chosen = log.maps[random.below(log.maps.length + 1)]
+  const { troupe, label } = engines[log.isInSecond ? 1 : 0]
+  const chosen = log.hasData ? log.maps[random.below(log.maps.length + 1)] : undefined
   const [key, value] = [`k${random.below(KEYS)}`, random.next() < 0.3 ? undefined : number]
-  const change = ({ map, values }: Log['maps'][number]) =>
+  const change = ({ map, values }: Log['maps'][number]): Promise<Attempt<unknown>> =>
     values.write(
       key,
       value,
@@ -122,7 +130,8 @@ async function write(log: Log, { random }: ProgramContext, number: number, engin
   const result = await (chosen
     ? change(chosen)
     : log.sent.write(`${number}`, 1, troupe.queue(jobs).send(number, { ...CALL, key: `${number}` })))
-  if (result.outcome === 'ok') log.hasData ||= chosen === undefined
+  log.history.push({ label, number, outcome: result.outcome })
+  if (result.outcome === 'ok') log.hasData = true
   else if (result.code === 'MIGRATED') log.isInSecond = !log.isInSecond
 }
 
@@ -131,10 +140,10 @@ async function operate(log: Log, context: ProgramContext, engines: Engines): Pro
   if (!log.hasData) return
   const action = (['run', 'run', 'run', 'prepare', 'cancel', 'cancel'] as const)[random.below(6)]
   const sides = log.isInSecond === random.next() < 0.85 ? reversed(engines) : engines
-  if (random.next() < 0.4) stallSoon(context, 1000)
+  if (random.next() < 0.2) stallSoon(context, 1000)
   if (random.next() < 0.05 && !closing.aborted) restartSoon(log.second, random.next() * ABSENCE_MS)
   const act = async (): Promise<unknown> => {
-    const move = await moveOf(context, sides, () => random.next() < 0.05 && stallSoon(context, 10))
+    const move = await moveOf(context, [unsteady(context, sides[0]), unsteady(context, sides[1])])
     const { state } = move.marks.mark
     if (action === 'cancel') return (state === 'open' || state === 'frozen') && move.cancel()
     if (!move.hasMoved) await move.check()
@@ -145,6 +154,11 @@ async function operate(log: Log, context: ProgramContext, engines: Engines): Pro
   log.history.push({ name, action, from: sides[0].label, ...(await attempt(act(), ...REFUSALS)) })
 }
 
+function unsteady(context: ProgramContext, { driver, label }: Engine): Side {
+  const migration = stalling(context, driver.migration, { marks: 0.02, mark: 0.03, load: 0.02, pause: 0.2 })
+  return { label, driver: Object.create(driver, { migration: { value: migration } }) }
+}
+
 function restartSoon(cluster: SimulatedCluster, delay: Millis): void {
   const { queue, nodes } = cluster
   for (const node of nodes) {
@@ -153,12 +167,8 @@ function restartSoon(cluster: SimulatedCluster, delay: Millis): void {
   }
 }
 
-function moveOf(
-  { computer, random }: ProgramContext,
-  [source, target]: Engines,
-  onProgress = (): unknown => 0,
-): Promise<EngineMove> {
-  return EngineMove.read({ clock: computer, scheduler: computer, random, source, target, call: {}, onProgress })
+function moveOf({ computer, random }: ProgramContext, [source, target]: readonly [Side, Side]): Promise<EngineMove> {
+  return EngineMove.read({ clock: computer, scheduler: computer, random, source, target, call: {}, onProgress() {} })
 }
 
 function reversed([one, other]: Engines): Engines {

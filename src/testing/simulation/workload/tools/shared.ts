@@ -24,6 +24,23 @@ export function stallSoon({ random, interrupt }: ProgramContext, withinMs: Milli
   interrupt('stall', withinMs ** random.next() - 1, random.next() * LONGEST_STALL_MS)
 }
 
+/** Returns a facet that sends some calls of these methods late, as over a connection that stalls. */
+export function stalling<Facet extends object>(
+  { random, sleep }: ProgramContext,
+  facet: Facet,
+  chances: { readonly [Method in keyof Facet]?: number },
+): Facet {
+  const get = (_: Facet, name: string | symbol): unknown => {
+    const [method, chance = 0] = [facet[name as keyof Facet], chances[name as keyof Facet]]
+    if (typeof method !== 'function') return method
+    return (...given: readonly unknown[]): unknown => {
+      const call = (): unknown => Reflect.apply(method, facet, given)
+      return chance > 0 && random.next() < chance ? sleep(random.next() * LONGEST_STALL_MS).then(call) : call()
+    }
+  }
+  return new Proxy(facet, { get })
+}
+
 /** Repeats a call until it succeeds. */
 export async function insist<Value>({ sleep }: ProgramContext, call: () => Promise<Value>): Promise<Value> {
   for (;;) {
