@@ -191,7 +191,7 @@ function lastAlive(deliveries: Life['deliveries']): Millis {
  * Checks that a send does not count as a duplicate once the message that owned its deduplication id is done and that
  * message's window has certainly passed.
  */
-function checkDuplicates(owners: Owners, { kind, windowMs, lagMs }: NamePromises): string[] {
+function checkDuplicates(owners: Owners, { kind, windowMs, lagMs, mayLoseTime = false }: NamePromises): string[] {
   const { all, unseen, name } = owners
   return all.flatMap((life) => {
     const { send } = life
@@ -203,7 +203,7 @@ function checkDuplicates(owners: Owners, { kind, windowMs, lagMs }: NamePromises
     const isFirst = owner.send.outcome === 'ok' && (!owner.send.isDuplicate || kind === 'debounce')
     const mayFollow = (other: LifeSend): boolean => mayHaveSuperseded(other) && (other.id ?? send.id) === send.id
     const isFollowed = kind === 'requeue' && all.some((other) => other !== life && mayFollow(other.send))
-    const until = owner.send.returnedAt + windowMs / TOLERANCE + lagMs
+    const until = mayLoseTime ? Number.POSITIVE_INFINITY : owner.send.returnedAt + windowMs / TOLERANCE + lagMs
     const isGone = all.some((other) => idOf(other) === send.id && isDoneBy(other, send.invokedAt))
     if (windowMs === 0 || !isFirst || isFollowed || !isGone || send.invokedAt <= until) return []
     return [

@@ -78,6 +78,8 @@ export interface LifePromises {
   readonly shards: number
   /** Whether leader time may have jumped, so that delays and times to live cannot be checked. */
   readonly clocksLie: boolean
+  /** Whether a full stop may not count, so that a deduplication window may last longer. */
+  readonly mayLoseTime?: boolean
   /** How far the time of one leader may be behind that of the next. */
   readonly lagMs: Millis
   /** Whether there were no faults, so that nothing may be late. */

@@ -19,7 +19,16 @@ import type {
 } from '../check/lifetime-events.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt, auditor, clocksLie, lagOf, producer, type Workload, type WorkloadPorts } from './workload.ts'
+import {
+  attempt,
+  auditor,
+  clocksLie,
+  lagOf,
+  mayLoseTime,
+  producer,
+  type Workload,
+  type WorkloadPorts,
+} from './workload.ts'
 
 const SENDERS = 3
 const CONSUMERS = 2
@@ -60,6 +69,7 @@ export function lifetimeWorkload({ scenario, random, coverage }: WorkloadPorts):
     limit,
     shards,
     clocksLie: clocksLie(scenario),
+    mayLoseTime: mayLoseTime(scenario),
     lagMs: lagOf(scenario),
     isQuiet,
   }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { SHARD_LIMITS, Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
+import { withDate } from '../../../../../../src/native/format/command/batch.ts'
 import { decodeChanges, withoutMarks } from '../../../../../../src/native/format/command/change.ts'
 import { COMMAND, decodeGetReply, encodeGet, STATUS } from '../../../../../../src/native/format/command/command.ts'
 import { encodePut, KEY_COMMAND, lifetimeOf } from '../../../../../../src/native/format/command/key.ts'
@@ -155,4 +156,23 @@ test('new values reuse the pages of those that have just expired, and leave no g
     while (shard.dueAt < ALL) run(shard, (2 * round + 2) * SECOND)
   }
   expect(cold.spare.returnableBytes).toBe(0)
+})
+
+test('a correction of the calendar keeps the remaining time of each key, also in snapshots from before and after it', () => {
+  const ttlsOf = (shard: Shard) =>
+    ['ann', 'bob'].map((key) => {
+      const query = bytes((writer) => encodeGet(writer, { map: 'm', key, level: LEVEL }))
+      return decodeGetReply(shard.query(query)).ttl
+    })
+  const shard = new Shard()
+  run(shard, SECOND, [put('ann', 5000), put('bob', 6000)])
+  const [digest, frozen] = [shard.digest(), shard.freeze()]
+  shard.apply(withDate(batchOf(2 * SECOND, [put('bob', 9000)], LEVEL), 100 * SECOND), () => {})
+  expect([shard.time, ttlsOf(shard)]).toEqual([100 * SECOND, [4000, 9000]])
+  const earlier = new Shard()
+  earlier.restore(frozen.chunks())
+  expect(earlier.digest()).toBe(digest)
+  shard.apply(withDate(batchOf(101 * SECOND, [], LEVEL), 41 * SECOND), () => {})
+  const later = copyOf(shard)
+  expect([later.calendar.lead, ttlsOf(later)]).toEqual([60 * SECOND, [3000, 8000]])
 })
