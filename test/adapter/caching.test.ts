@@ -128,8 +128,8 @@ describe.skipIf(!hasRedis)('in Redis (skipped without it)', () => {
     return stageOf(() => open({ driver: redis(server.address), namespace }))
   }
 
-  // The driver has no `clear`, no transactions and no `limit`.
-  const stories = Object.entries(STORIES).filter(([name]) => !/`clear`|transaction|`limit`/.test(name))
+  // The driver has no transactions and no `limit`.
+  const stories = Object.entries(STORIES).filter(([name]) => !/transaction|`limit`/.test(name))
   test.each(stories)('%s', async (_, story) => story(await begin()))
 
   test('a write of a driver that knows no guards ends the computations of its map', async () => {

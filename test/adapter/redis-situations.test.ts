@@ -363,6 +363,21 @@ describe.skipIf(!hasRedis)('situations of Redis (these tests are skipped without
     expect(await map.get('a')).toMatchObject({ value: 5, ttl: expect.any(Number) })
   })
 
+  test('clearing more than 1,000 keys in Redis ends the watches with COMPACTED, and new watches work', async () => {
+    const map = (await connect((await start()).address)).map(counts)
+    await Promise.all(Array.from({ length: 1001 }, (_, at) => map.set(`k${at}`, at, { ttl: HOUR })))
+    let deleted = 0
+    const onStanding = async (): Promise<void> => {
+      deleted = await map.clear()
+    }
+    await expect(map.watch({ onStanding })[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'COMPACTED' })
+    expect([deleted, await map.get('k0')]).toEqual([1001, undefined])
+    const changes = map.watch({ onStanding: () => map.set('k0', 1) })[Symbol.asyncIterator]()
+    expect((await changes.next()).value).toMatchObject({ type: 'set', key: 'k0' })
+    await changes.return?.()
+    expect(await map.get('k0')).not.toHaveProperty('ttl')
+  })
+
   test('a key that a program of 0.2.0 writes in Redis loses its `ttl`', async () => {
     const server = await start()
     const map = (await connect(server.address)).map(counts)

@@ -12,7 +12,6 @@ const LACKED: readonly Lack[] = [
   ...(['flows', 'schedules', 'locks', 'elections', 'leases'] as const),
   ...(['peers', 'eventualMaps', 'registers', 'transactions', 'nodes'] as const),
   ...([
-    'maps.clear',
     'maps.list',
     'maps.changedKeys',
     'expiry.trim',

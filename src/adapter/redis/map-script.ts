@@ -26,6 +26,8 @@ const PART_BYTES = LOG_BYTES / 64
 
 /** The most expired keys that one script removes. Redis does nothing else meanwhile. */
 const REMOVAL_KEYS = 500
+/** The most keys whose deletions a `clear` writes into the log. With more, the watches of the map end. */
+const LOGGED_KEYS = 1000
 
 const LIBRARY = `${COMMANDS}${WHOLE}
 local base = KEYS[1]
@@ -228,7 +230,7 @@ for _, given in ipairs(calls) do
   end
 end`
 
-type MapScript = 'write' | 'get' | 'expire' | 'scan' | 'changes'
+type MapScript = 'write' | 'clear' | 'get' | 'expire' | 'scan' | 'changes'
 
 const BODIES: Readonly<Record<MapScript, string>> = {
   /**
@@ -244,6 +246,28 @@ if given[3] ~= '' and given[3] ~= revisionOf(stored) then return 'c' .. revision
 if isFull and not FREEING[given[2]] then return 'm0' end
 return operations[given[2]](given, stored, ending)`)}
 if isNoted then dropNotes(math.min(2 * #calls, ${REMOVAL_KEYS})) end
+return done(answers)`,
+
+  /** Deletes all keys, and ends all guards. Answers with the number of keys that had not expired. */
+  clear: `${CALLS}${WRITING}
+allowWrites()${forEachCall(`
+local count = call('ZCARD', keys)
+if count > ${LOGGED_KEYS} then
+  count = count - call('ZCOUNT', ends, '-inf', whole(now))
+  call('DEL', log, key('parts'))
+  call('HSET', meta, 'lost', newRevision())
+  bytes, partBytes, partChanges, isChanged = 0, 0, 0, true
+else
+  for _, name in ipairs(call('ZRANGE', keys, 0, -1)) do
+    local isExpired = (endOf(name, call('HGET', values, name)) or math.huge) <= now
+    if isExpired then count = count - 1 end
+    record(newRevision(), name, isExpired and 'e' or 'd')
+  end
+end
+-- UNLINK frees the memory in the background, but a user may lack the right to it.
+local all = { values, keys, ends, notes, noteEnds }
+if type(redis.pcall('UNLINK', unpack(all))) == 'table' then call('DEL', unpack(all)) end
+return count`)}
 return done(answers)`,
 
   /** Reads a key: `key`. Answers with its stored value, or with a list of that and its remaining time. */
@@ -300,6 +324,7 @@ return { last, found }`,
 
 export const MAP_SCRIPTS: Readonly<Record<MapScript, Script>> = {
   write: scriptOf(LIBRARY + BODIES.write),
+  clear: scriptOf(LIBRARY + BODIES.clear),
   get: scriptOf(LIBRARY + BODIES.get),
   expire: scriptOf(LIBRARY + BODIES.expire),
   scan: scriptOf(LIBRARY + BODIES.scan),

@@ -68,6 +68,12 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
     return { revision, receipt: this.#parts.receipt(), existed: isChange }
   }
 
+  async clear(map: string, options: CallOptions): Promise<number> {
+    const shared = { script: MAP_SCRIPTS.clear, key: this.#parts.names.map(map), isRepeatable: false }
+    await this.#afterWatchStarts(map, options)
+    return numberOf((await this.#parts.batches.run(shared, [], options)).reply)
+  }
+
   async touch(
     map: string,
     key: string,
@@ -146,6 +152,12 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
     return answer.reply
   }
 
+  /** Waits for the watches of a map that are starting, so that they see the next write. Returns undefined if there are none. */
+  #afterWatchStarts(map: string, options: CallOptions): Promise<unknown> | undefined {
+    const starting = this.#parts.starts.wait(map)
+    return starting && this.#parts.link.calls.run(options, (signal) => orAborted(starting, signal))
+  }
+
   /** @param isTimed whether the write may give its key an end */
   async #write(
     map: string,
@@ -153,10 +165,10 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
     options: WriteOptions,
     isTimed = options.ttl !== undefined,
   ): Promise<Answer> {
-    const { link, names, starts, batches, sweeper } = this.#parts
+    const { names, batches, sweeper } = this.#parts
     const shared = { script: MAP_SCRIPTS.write, key: names.map(map), isRepeatable: false }
-    const starting = starts.wait(map)
-    if (starting !== undefined) await link.calls.run(options, (signal) => orAborted(starting, signal))
+    const starting = this.#afterWatchStarts(map, options)
+    if (starting !== undefined) await starting
     const running = batches.run(shared, given, options)
     const { reply } = await (isTimed ? sweeper.during(map, running) : running)
     const answer = textOf(Array.isArray(reply) ? reply[0] : reply)

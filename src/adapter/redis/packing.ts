@@ -11,7 +11,7 @@ const [SHORT_MAP, SHORT_LIST, LIST, SHORT_STRING, STRING_8, STRING_32] = [0x80, 
 
 /** Returns a list of lists of strings in MessagePack. A call has at most 15 arguments, a run at most 65,535 calls. */
 export function packCalls(calls: readonly (readonly Argument[])[]): Buffer {
-  let most = 3
+  let most = 3 + calls.length
   for (const given of calls) for (const each of given) most += 6 + mostBytes(each)
   const bytes = Buffer.allocUnsafe(most)
   bytes[0] = LIST
