@@ -20,6 +20,8 @@ const LACKED: readonly Lack[] = [
   'nodes',
   'maps.changedKeys',
   'flows.outcomes',
+  'expiry.use',
+  'delivery.begin',
   'transactions.reserve',
 ]
 const isHere = Postgres.programs() !== undefined

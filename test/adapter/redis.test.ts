@@ -15,6 +15,7 @@ const LACKED: readonly Lack[] = [
     'maps.list',
     'maps.changedKeys',
     'expiry.trim',
+    'expiry.use',
     'queueAdmin.overview',
     'messages.held',
     'messages.find',
