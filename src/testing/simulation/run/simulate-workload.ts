@@ -207,8 +207,8 @@ export async function simulateWorkload(options: WorkloadOptions): Promise<Worklo
   const adapted = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
   const scenario = SPECIAL_SCENARIOS[options.workload]?.(adapted) ?? adapted
   const cluster = new SimulatedCluster(scenario, options.print)
-  const { queue, coverage, trace, elections } = cluster
-  const workload = MAKERS[options.workload]({ cluster, scenario, coverage, elections, random: random.fork() })
+  const { queue, coverage, trace } = cluster
+  const workload = MAKERS[options.workload]({ cluster, scenario, coverage, random: random.fork() })
   const programs = new SimulatedPrograms(cluster, withDistance(workload.programs, options))
   const nemesis = new Nemesis(cluster, scenario, { queue, trace, coverage, random: random.fork() })
   const programNemesis = new ProgramNemesis(programs, scenario, { queue, random: random.fork() })

@@ -4,7 +4,6 @@ import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
-import type { Election } from '../check/ledger.ts'
 import type { SimulatedCluster } from '../cluster/cluster.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
@@ -87,7 +86,6 @@ export interface WorkloadPorts {
   readonly scenario: Scenario
   readonly random: SeededRandom
   readonly coverage: Coverage
-  readonly elections: readonly Election[]
 }
 
 /** The state that the programs of a workload share with their auditor. */
