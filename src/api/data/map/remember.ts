@@ -18,7 +18,9 @@ const CLAIMS = 'troupe/remember'
 /** How long the claim of a program lasts that has died, or whose event loop is blocked. */
 const CLAIM_MS: Millis = 5000
 const RENEWAL_MS: Millis = CLAIM_MS / 4
-/** A computation that takes longer, and longer than its first caller waits, no longer holds up the next one. */
+/** A computation that takes longer may hang. Once its first caller has left, it no longer holds up the next one. */
+const PATIENCE_MS: Millis = 60_000
+/** For so long, such a computation still renews its guard, so that it can store its result. */
 const LONGEST_MS: Millis = 600_000
 /** How long a computation may block the event loop, at least, until its result is not stored. */
 const GUARD_MS: Millis = 60_000
@@ -132,13 +134,16 @@ class Computation {
     this.#call = call
     this.#claim = `${map} ${key.length > LONGEST_KEY ? hashText(key) : key}`
     this.guard = guard
-    this.result = this.#run(ended).finally(ended)
+    this.result = new Promise<Result>((resolve, reject) => {
+      this.#run(() => resolve(undefined)).then(resolve, reject)
+    }).finally(ended)
   }
 
-  async #run(ended: () => void): Promise<Result> {
+  /** @param overdue sends the callers away, to begin another computation */
+  async #run(overdue: () => void): Promise<Result> {
     const revision = await this.#take()
     if (revision === undefined) return this.#awaitRelease()
-    const release = this.#hold(revision, ended)
+    const release = this.#hold(revision, overdue)
     try {
       // Another program may have stored the value, and released its claim, since the guard was set.
       const found = await this.#read()
@@ -185,26 +190,35 @@ class Computation {
     return guard > 0 && guard < this.guard
   }
 
-  /** Renews the claim and the guard, until the computation takes too long. Returns the function that releases the claim. */
+  /** Renews the claim and the guard, each until the computation takes too long. Returns the function that ends both. */
   #hold(revision: Revision, overdue: () => void): () => void {
     const { clock, closed, driver } = this.#ports
-    const until = Math.max(clock.now() + LONGEST_MS, this.#call.end.deadline)
-    let held = Promise.resolve(revision)
+    const { deadline, signal } = this.#call.end
+    const since = clock.now()
+    const exceeds = (duration: Millis): boolean =>
+      clock.now() >= since + duration && (clock.now() >= deadline || signal?.aborted === true)
+    let held: Promise<Revision> | undefined = Promise.resolve(revision)
     const renew = async (ifRevision: Revision): Promise<Revision> =>
       (await driver.expiry.touch(CLAIMS, this.#claim, CLAIM_MS, { ifRevision }).catch(() => undefined))?.revision ??
       ifRevision
+    const releaseClaim = (): void => {
+      // A claim that cannot be deleted expires.
+      held?.then((ifRevision) => driver.maps.delete(CLAIMS, this.#claim, { ifRevision })).catch(() => {})
+      held = undefined
+    }
     const release = (): void => {
       stop()
       leave()
-      // A claim that cannot be deleted expires.
-      held.then((ifRevision) => driver.maps.delete(CLAIMS, this.#claim, { ifRevision })).catch(() => {})
+      releaseClaim()
     }
     const stop = repeat(this.#ports, RENEWAL_MS, async () => {
-      held = held.then(renew)
+      held = held?.then(renew)
       await Promise.allSettled([held, guardOf(this.#ports, this.#call)])
-      if (clock.now() < until) return RENEWAL_MS
-      overdue()
-      release()
+      if (exceeds(PATIENCE_MS)) {
+        overdue()
+        releaseClaim()
+      }
+      if (exceeds(LONGEST_MS)) release()
       return RENEWAL_MS
     })
     const leave = onAbort(closed, stop)

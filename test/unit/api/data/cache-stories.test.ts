@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { counterBytes } from '../../../../src/contract/convention/counter.ts'
-import { defineMap, defineQueue } from '../../../../src/index.ts'
+import { defineMap, defineQueue, type RememberOptions } from '../../../../src/index.ts'
 import { openWorld, settle } from '../message/world.ts'
 import { held, keysOf, STORIES } from './cache-stories.ts'
 
@@ -52,14 +52,36 @@ describe('`remember`', () => {
     expect([[...codes], runs, (await other.map(pages).get('a'))?.value]).toEqual([['TIMEOUT'], 1, 'run 1'])
   })
 
-  test('gives up a computation after ten minutes, unless its caller waits longer', { tags: 'long' }, async () => {
-    const { one, time, sleep, settled } = begin()
+  test.each([
+    ['has timed out', (): RememberOptions => ({ timeout: 100 })],
+    ['has aborted', (signal: AbortSignal): RememberOptions => ({ timeout: Number.POSITIVE_INFINITY, signal })],
+  ])('lets a computation that hangs hold up others for a minute, if its caller %s', async (_, optionsOf) => {
+    const { one, other, time, settled } = begin()
+    for (const [at, later] of [one, other].entries()) {
+      const [started, never, leaving] = [time.now(), held('never'), new AbortController()]
+      const first = one.map(pages).remember(`${at}`, never.compute, optionsOf(leaving.signal))
+      await settled(never.begun)
+      leaving.abort()
+      await settled(first.catch(() => {}))
+      const value = await settled(later.map(pages).remember(`${at}`, () => 'second', { timeout: 70_000 }))
+      expect([value, Math.floor((time.now() - started) / 10_000)]).toEqual(['second', 6])
+    }
+  })
+
+  test('stores the value of a computation that no longer holds up others', async () => {
+    const { one, sleep, settled } = begin()
     const map = one.map(pages)
-    const started = time.now()
-    await settled(map.remember('a', held('never').compute).catch(() => {}))
-    let value: string | undefined
-    while (value === undefined) value = await settled(map.remember('a', () => 'second').catch(() => undefined))
-    expect([value, Math.floor((time.now() - started) / 60_000)]).toEqual(['second', 10])
+    await settled(map.remember('a', () => sleep(150_000).then(() => 'slow')).catch(() => {}))
+    await settled(sleep(130_000))
+    // A new guard makes the engine forget those whose time is over.
+    await settled(map.remember('b', () => 'other'))
+    await settled(sleep(20_000))
+    expect((await map.get('a'))?.value).toBe('slow')
+  })
+
+  test('begins no second computation while the first caller waits', { tags: 'long' }, async () => {
+    const { one, sleep, settled } = begin()
+    const map = one.map(pages)
     const slow = map.remember('b', () => sleep(900_000).then(() => 'slow'), { timeout: Number.POSITIVE_INFINITY })
     await settled(sleep(700_000))
     expect(await settled(Promise.all([slow, map.remember('b', () => 'second', { timeout: DAY })]))).toEqual([
