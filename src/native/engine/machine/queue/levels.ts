@@ -3,7 +3,7 @@
  * version did that wrote it, or its replicas would differ. See docs/decisions/0017-log-entries-have-a-level.md.
  */
 
-import { CORRECTED_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, type Level, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 
 export interface QueueBehaviour {
   /** Whether commands may have the flags and rules that version 0.1.0 does not know. */
@@ -32,6 +32,8 @@ export interface QueueBehaviour {
   readonly hasOwnLimits: boolean
   /** Whether the log keeps the times of settled deliveries, instead of token buckets. */
   readonly storesWindows: boolean
+  /** Whether those times still count after a change of the rates. */
+  readonly keepsWindows: boolean
 }
 
 function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour {
@@ -50,14 +52,17 @@ function behaviourOf(isCorrected: boolean, isLossless: boolean): QueueBehaviour 
     isLossless,
     hasOwnLimits: isLossless,
     storesWindows: isLossless,
+    keepsWindows: false,
   }
 }
 
 const VERSION_0_1 = behaviourOf(false, false)
 const VERSION_0_2 = behaviourOf(true, false)
-const PRESENT = behaviourOf(true, true)
+const VERSION_0_3 = behaviourOf(true, true)
+const PRESENT: QueueBehaviour = { ...VERSION_0_3, keepsWindows: true }
 
 export function behaviourAt(level: Level): QueueBehaviour {
-  if (level >= LOSSLESS_LEVEL) return PRESENT
+  if (level >= STRICT_LEVEL) return PRESENT
+  if (level >= LOSSLESS_LEVEL) return VERSION_0_3
   return level >= CORRECTED_LEVEL ? VERSION_0_2 : VERSION_0_1
 }

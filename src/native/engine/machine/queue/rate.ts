@@ -67,6 +67,16 @@ export class SpentRates {
     if (window !== undefined) this.#windows.set(key, window)
   }
 
+  /** Keeps the windows for the periods of new rules. Forgets buckets, and the keys that have no limit any more. */
+  adopt({ rate, ratePeriodMs, keyRate, keyRatePeriodMs }: QueueRules): void {
+    const windows = [...this.#windows]
+    this.clear()
+    for (const [key, window] of windows) {
+      const [limit, periodMs] = key === '' ? [rate, ratePeriodMs] : [keyRate, keyRatePeriodMs]
+      if (limit !== NEVER) this.set(key, (window.entries.at(-2) ?? 0) + periodMs * 1000, window)
+    }
+  }
+
   clear(): void {
     this.advance(NEVER)
   }

@@ -163,7 +163,10 @@ export class QueueState implements QueueFacts {
   configure(settings: QueueRules): number {
     const { order, keyConcurrency, keyRate, deadKeepMs } = this.settings
     const changed = this.hasRules ? differing(this.settings, settings, QUEUE_SETTINGS) : 0
-    if (this.behaviour.storesRates && differing(this.settings, settings, RATES) !== 0) this.spent.clear()
+    if (differing(this.settings, settings, RATES) !== 0) {
+      if (this.behaviour.keepsWindows) this.spent.adopt(settings)
+      else if (this.behaviour.storesRates) this.spent.clear()
+    }
     this.settings = settings
     this.hasRules = true
     if (deadKeepMs !== settings.deadKeepMs) for (const slot of this.dead.slots()) this.#keepDead(slot)

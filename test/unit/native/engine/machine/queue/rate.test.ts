@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest'
-import { CORRECTED_LEVEL, LEVEL } from '../../../../../../src/native/format/command/level.ts'
+import type { QueueRules } from '../../../../../../src/contract/model/rules.ts'
+import {
+  CORRECTED_LEVEL,
+  LEVEL,
+  type Level,
+  LOSSLESS_LEVEL,
+} from '../../../../../../src/native/format/command/level.ts'
 import { configuring, QUEUE, TestShard } from './operations.ts'
 
 test('if the rate is limited for each key, a new leader waits out a short period, whose deliveries it does not know', () => {
@@ -77,6 +83,54 @@ test.each([
     expect(delivered).toEqual([40, 0, 60, 40])
   }
   expect(copy.shard.digest()).toBe(machine.shard.digest())
+})
+
+describe.each([
+  ['the queue', (rate: number, ratePeriodMs: number) => ({ rate, ratePeriodMs })],
+  ['a key', (keyRate: number, keyRatePeriodMs: number) => ({ keyRate, keyRatePeriodMs })],
+])('after a change of the rate of %s', (_, rulesOf) => {
+  /** Delivers three messages under a rate of 3 a minute, and then changes the rules. */
+  function changed(level: Level, rules: Partial<QueueRules>): TestShard {
+    const machine = new TestShard(level)
+    machine.ok(configuring(rulesOf(3, 60_000)))
+    for (let at = 0; at < 20; at++) machine.send('m', { key: 'k' })
+    expect(machine.work()).toHaveLength(3)
+    machine.ok(configuring(rules))
+    return machine
+  }
+
+  function deliveredByNewLeader(machine: TestShard): number {
+    machine.shard.view.queues.unholdAll()
+    machine.shard.view.queues.lead(machine.ms * 1000)
+    return machine.work().length
+  }
+
+  test.each([
+    [5, 60_000, 2],
+    [2, 60_000, 0],
+    [3, 86_400_000, 0],
+    [3, 10_000, 0],
+  ])('to %i in %i ms, a new leader counts the earlier deliveries for that period', (rate, period, left) => {
+    const machine = changed(LEVEL, rulesOf(rate, period))
+    machine.pass(period - 1)
+    const copy = machine.copy()
+    for (const each of [machine, copy]) {
+      expect(deliveredByNewLeader(each)).toBe(left)
+      each.pass(1)
+      expect(each.work()).toHaveLength(rate - left)
+    }
+    expect(copy.shard.digest()).toBe(machine.shard.digest())
+  })
+
+  test('to none, the shard forgets the deliveries', () => {
+    const machine = changed(LEVEL, {})
+    machine.ok(configuring(rulesOf(3, 60_000)))
+    expect(deliveredByNewLeader(machine)).toBe(3)
+  })
+
+  test('in an entry of level 4, the shard forgets the deliveries as version 0.3.0 does', () => {
+    expect(deliveredByNewLeader(changed(LOSSLESS_LEVEL, rulesOf(5, 60_000)))).toBe(5)
+  })
 })
 
 test('a delivery takes up room in the window until a period after its handler has begun', () => {
