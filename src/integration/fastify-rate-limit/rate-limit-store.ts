@@ -64,7 +64,12 @@ class TroupeRateLimitStore implements FastifyRateLimitStore {
   async #count(key: string, timeWindow: Millis, max: number): Promise<WindowCount> {
     const { continueExceeding = false, exponentialBackoff = false } = this.#limiter
     const count = await this.#windows.count(key, timeWindow)
-    if (count.current <= max || !(continueExceeding || exponentialBackoff)) return count
+    if (count.current <= max || !(continueExceeding || exponentialBackoff)) {
+      if (count.ttl <= lifetime(timeWindow)) return count
+      // A function has shortened the window.
+      await this.#windows.restart(key, timeWindow)
+      return { current: count.current, ttl: lifetime(timeWindow) }
+    }
     const waitAfter = (requests: number): Millis =>
       lifetime(continueExceeding ? timeWindow : Math.max(timeWindow, 1) * 2 ** (requests - max - 1))
     let [ttl, due] = [0, waitAfter(count.current)]

@@ -63,6 +63,16 @@ test('the wait of `exponentialBackoff` ends at ten years', async () => {
   expect((await app.inject('/')).headers['retry-after']).toBe('315576000')
 })
 
+test('a function that shortens the window ends a running one within the new length', async () => {
+  let length = 86_400_000
+  const app = await site((await twoPrograms())[0], { timeWindow: () => length })
+  for (let sent = 0; sent < 3; sent++) await app.inject('/')
+  length = 5000
+  expect((await app.inject('/')).headers['retry-after']).toBe('5')
+  await pass(5001)
+  expect((await app.inject('/')).statusCode).toBe(200)
+})
+
 test('routes with the same `groupId` count together', async () => {
   const app = await site((await twoPrograms())[0])
   const statuses = []
