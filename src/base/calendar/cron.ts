@@ -96,16 +96,18 @@ function namesTimes(spec: string): boolean {
 function planNamedTimes(spec: string, timeZone: string, afterMicros: number, count: number): readonly number[] {
   const plain = new PlainCrons()
   const times = new Set<number>()
-  let from = Math.max(0, plain.shownAt(afterMicros, timeZone))
+  let from = Math.max(0, plain.reachedAt(afterMicros, timeZone))
   while (times.size < count) {
     const wanted = count - times.size
     const shown = planFields(spec, 'UTC', from, wanted)
+    let moment = afterMicros
     for (const time of shown) {
-      const moment = plain.momentOf(time, timeZone)
+      moment = plain.momentOf(time, timeZone)
       if (moment > afterMicros) times.add(moment)
-      from = time
     }
     if (shown.length < wanted) break
+    // All times of a skipped hour have the same moment.
+    from = Math.max(shown.at(-1) ?? from, plain.reachedAt(moment, timeZone))
   }
   return [...times].filter(Number.isSafeInteger)
 }

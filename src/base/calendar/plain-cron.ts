@@ -57,9 +57,18 @@ export class PlainCrons {
     return times
   }
 
-  /** The time that the clocks of a zone show at a moment. Both are in microseconds since 1970. */
-  shownAt(moment: number, timeZone: string): number {
-    return moment + (this.#ask(timeZone, moment / 1000) ?? 0) * SECOND_MICROS
+  /** The latest whole second that the clocks of a zone have shown by a moment. Both are in microseconds since 1970. */
+  reachedAt(moment: number, timeZone: string): number {
+    const isReached = (second: number): boolean => this.momentOf(second * SECOND_MICROS, timeZone) <= moment
+    let low = Math.floor(moment / SECOND_MICROS) + (this.#ask(timeZone, moment / 1000) ?? 0)
+    // If the clocks were set back, search for the time that they had reached before.
+    let high = low + (isReached(low + 1) ? DAY_SECONDS : 1)
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      if (isReached(middle)) low = middle
+      else high = middle
+    }
+    return low * SECOND_MICROS
   }
 
   /** The first moment at which the clocks of a zone show this time, or jump over it. Both are in microseconds. */

@@ -1,5 +1,6 @@
+import { Cron } from 'croner'
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { CronTimes, planCron } from '../../../../src/base/calendar/cron.ts'
 import { testRuns } from '../../../seeds.ts'
 
@@ -150,4 +151,16 @@ test('cached times of a cron expression are equal to newly computed ones', () =>
   const once = { cron: '0 0 0 1 1 * 2030', timeZone: 'UTC' }
   expect(times.next(once, 0, { fewest: 20, most: 48 })).toHaveLength(1)
   expect(times.next(once, 2_000_000_000_000_000, { fewest: 20, most: 48 })).toEqual([])
+})
+
+test.each([
+  ['skipped', '2027-03-28T00:59:59Z', ['2027-03-28T01:00:00Z', '2027-03-28T01:00:01Z']],
+  ['repeated', '2027-10-31T00:59:59Z', ['2027-10-31T02:00:00Z', '2027-10-31T02:00:01Z']],
+  ['running again', '2027-10-31T01:00:01Z', ['2027-10-31T02:00:00Z', '2027-10-31T02:00:01Z']],
+])('a plan does not visit each second of an hour that is %s', (_, after, times) => {
+  const search = vi.spyOn(Cron.prototype, 'nextRuns')
+  onTestFinished(() => search.mockRestore())
+  const plan = planCron('0-59 0-59 0-23 * * *', 'Europe/Berlin', Date.parse(after) * 1000, 2)
+  expect(plan).toEqual(times.map((time) => Date.parse(time) * 1000))
+  expect([1, 2]).toContain(search.mock.calls.length)
 })
