@@ -1,9 +1,10 @@
 /** The messages of commits keep their order, and the keys of a commit end together. */
 
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow, type Transaction } from '../../src/index.ts'
+import { Attempt } from '../../src/native/client/commit/attempt.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
@@ -34,6 +35,11 @@ const telling = defineWorkflow('telling', async (run, number: number) => {
   await run.step('tell', (step) => tell(step, number))
 })
 
+const double = defineWorkflow('double', async (_, number: number) => 2 * number)
+const doubling = defineWorkflow('doubling', (run, length: number) =>
+  Promise.all(Array.from({ length }, (_, at) => run.child(double, at))),
+)
+
 function open(): Troupe {
   const { cluster } = scene
   const computer = new Computer(cluster.queue, 'program')
@@ -42,7 +48,7 @@ function open(): Troupe {
     driver: cluster.connect(computer, cluster.nodes),
     ...ports,
     entities: [teller],
-    workflows: [telling],
+    workflows: [telling, double, doubling],
   })
 }
 
@@ -54,6 +60,19 @@ async function lines(troupe: Troupe): Promise<unknown[][]> {
   return [messages, records].flatMap((all) =>
     KEYS.map((key) => all.filter((one) => one.key === key).map(({ value }) => value)),
   )
+}
+
+async function valuesOf(messages: AsyncIterable<{ readonly value: unknown }>): Promise<unknown[]> {
+  const values: unknown[] = []
+  for await (const { value } of messages) values.push(value)
+  return values
+}
+
+function sendFlow(troupe: Troupe, name: string, number: number): Promise<unknown> {
+  const flows = troupe.queue(defineQueue<number>('flows'))
+  return flows.sendFlow(number, (children) => KEYS.forEach((key) => void children.send(jobs, number, { key })), {
+    name,
+  })
 }
 
 const COMMITS: Readonly<Record<string, (troupe: Troupe, number: number) => Promise<unknown>>> = {
@@ -104,18 +123,70 @@ test('the messages of concurrent transactions follow the order of their changes 
   expect(await scene.settled(lines(scene.application().troupe))).toEqual(Array(2 * KEYS.length).fill([0, 1, 2, 3]))
 })
 
-test('a full queue in any shard refuses the whole transaction', LONG, async () => {
+test('a full queue refuses only the commits of its own shard, and keeps the order of the others', LONG, async () => {
   const { troupe } = scene.application()
-  const small = defineQueue<number>('small', { limit: 1 })
-  await scene.settled(troupe.queue(small).send(0, { key: 'a' }))
+  const small = defineQueue<string>('small', { limit: 1, placement: 'seats' })
+  await scene.settled(troupe.queue(small).send('first', { key: 'a' }))
+  const [sent, refused] = [['first'], [] as unknown[]]
   for (const key of KEYS) {
     const sending = troupe.transaction('seats', key, (t) => {
       t.set(seats, key, 1)
-      t.emit(small, 1, { key: 'a' })
+      t.emit(small, key, { key: 'a' })
     })
-    await expect(scene.settled(sending)).rejects.toMatchObject({ code: 'FULL' })
+    await scene.settled(sending).then(
+      () => sent.push(key),
+      ({ code }) => refused.push(code),
+    )
   }
-  expect(await scene.count(seats)).toBe(0)
+  await scene.pass(500)
+  expect(sent.length).toBeGreaterThan(2)
+  expect(new Set(refused)).toEqual(new Set(['FULL']))
+  expect(await scene.settled(valuesOf(troupe.queue(small).peek()))).toEqual(sent)
+  expect(await scene.count(seats)).toBe(sent.length - 1)
+})
+
+test(
+  'a burst of commits with one message key takes a few rounds for each shard, not for each commit',
+  LONG,
+  async () => {
+    const programs = [0, 1].map(() => scene.application().troupe)
+    const send = (troupe: Troupe, number: number): Promise<void> =>
+      troupe.transaction('seats', `${number}`, (t) => t.emit(jobs, number, { key: 'hot' }))
+    const numbers = Array.from({ length: 100 }, (_, at) => at)
+    const began = scene.now
+    await scene.settled(Promise.all(programs.flatMap((troupe) => numbers.map((number) => send(troupe, number)))))
+    expect(scene.now - began).toBeLessThan(5000)
+    await scene.pass(500)
+    expect(await scene.settled(valuesOf(open().queue(jobs).peek()))).toHaveLength(200)
+  },
+)
+
+test('the letters of workflows need no two-phase commit', LONG, async () => {
+  const prepare = vi.spyOn(Attempt.prototype, 'prepare')
+  onTestFinished(() => prepare.mockRestore())
+  const started = await scene.settled(open().workflow(doubling).start(KEYS.length))
+  expect(await scene.settled(started.result())).toEqual([0, 2, 4, 6, 8, 10])
+  expect(prepare).not.toHaveBeenCalled()
+})
+
+test('a flow whose name exists sends no keyed child, and holds no key', LONG, async () => {
+  const { troupe } = scene.application()
+  for (const number of [0, 1]) await scene.settled(sendFlow(troupe, 'same', number))
+  const began = scene.now
+  await scene.settled(Promise.all(KEYS.map((key) => troupe.queue(jobs).send(2, { key }))))
+  expect(scene.now - began).toBeLessThan(1000)
+  expect((await scene.settled(lines(troupe))).slice(0, KEYS.length)).toEqual(Array(KEYS.length).fill([0, 2]))
+})
+
+test('no later flow or plain call overtakes a keyed child of a flow', LONG, async () => {
+  const { troupe } = scene.application()
+  const run = async (): Promise<void> => {
+    for (const number of [0, 1, 2]) await sendFlow(troupe, `${number}`, number)
+    await Promise.all(KEYS.map((key) => troupe.queue(jobs).send(3, { key })))
+  }
+  await scene.settled(run())
+  await scene.pass(500)
+  expect((await scene.settled(lines(troupe))).slice(0, KEYS.length)).toEqual(Array(KEYS.length).fill([0, 1, 2, 3]))
 })
 
 test('the keys of a transaction end together, although all nodes stop right after its commit', LONG, async () => {

@@ -173,7 +173,13 @@ export type Effect =
       readonly ifRevision?: Revision
     })
   | { readonly type: 'delete'; readonly map: string; readonly key: string; readonly ifRevision?: Revision }
-  | { readonly type: 'send'; readonly queue: NamedQueue; readonly message: OutgoingMessage }
+  | {
+      readonly type: 'send'
+      readonly queue: NamedQueue
+      readonly message: OutgoingMessage
+      /** Whether the message only needs to follow those of its key that commits in the same shard have sent. */
+      readonly isLoose?: boolean
+    }
   | {
       readonly type: 'publish'
       readonly topic: NamedTopic

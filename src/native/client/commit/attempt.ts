@@ -66,9 +66,9 @@ export class Attempt {
 
   /** Waits for the turn of this attempt, or adds to it. Does nothing in a first attempt without a turn, or below level 5. */
   async takeTurn(ranks: Ranks, holds: () => readonly Hold[], holdMs: Millis = INTENT_MS): Promise<void> {
-    const { settles, deadline } = this.#plan
+    const { home, settles, deadline } = this.#plan
     if (this.waits && this.isStrict) this.#turn = new NativeTurn(this.#router, ranks, { id: this.id, holdMs, settles })
-    await this.#turn?.take(holds(), deadline)
+    await this.#turn?.take(holds(), home, deadline)
   }
 
   /** Stores an intent in each of these shards. Intents that wait take the shards in their order, so that no cycle forms. */

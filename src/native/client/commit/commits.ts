@@ -12,7 +12,8 @@ import { fenceOf } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
 import { type Attempt, inAttempts } from './attempt.ts'
 import { guardOf } from './guarded.ts'
-import { keyHold, orderHold } from './holds.ts'
+import { keyHold, nameOfOrder, orderHold } from './holds.ts'
+import { HomeGroups } from './home-groups.ts'
 import { type KeyEffect, keyPart, partsByShard, stored } from './keys.ts'
 import { dated, hasLifetimes } from './lifetimes.ts'
 import { rangeHolds, withRangeParts } from './ranges.ts'
@@ -52,11 +53,13 @@ export class Commits {
   readonly ranks: Ranks
   readonly #router: Router
   readonly #ranged: RangedMaps
+  readonly #groups: HomeGroups
 
   constructor(router: Router) {
     this.ranks = new Ranks(router)
     this.#router = router
     this.#ranged = new RangedMaps(router)
+    this.#groups = new HomeGroups(router)
   }
 
   /** Resolves once the shards of these keys are known; undefined if they are already. */
@@ -87,10 +90,10 @@ export class Commits {
   /** Prepares the other shards, and lets `decide` commit in the home. It may call `decide` again after a refusal. */
   async commit<Result>(commit: Commit, options: CallOptions, decide: Decide<Result>): Promise<Result> {
     const router = this.#router
-    const { home, foreign, fence, settles = false, turn } = commit
+    const { home, foreign, fence, messages, settles = false, turn } = commit
     const deadline = new Deadline(router, options)
     await this.whenReady(foreign, options)
-    return inAttempts(router, { home, settles, deadline, waits: false, turn }, async (attempt) => {
+    const run = async (attempt: Attempt): Promise<Result> => {
       const { identity } = router
       await attempt.takeTurn(this.ranks, () => this.#holdsOf(commit))
       const parts = this.#intentsOf(commit, attempt)
@@ -109,14 +112,18 @@ export class Commits {
       const result = await decide([decision, ...own], { ...options, timeout: deadline.left })
       attempt.turn?.spend(new Set([home, ...parts.keys()]))
       return result
-    })
+    }
+    const attempts = (): Promise<Result> => inAttempts(router, { home, settles, deadline, waits: false, turn }, run)
+    // With a turn, the other groups may wait for this transaction.
+    const sent = turn === undefined ? messages.find(({ shard }) => shard !== home) : undefined
+    return sent === undefined ? attempts() : this.#groups.run(nameOfOrder(sent.order), home, deadline, attempts)
   }
 
-  #holdsOf({ own, foreign, ranges, messages }: Commit): readonly Hold[] {
+  #holdsOf({ home, own, foreign, ranges, messages }: Commit): readonly Hold[] {
     return [
       ...[...own, ...foreign].map((effect) => keyHold(this.#router, effect, effect.type !== 'expect')),
       ...ranges.flatMap((range) => rangeHolds(this.#router, range, false)),
-      ...messages.map(({ shard, order }) => orderHold(shard, order)),
+      ...messages.map(({ shard, order }) => orderHold(shard, order, home)),
     ]
   }
 

@@ -30,6 +30,11 @@ export function keyHold(router: Router, held: Held, isExclusive: boolean): Hold 
   }
 }
 
-export function orderHold(shard: number, order: Order): Hold {
-  return { shard, name: `\0${order.kind}\0${order.name}\0${order.key}`, isExclusive: true, part: holdOrderPart(order) }
+export function orderHold(shard: number, order: Order, home: number): Hold {
+  const isInHome = shard === home
+  return { shard, name: nameOfOrder(order), isExclusive: isInHome, part: holdOrderPart(order, isInHome) }
+}
+
+export function nameOfOrder({ kind, name, key }: Order): string {
+  return `\0${kind}\0${name}\0${key}`
 }

@@ -105,14 +105,14 @@ export class NativeTurn implements Turn {
   }
 
   /** Waits in all shards at once for the holds that the turn lacks. Call `release` if it rejects. */
-  async take(holds: readonly Hold[], deadline: Deadline): Promise<void> {
+  async take(holds: readonly Hold[], home: number, deadline: Deadline): Promise<void> {
     const { clock } = this.#router
     const requests = this.#requestsFor(holds)
     this.#requests.push(...requests)
     for (let isSettled = requests.length === 0; !isSettled; ) {
       const before = requests.map(({ ticket }) => ticket)
       const grantedAt = await Promise.all(
-        requests.map((request) => this.#ask(request, deadline).then(() => clock.now())),
+        requests.map((request) => this.#ask(request, home, deadline).then(() => clock.now())),
       )
       const isTogether = clock.now() - Math.min(...grantedAt) <= STAGGER * this.#plan.holdMs
       isSettled = isTogether || requests.every(({ ticket }, at) => ticket === before[at])
@@ -174,7 +174,7 @@ export class NativeTurn implements Turn {
   }
 
   /** Asks until the shard grants a reservation. The rank stays, so only a limited number of turns can overtake it. */
-  async #ask(request: Request, deadline: Deadline): Promise<void> {
+  async #ask(request: Request, home: number, deadline: Deadline): Promise<void> {
     const router = this.#router
     const { id, shard, body } = request
     const { holdMs, settles } = this.#plan
@@ -182,7 +182,7 @@ export class NativeTurn implements Turn {
     while (!this.#isOver) {
       const sentAt = router.clock.now()
       const { ticket, date, isGranted } = await router.ask(RESERVE, shard, deadline.options(), (writer) => {
-        writePreparation(writer, { id, home: 0, waits: true, settles, reservation })
+        writePreparation(writer, { id, home, waits: true, settles, reservation })
         writer.raw(body)
       })
       if (ticket !== request.ticket) this.#ranks.observe(date, sentAt)

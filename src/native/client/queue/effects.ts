@@ -34,7 +34,7 @@ import { type Commit, Commits, type OrderedMessage } from '../commit/commits.ts'
 import { isKeyEffect, type KeyEffect, stored } from '../commit/keys.ts'
 import { changePart } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import type { QueueRuleBook } from './rules.ts'
+import type { QueueRuleBook, RuledQueue } from './rules.ts'
 import { type Sender, sendCommand, skewOf } from './sending.ts'
 
 export interface EffectPorts {
@@ -111,8 +111,8 @@ export class EffectParts {
   }
 
   /** Encodes a message that is sent in the same transaction as changes of a shard. It passes the outbox if it must. */
-  async sendPart(name: NamedQueue, message: OutgoingMessage, home: number, options: CallOptions): Promise<Part> {
-    const { shard, part } = await this.#addressMessage(name, message, home, options)
+  async sendPart(queue: NamedQueue, message: OutgoingMessage, home: number, options: CallOptions): Promise<Part> {
+    const { shard, part } = await this.#addressMessage({ type: 'send', queue, message }, home, options)
     return shard === home ? part : emitPart(shard, part)
   }
 
@@ -124,7 +124,7 @@ export class EffectParts {
   async addSent(draft: Draft, effect: SentEffect, number: number, options: CallOptions): Promise<void> {
     const { home, parts, messages } = draft
     const { shard, part, order } = await (effect.type === 'send'
-      ? this.#addressMessage(effect.queue, effect.message, home, options)
+      ? this.#addressMessage(effect, home, options)
       : this.#addressRecord(effect, number, options))
     const isHeld = order !== undefined && this.#ports.router.sessions.level >= STRICT_LEVEL
     if (isHeld) messages.push({ shard, part, order })
@@ -133,8 +133,7 @@ export class EffectParts {
   }
 
   async #addressMessage(
-    name: NamedQueue,
-    message: OutgoingMessage,
+    { queue: name, message, isLoose }: Extract<Effect, { type: 'send' }>,
     home: number,
     options: CallOptions,
   ): Promise<Addressed> {
@@ -147,7 +146,7 @@ export class EffectParts {
     return {
       shard: isAnywhere ? home : this.#ports.sender.shardOf(queue, message),
       part: { kind: QUEUE_COMMAND.send, encode },
-      order: key === '' || queue.rules.order === 'none' ? undefined : { kind: 'queue', name: queue.name, key },
+      order: isLoose === true ? undefined : orderOf(queue, key),
     }
   }
 
@@ -163,6 +162,11 @@ export class EffectParts {
       order: key === '' ? undefined : { kind: 'topic', name: topic, key },
     }
   }
+}
+
+/** Returns the order that a message with this key keeps; undefined for none. */
+export function orderOf({ name, rules }: RuledQueue, key: string): Order | undefined {
+  return key === '' || rules.order === 'none' ? undefined : { kind: 'queue', name, key }
 }
 
 function partOf(effect: Exclude<Effect, SentEffect>, name: MessageName, shard: number): Part {

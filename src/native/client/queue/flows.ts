@@ -19,20 +19,30 @@ import {
   type MessageName,
   QUEUE_COMMAND,
 } from '../../format/command/queue.ts'
+import type { Part } from '../../format/command/transaction.ts'
 import { ASK, type Done, TRANSACTION } from '../route/body.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
-import type { EffectParts } from './effects.ts'
+import { type Draft, type EffectParts, orderOf } from './effects.ts'
 import type { QueueRuleBook, RuledQueue } from './rules.ts'
 import { sendCommand, skewOf } from './sending.ts'
 
-/** Sends a flow in a transaction. A conflict is no error: the flow exists already, and nothing of this one was sent. */
-const START: Verb<Done> = {
+/** The flow exists already, and nothing of this one was sent. It ends a commit like an error, but the call succeeds. */
+class Exists {
+  readonly done: Done
+
+  constructor(done: Done) {
+    this.done = done
+  }
+}
+
+/** Sends a flow in a transaction. */
+const START: Verb<Done | Exists> = {
   ...TRANSACTION,
   decode(bytes, operation) {
     const { status, revision } = decodeCommandReply(bytes)
-    if (status !== 'conflict') return TRANSACTION.decode(bytes, operation)
-    return { status: 'duplicate', revision, shard: operation.shard, receipt: operation.receipt }
+    if (status !== 'conflict') return TRANSACTION.decode(bytes, operation as Operation<never>)
+    return new Exists({ status: 'duplicate', revision, shard: operation.shard, receipt: operation.receipt })
   },
 }
 /** How long the deduplication id of a child counts on old clusters, where a repeated flow sends its children twice. */
@@ -40,7 +50,7 @@ const WINDOW_MS = 300_000
 
 /** How a flow is sent. That depends on the level that the members have agreed on. */
 interface Way {
-  readonly verb: Verb<Done>
+  readonly verb: Verb<Done | Exists>
   readonly kind: number
   /** The name by which children refer to the flow. */
   readonly name: string
@@ -92,21 +102,35 @@ export class Flows {
     { verb, kind, name, ids, window }: Way,
     options: CallOptions,
   ): Promise<Done> {
-    const { router, effects } = this.#ports
-    const parts = await Promise.all(
-      flow.children.map((child, at) => {
-        const header = headerOf({ shard, queue: queue.name, flow: name, child: at, ifDead: child.ifDead })
-        const deduplication = child.message.deduplication ?? { id: `${ids}#${at}`, mode: 'drop', window }
-        const message = { ...child.message, headers: headersOf(child.message, header), deduplication }
-        return effects.sendPart(child.queue, message, shard, options)
-      }),
-    )
+    const { router, rules, effects } = this.#ports
+    // The children are added in their order, so their queues are prepared together before that.
+    await Promise.all(flow.children.map((child) => rules.current(child.queue, options)))
+    const draft: Draft = { home: shard, parts: [], messages: [] }
+    for (const [at, child] of flow.children.entries()) {
+      const header = headerOf({ shard, queue: queue.name, flow: name, child: at, ifDead: child.ifDead })
+      const deduplication = child.message.deduplication ?? { id: `${ids}#${at}`, mode: 'drop', window }
+      const message = { ...child.message, headers: headersOf(child.message, header), deduplication }
+      await effects.addSent(draft, { type: 'send', queue: child.queue, message }, at, options)
+    }
     const encode = (writer: ByteWriter): void => {
       encodeFlowHead(writer, queue.name, name, flow.children.length)
       encodeContent(writer, sendCommand(queue, flow.message))
     }
-    const value = router.bodies.transaction([...parts, { kind, encode }])
-    return router.submit(new Operation(verb, { shard, value }), options)
+    const [part, order] = [{ kind, encode }, orderOf(queue, flow.message.key)]
+    draft.parts.push(part)
+    if (order !== undefined) draft.messages.push({ shard, part, order })
+    const submit = async (parts: readonly Part[], call: CallOptions): Promise<Done> => {
+      const answer = await router.submit(new Operation(verb, { shard, value: router.bodies.transaction(parts) }), call)
+      if (answer instanceof Exists) throw answer
+      return answer
+    }
+    try {
+      if (effects.isAtHome([], draft)) return await submit(draft.parts, options)
+      return await effects.commits.commit(effects.commitOf([], draft), options, submit)
+    } catch (error) {
+      if (error instanceof Exists) return error.done
+      throw error
+    }
   }
 
   children(queue: string, place: Place, options: CallOptions): Promise<readonly (Uint8Array | undefined)[]> {

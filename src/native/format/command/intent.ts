@@ -32,7 +32,8 @@ import type { Part } from './transaction.ts'
  * - A `prepare` with a {@link Reservation} stores no intent. It only holds its keys, until `abort`, or until the `prepare`
  *   or `decide` with the id of its turn takes them over. A further copy renews it. `busy`, with its ticket: it has lost
  *   its place in line.
- * - `holdOrder` `[isTopic u8, name text, key text]` is a part of a reservation. It holds a key of messages or records.
+ * - `holdOrder` `[flags u8, name text, key text]` is a part of a reservation. It holds a key of messages or records, and
+ *   shares it with transactions that have the same home. In the home itself, it shares it with nobody.
  * - A ticket in `decide` with the flag 2 beside `isRanged` is followed by `[since u53]`, which its `finish` repeats. The
  *   lifetimes of the intent's keys begin then.
  * - `putSince` is a part with the body of a `put`, followed by `[since u53]`. It does the same for a key of the home.
@@ -129,11 +130,13 @@ export interface Order {
   readonly key: string
 }
 
-export function holdOrderPart({ kind, name, key }: Order): Part {
+export const ORDER_FLAG = { topic: 1, inHome: 2 } as const
+
+export function holdOrderPart({ kind, name, key }: Order, isInHome: boolean): Part {
   return {
     kind: INTENT_COMMAND.holdOrder,
     encode(writer) {
-      writer.u8(kind === 'topic' ? 1 : 0)
+      writer.u8((kind === 'topic' ? ORDER_FLAG.topic : 0) | (isInHome ? ORDER_FLAG.inHome : 0))
       writer.text(name)
       writer.text(key)
     },

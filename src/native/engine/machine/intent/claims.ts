@@ -5,7 +5,7 @@ import { Ring } from '../../../../base/collection/ring.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { CommandHead } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, type Preparation, type Reservation, readPreparation } from '../../../format/command/intent.ts'
-import { locksOf, without } from './locks.ts'
+import { isOfOrder, locksOf, without } from './locks.ts'
 import { collideInRange, type Locks } from './range-locks.ts'
 
 /**
@@ -59,6 +59,10 @@ interface Line {
   writer: Claim | undefined
   /** The claims after `writer` that share the lock. */
   readers: Set<Claim> | undefined
+  /** Only claims with one home share the key of messages. This is the home of the `readers`. */
+  home?: number | undefined
+  /** The claims with another home that stand right before the `readers`. */
+  earlier?: Set<Claim> | undefined
   /** The intent that will write the key. */
   holder: Claim | undefined
 }
@@ -127,11 +131,13 @@ export class Claims {
     return this.#lines.has(lock)
   }
 
-  /** Whether a new claim with these locks would have to wait. */
-  blocks(locks: Locks): boolean {
+  /** Whether a new claim with these locks would have to wait. A `prepare` names its home. */
+  blocks(locks: Locks, home?: number): boolean {
     for (const [lock, isExclusive] of locks) {
       const line = this.#lines.get(lock)
-      if (line !== undefined && (isExclusive || line.writer !== undefined)) return true
+      if (line === undefined) continue
+      if (isExclusive || line.writer !== undefined) return true
+      if (isOfOrder(lock) && (line.home !== home || (line.earlier?.size ?? 0) > 0)) return true
     }
     return this.#rivalsInRanges(locks).length > 0
   }
@@ -197,12 +203,17 @@ export class Claims {
     }
     if (line.writer !== undefined) follow(claim, line.writer)
     if (!isExclusive) {
+      const home = claim.preparation?.home
+      if (isOfOrder(lock) && line.home !== home)
+        [line.earlier, line.readers, line.home] = [line.readers, undefined, home]
+      for (const earlier of line.earlier ?? []) follow(claim, earlier)
       line.readers = (line.readers ?? new Set<Claim>()).add(claim)
       return
     }
     for (const reader of line.readers ?? []) follow(claim, reader)
     line.writer = claim
     line.readers = undefined
+    line.earlier = undefined
   }
 
   #leaveTurn(claim: Claim, turn: number): void {
@@ -217,6 +228,7 @@ export class Claims {
     if (line.holder === claim) line.holder = undefined
     if (line.writer === claim) line.writer = undefined
     else line.readers?.delete(claim)
+    line.earlier?.delete(claim)
     if (line.writer === undefined && (line.readers?.size ?? 0) === 0) this.#lines.delete(lock)
   }
 }

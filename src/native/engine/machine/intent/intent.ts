@@ -39,6 +39,7 @@ import { forEachPart, type Part } from '../../../format/command/transaction.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { IntentView } from '../table/leader-view.ts'
 import type { MachineLimits } from '../table/limits.ts'
+import { dated } from '../table/on-calendar.ts'
 import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf } from '../table/table.ts'
 import { Claim, type Claims } from './claims.ts'
 import { demandedIn, isOrdered, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
@@ -59,7 +60,7 @@ export interface IntentPorts {
   readonly keyValue: KeyValue
   /** Checks the fences of transactions. */
   readonly leases: Table
-  readonly queues: Table
+  readonly queues: Table & { checkPrepared(task: Task): void }
   readonly topics: Table
 }
 
@@ -289,6 +290,11 @@ export class IntentTable implements Table, IntentView {
 
   advance(): void {}
 
+  /** Notes that the shard's time has jumped to this one. No time has passed, so no lifetime may count the jump. */
+  jumped(time: LeaderMicros): void {
+    this.#state.jumpedTo = time
+  }
+
   freeze(): FrozenTable {
     return this.#state.freeze()
   }
@@ -325,7 +331,7 @@ export class IntentTable implements Table, IntentView {
 
   #admit(task: Task, preparation: Preparation, locks: Locks): void {
     const covers = preparation.waits ? [] : this.#claims.ofTurn(preparation.id).filter(isGranted)
-    if (!this.#claims.blocks(without(locks, covers))) {
+    if (!this.#claims.blocks(without(locks, covers), preparation.home)) {
       if (this.#passes(task, preparation)) this.#hold(this.#add(PREPARE, task, locks, covers), task)
     } else if (preparation.waits) {
       const claim = this.#add(PREPARE, task, locks)
@@ -344,7 +350,7 @@ export class IntentTable implements Table, IntentView {
         const part = { kind, reader, end: partEnd, time, outcome, level, source: 0 }
         if (PREPARED.has(kind) || (isStrict && kind === COMMAND.expectRange)) this.#ports.keyValue.check(part)
         else if (kind === LEASE_COMMAND.fence) this.#ports.leases.check(part)
-        else if (isStrict && kind === QUEUE_COMMAND.send) this.#ports.queues.check(part)
+        else if (isStrict && kind === QUEUE_COMMAND.send) this.#ports.queues.checkPrepared(part)
         else if (isStrict && kind === TOPIC_COMMAND.publish) this.#ports.topics.check(part)
         else if (kind !== INTENT_COMMAND.holdOrder || reservation === undefined) answer(outcome, STATUS.unsupported)
       })
@@ -392,13 +398,14 @@ export class IntentTable implements Table, IntentView {
     this.#claims.remove(claim)
   }
 
-  /** Applies a part that has passed its check. A lifetime begins at `since`, unless the shard's time is behind that. */
-  #applyPart(part: Task, since: LeaderMicros): void {
+  /** Applies a part that has passed its check. A lifetime begins at `chosen`, but not before a jump or in the future. */
+  #applyPart(part: Task, chosen: LeaderMicros): void {
     const { keyValue, queues, topics } = this.#ports
+    const since = Math.max(chosen, this.#state.jumpedTo)
     if (part.kind === KEY_COMMAND.put) keyValue.apply({ ...part, time: Math.min(since, part.time) })
     else if (PREPARED.has(part.kind)) keyValue.apply(part)
     else if (part.kind === QUEUE_COMMAND.send) queues.apply(part)
-    else if (part.kind === TOPIC_COMMAND.publish) topics.apply(part)
+    else if (part.kind === TOPIC_COMMAND.publish) topics.apply(dated(part))
   }
 
   #abort({ reader, end, outcome }: Task): void {
@@ -486,11 +493,11 @@ function addLead({ outcome, lead = 0 }: Task): void {
 }
 
 /** Visits the parts of an intent. Each has a view of its own, because the log of changes copies all that a reader has. */
-function forEachStored({ body }: Claim, { time, outcome, level }: Task, visit: (part: Task) => void): void {
+function forEachStored({ body }: Claim, { time, lead = 0, outcome, level }: Task, visit: (part: Task) => void): void {
   const parts = partsIn(body)
   forEachPart(parts, body.length, (kind, end) => {
     const reader = new ByteReader(body.subarray(parts.at, end))
-    visit({ kind, reader, end: end - parts.at, time, outcome, level, source: 0 })
+    visit({ kind, reader, end: end - parts.at, time, lead, outcome, level, source: 0 })
   })
 }
 

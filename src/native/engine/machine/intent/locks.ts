@@ -5,7 +5,7 @@ import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { Selection } from '../../../format/command/change.ts'
 import { COMMAND, readCondition } from '../../../format/command/command.ts'
-import { INTENT_COMMAND, type Order, readPreparation } from '../../../format/command/intent.ts'
+import { INTENT_COMMAND, ORDER_FLAG, type Order, readPreparation } from '../../../format/command/intent.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
@@ -32,7 +32,8 @@ export function isOrdered(kind: number): boolean {
 
 /** Reads the order of a message or record. Its key is empty if it has none. */
 export function readOrder(kind: number, reader: ByteReader): Order {
-  const isTopic = kind === INTENT_COMMAND.holdOrder ? reader.u8() === 1 : kind === TOPIC_COMMAND.publish
+  const isTopic =
+    kind === INTENT_COMMAND.holdOrder ? (reader.u8() & ORDER_FLAG.topic) !== 0 : kind === TOPIC_COMMAND.publish
   const name = reader.text(KEY_LIMIT_BYTES)
   ORDERED.get(kind)?.(reader)
   return { kind: isTopic ? 'topic' : 'queue', name, key: reader.text(KEY_LIMIT_BYTES) }
@@ -49,7 +50,7 @@ export function locksOf(kind: number, reader: ByteReader, end: number, isStrict:
   const ranges: HeldRanges[] = []
   const add = (part: number, partEnd: number): void => {
     if (isStrict && part === COMMAND.expectRange && part !== kind) ranges.push(readHeldRanges(reader, partEnd))
-    if (isStrict && isOrdered(part)) addOrder(locks, readOrder(part, reader))
+    if (isStrict && isOrdered(part)) addOrder(locks, part, reader, kind === INTENT_COMMAND.prepare)
     if (!isKeyed(part) && part !== INTENT_COMMAND.putSince) return
     readCondition(reader)
     const map = reader.text(KEY_LIMIT_BYTES)
@@ -66,9 +67,16 @@ export function locksOf(kind: number, reader: ByteReader, end: number, isStrict:
   return withRanges(locks, ranges)
 }
 
-/** No map has an empty name, so these locks are not those of keys. */
-function addOrder(locks: Map<string, boolean>, { kind, name, key }: Order): void {
-  if (key !== '') locks.set(lockOf('', `${kind}\0${name}\0${key}`), true)
+/** Intents with one home share the key of their messages, because that home finishes them in the order of its decisions. */
+function addOrder(locks: Map<string, boolean>, part: number, reader: ByteReader, isPrepared: boolean): void {
+  const isInHome = part === INTENT_COMMAND.holdOrder && ((reader.bytes[reader.at] ?? 0) & ORDER_FLAG.inHome) !== 0
+  const { kind, name, key } = readOrder(part, reader)
+  if (key !== '') locks.set(lockOf('', `${kind}\0${name}\0${key}`), isInHome || !isPrepared)
+}
+
+/** Whether a lock is that of a key of messages or records. No map has an empty name. */
+export function isOfOrder(lock: string): boolean {
+  return lock.startsWith('\0')
 }
 
 /** Returns the locks that none of the holders has in the same mode, or in a stronger one. */

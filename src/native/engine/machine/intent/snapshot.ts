@@ -13,7 +13,7 @@ const PIECE_BYTES = 29_000
  * The kinds of records, which are their first bytes. The pieces of a body come before their claim. A claim from level 5 on
  * is a `strictClaim`, which also has `[until u53, usedBy u53]`.
  */
-const RECORD = { counters: 1, refused: 2, piece: 3, claim: 4, strictClaim: 5 } as const
+const RECORD = { counters: 1, refused: 2, piece: 3, claim: 4, strictClaim: 5, jump: 6 } as const
 
 /** The replicated state of the intent table. */
 export class IntentState {
@@ -23,16 +23,18 @@ export class IntentState {
   lastTicket = 0
   /** The shard takes no new intents before this time. */
   drainsUntil: LeaderMicros = 0
+  /** The shard's time after its last jump; 0 for none. */
+  jumpedTo: LeaderMicros = 0
   /** The pieces of the body that is being loaded. */
   readonly #loading: ByteWriter = new ByteWriter(0)
 
   freeze(): FrozenTable {
-    const { lastTicket, drainsUntil } = this
+    const { lastTicket, drainsUntil, jumpedTo } = this
     const claims = Array.from(this.claims.all.values(), (claim) => {
       const { ticket, head, body, state, isStrict, until, usedBy } = claim
       return { ticket, head, body, state, isStrict, until, usedBy }
     })
-    const frozen = { lastTicket, drainsUntil, claims, refused: [...this.refused] }
+    const frozen = { lastTicket, drainsUntil, jumpedTo, claims, refused: [...this.refused] }
     return { sections: () => encodeSections(frozen), release(): void {} }
   }
 
@@ -42,6 +44,7 @@ export class IntentState {
     while (section.remaining > 0) {
       const record = section.u8()
       if (record === RECORD.counters) [this.lastTicket, this.drainsUntil] = [section.u53(), section.u53()]
+      else if (record === RECORD.jump) this.jumpedTo = section.u53()
       else if (record === RECORD.refused) this.refused.set(section.u32(), section.u53())
       else if (record === RECORD.piece) this.#loading.raw(section.blob())
       else if (record === RECORD.claim || record === RECORD.strictClaim)
@@ -70,6 +73,7 @@ export class IntentState {
 interface Frozen {
   readonly lastTicket: number
   readonly drainsUntil: LeaderMicros
+  readonly jumpedTo: LeaderMicros
   readonly refused: readonly (readonly [shard: number, ticket: number])[]
   readonly claims: readonly Pick<Claim, 'ticket' | 'head' | 'body' | 'state' | 'isStrict' | 'until' | 'usedBy'>[]
 }
@@ -86,11 +90,16 @@ function* encodeSections(frozen: Frozen): Generator<Uint8Array> {
 }
 
 /** Yields after each record. Writes none for a shard that has never taken part, so that older versions read its state. */
-function* writeRecords(writer: ByteWriter, { lastTicket, drainsUntil, refused, claims }: Frozen): Generator<void> {
+function* writeRecords(writer: ByteWriter, frozen: Frozen): Generator<void> {
+  const { lastTicket, drainsUntil, jumpedTo, refused, claims } = frozen
   if (lastTicket > 0 || drainsUntil > 0) {
     writer.u8(RECORD.counters)
     writer.u53(lastTicket)
     writer.u53(drainsUntil)
+  }
+  if (jumpedTo > 0) {
+    writer.u8(RECORD.jump)
+    writer.u53(jumpedTo)
   }
   for (const [shard, ticket] of refused) {
     writer.u8(RECORD.refused)

@@ -35,8 +35,8 @@ export class Windows {
     return this.#windows.size === 0
   }
 
-  get isFull(): boolean {
-    return this.#windows.size >= this.#limit
+  isFull(excess: number): boolean {
+    return this.#windows.size >= this.#limit + excess
   }
 
   get dueAt(): LeaderMicros {

@@ -26,6 +26,8 @@ export interface Execution {
   readonly mode: 'run' | 'check' | 'apply'
   readonly time: LeaderMicros
   readonly outcome: Outcome
+  /** By how many messages the queue may exceed its limits. Default: 0. */
+  readonly excess?: number
 }
 
 /** A command for a queue, with its circumstances. One object is reused for every command. */
@@ -33,6 +35,7 @@ export interface CommandExecution extends Execution {
   mode: Execution['mode']
   time: LeaderMicros
   outcome: Outcome
+  excess: number
   end: number
   /** The shard that emitted the command, if it came from an outbox. */
   source: number
@@ -100,7 +103,7 @@ function isStarted(state: QueueState, message: OutgoingMessage, { mode, outcome 
 
 /** Checks a message and stores it; see `QUEUE_COMMAND`. */
 export function sendMessage(state: QueueState, message: OutgoingMessage, execution: Execution): boolean {
-  const { mode, time, outcome } = execution
+  const { mode, time, outcome, excess = 0 } = execution
   const isCheck = mode === 'check'
   if (message.isSpread === true && state.settings.single && mode !== 'apply') {
     outcome.status = STATUS.elsewhere
@@ -116,8 +119,9 @@ export function sendMessage(state: QueueState, message: OutgoingMessage, executi
     return !isCheck
   }
   const { limit, overflow } = state.settings
-  const isFull = state.live.size >= limit
-  const isRefused = (isFull && overflow !== 'drop-oldest') || (message.deduplication !== '' && state.windows.isFull)
+  const isFull = state.live.size >= limit + excess
+  const isRefused =
+    (isFull && overflow !== 'drop-oldest') || (message.deduplication !== '' && state.windows.isFull(excess))
   if (isRefused && mode !== 'apply') {
     outcome.status = STATUS.full
     return false

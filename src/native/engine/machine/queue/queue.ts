@@ -85,6 +85,7 @@ export class QueueTable implements Table, QueueView {
     end: 0,
     source: 0,
     count: 0,
+    excess: 0,
     hasRoom: true,
   }
 
@@ -166,6 +167,11 @@ export class QueueTable implements Table, QueueView {
 
   check(task: Task): void {
     this.#execute(task, 'check')
+  }
+
+  /** Checks the message of an intent. A full queue takes as many more of these as could wait for it in an outbox. */
+  checkPrepared(task: Task): void {
+    this.#execute(task, 'check', this.#context.limits.pending)
   }
 
   apply(task: Task): void {
@@ -418,7 +424,8 @@ export class QueueTable implements Table, QueueView {
     return this.#uploads.ids
   }
 
-  #execute({ kind, reader, end, time, outcome, level, source = 0, count = 0 }: Task, mode: Execution['mode']): void {
+  #execute(task: Task, mode: Execution['mode'], excess = 0): void {
+    const { kind, reader, end, time, outcome, level, source = 0, count = 0 } = task
     this.#context.level = level
     const name = reader.likelyText(this.#lastName, KEY_LIMIT_BYTES)
     this.#lastName = name
@@ -459,6 +466,7 @@ export class QueueTable implements Table, QueueView {
     execution.end = end
     execution.source = source
     execution.count = count
+    execution.excess = excess
     const isPromised = mode === 'apply' && behaviourAt(level).softensLimits
     const isCleanup = known === undefined && behaviourAt(level).softensLimits && CLEANUPS.has(kind)
     execution.hasRoom = known !== undefined || isPromised || isCleanup || this.#hasRoom

@@ -180,6 +180,7 @@ export class Tables implements LeaderView {
     this.queues.correct(correction)
     this.schedules.correct(correction)
     if (jump > 0) this.topics.renew(date)
+    if (jump > 0) this.intents.jumped(time + jump)
     return time + jump
   }
 

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { arrivalOf } from '../../../../../../src/native/client/commit/requests.ts'
+import { changePart } from '../../../../../../src/native/client/route/parts.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
+import type { Tables } from '../../../../../../src/native/engine/machine/shard/tables.ts'
 import { withDate } from '../../../../../../src/native/format/command/batch.ts'
 import { COMMAND, decodeCommandReply, encodeDelete } from '../../../../../../src/native/format/command/command.ts'
 import {
@@ -10,6 +12,7 @@ import {
   holdOrderPart,
   INTENT_COMMAND,
   type Preparation,
+  verdictPart,
   writePreparation,
 } from '../../../../../../src/native/format/command/intent.ts'
 import { LEVEL, LOSSLESS_LEVEL } from '../../../../../../src/native/format/command/level.ts'
@@ -38,8 +41,8 @@ function preparing(id: number, parts: readonly Part[], more: Partial<Preparation
 }
 
 /** The reservation of a turn has the id 1000 higher. */
-function reserving(turn: number, parts: readonly Part[], rank = turn): Uint8Array {
-  return preparing(1000 + turn, parts, { waits: true, reservation: { turn, rank, holdMs: 1000 } })
+function reserving(turn: number, parts: readonly Part[], rank = turn, home = 0): Uint8Array {
+  return preparing(1000 + turn, parts, { home, waits: true, reservation: { turn, rank, holdMs: 1000 } })
 }
 
 function deciding(turn: number, ...parts: Part[]): Uint8Array {
@@ -47,6 +50,15 @@ function deciding(turn: number, ...parts: Part[]): Uint8Array {
 }
 
 const releasing = (turn: number): Uint8Array => abortCommand(1000 + turn)
+const finishing = (id: number, since?: number): Uint8Array =>
+  command(
+    INTENT_COMMAND.finish,
+    verdictPart(INTENT_COMMAND.finish, { shard: 0, isRanged: false, number: 0, since }, id).encode,
+  )
+const RECORD: Part = {
+  kind: TOPIC_COMMAND.publish,
+  encode: (writer) => encodePublish(writer, { topic: 't', partition: 0, key: 'k', headers: {}, payload: NOTHING }),
+}
 const [A, B] = [deleting('a'), deleting('b')]
 
 test('a write waits for a reservation, and the commit of its turn goes first', () => {
@@ -86,6 +98,48 @@ test('a shard whose time is ahead of the calendar tells the date of a ticket', (
   expect(arrivals).toEqual([{ ticket: date + lead, date }])
 })
 
+test('intents with one home share the key of their records, and those of other homes get it in their order', () => {
+  const shard = new Shard()
+  const key = holdOrderPart({ kind: 'topic', name: 't', key: 'k' }, false)
+  const prepares = [0, 0, 1].map((home, at) => preparing(at + 1, [RECORD], { home }))
+  expect(run(shard, 1, prepares)).toEqual(['ok', 'ok', 'busy'])
+  const turns = [1, 1, 0].map((home, at) => reserving(at + 4, [key], at + 4, home))
+  expect(run(shard, 2, [...turns, preparing(7, [RECORD]), abortCommand(1)])).toEqual([
+    'held',
+    'held',
+    'held',
+    'busy',
+    'ok',
+  ])
+  expect(run(shard, 3, [abortCommand(2)])).toEqual(['ok', 'then ok', 'then ok'])
+  expect(run(shard, 4, [releasing(4), releasing(5)])).toEqual(['ok', 'ok', 'then ok'])
+})
+
+test('a jump of the time between prepare and finish takes nothing from a lifetime, also after a snapshot', () => {
+  const [since, ttl, hour] = [Date.UTC(2030, 0) * 1000, 60_000, 3_600_000_000]
+  const [original, shard] = [new Shard(), new Shard()]
+  run(original, since, [preparing(1, [changePart({ type: 'set', map: 'm', key: 'a', value: Uint8Array.of(1), ttl })])])
+  applyEntry(original, withDate(batchOf(since, [], LEVEL), since + hour))
+  shard.restore(original.freeze().chunks())
+  run(shard, since + hour + 1000, [finishing(1, since)])
+  run(shard, since + hour + ttl * 1000 - 1, [])
+  expect(contents(shard)).toEqual([['a', 1]])
+  run(shard, since + hour + ttl * 1000, [])
+  expect(contents(shard)).toEqual([])
+})
+
+test('the record of an intent gets the date of the calendar, like any other', () => {
+  const [date, lead] = [Date.UTC(2030, 0) * 1000, 60_000_000]
+  const topicsAfter = (...commands: Uint8Array[]): Uint8Array[] => {
+    const shard = new Shard()
+    applyEntry(shard, withDate(batchOf(date + lead, commands, LEVEL), date))
+    return Array.from((shard.view as Tables).topics.freeze().sections(), (section) => section.slice())
+  }
+  const plain = topicsAfter(command(TOPIC_COMMAND.publish, RECORD.encode))
+  expect(plain).not.toEqual([])
+  expect(topicsAfter(preparing(1, [RECORD]), finishing(1))).toEqual(plain)
+})
+
 test('an entry of level 4 sends a strict prepare back, so that its client tries again', () => {
   expect(run(new Shard(), 1, [reserving(1, [A]), preparing(2, [B])], LOSSLESS_LEVEL)).toEqual(['moved', 'moved'])
 })
@@ -99,14 +153,16 @@ test('a replica that loads a snapshot after each entry gives the same turns as o
     const published = { topic: 't', partition: 0, key: key(), headers: {}, payload: NOTHING }
     return { kind: TOPIC_COMMAND.publish, encode: (writer) => encodePublish(writer, published) }
   }
-  const order = (): Part => holdOrderPart({ kind: 'topic', name: 't', key: key() })
+  const order = (): Part => holdOrderPart({ kind: 'topic', name: 't', key: key() }, random.below(4) === 0)
   const seen = new Set<string>()
   let copy = new Shard()
   for (let turn = 9; turn < 300; turn++) {
     const earlier = (): number => turn - random.below(8)
     const commands = [
       reserving(turn, [deleting(key()), order()], earlier()),
-      preparing(earlier(), [deleting(key()), record()]),
+      reserving(turn + 1000, [order()], earlier(), random.below(3)),
+      releasing(turn + 995),
+      preparing(earlier(), [deleting(key()), record()], { home: random.below(2) }),
       turn % 32 === 0 ? clearing() : command(TOPIC_COMMAND.publish, record().encode, from(7, turn)),
       deciding(earlier(), deleting(key())),
       ...[earlier(), turn - 8].flatMap((one) => [abortCommand(one), releasing(one)]),
