@@ -28,7 +28,10 @@ export function onPreVote(replica: Replica, from: NodeId, message: PreVote): voi
   if (!yields && replica.preVotes.get(from) !== true) replica.outbox.send(from, preVoteOf(replica))
   // The sender may not know this leader, and gets a heartbeat. If its term is later, its reply deposes this leader.
   const peer = granted ? undefined : replica.leadership?.peer(from)
-  if (peer !== undefined) peer.heartbeatDue = peer.connected = true
+  if (peer === undefined) return
+  peer.heartbeatDue = peer.connected = true
+  // It counts as stale until an append tells it what is committed, and an idle group sends none.
+  peer.emptyAppendDue ||= peer.state === 'replicate'
 }
 
 /** Whether this replica should campaign before another with an equal log. Both compute the same order. */

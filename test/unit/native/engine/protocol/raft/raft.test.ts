@@ -136,6 +136,14 @@ describe('Raft', () => {
     expect(follower.currentAt(last.index, cluster.now)).toBe(cluster.now - COMMIT_DELAY_MS)
   })
 
+  test('a follower of an idle group counts as fresh again after it has wrongly given up on its leader', () => {
+    const cluster = leading()
+    cluster.submit('c', { type: 'unreachable', node: a })
+    cluster.advance(2000, () => settle(cluster))
+    const follower = cluster.core('c')
+    expect(follower.currentAt(follower.commit, cluster.now)).toBe(cluster.now - COMMIT_DELAY_MS)
+  })
+
   test('a replica that was restored from an old copy enters no term until all other voters have told it theirs', () => {
     const raft = start({ isOutdated: true })
     raft.receive(b, { type: 'pre-vote-reply', term: 7, granted: false }, 10)
