@@ -1,7 +1,8 @@
 /** Counts and clears the keys of a map while they move between range shards. */
 
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, type Troupe } from '../../src/index.ts'
+import { Proposals } from '../../src/native/engine/cluster/group/proposals.ts'
 import { Scene } from './scene.ts'
 
 const ranged = defineMap<string>('items', { sharding: 'range' })
@@ -89,4 +90,24 @@ test('a cluster of level 4 clears a range map as before', { tags: 'long' }, asyn
   const map = scene.application().troupe.map(ranged)
   await scene.settled(map.setMany(KEYS.map((key) => [key, ''])))
   expect(await scene.settled(map.clear())).toBe(KEYS.length)
+})
+
+test('`clear` waits for a leader that has not heard of level 5 yet', { tags: 'long' }, async () => {
+  const take = Reflect.get(Proposals.prototype, 'take')
+  const behind = vi.spyOn(Proposals.prototype, 'take').mockImplementation(function (
+    this: Proposals,
+    number,
+    time,
+    level,
+  ) {
+    return take.call(this, number, time, Math.min(level, 4))
+  })
+  onTestFinished(() => behind.mockRestore())
+  const { scene, troupe } = await begin()
+  const map = troupe.map(ranged)
+  for (const key of KEYS) await scene.settled(map.set(key, ''))
+  const cleared = map.clear().catch((error: unknown) => error)
+  await scene.pass(200)
+  behind.mockRestore()
+  expect(await scene.settled(cleared)).toBe(KEYS.length)
 })

@@ -19,7 +19,7 @@ import {
   writeMarking,
 } from '../../format/command/migration.ts'
 import { encodePause, QUEUE_COMMAND } from '../../format/command/queue.ts'
-import { commandVerb, encodeValue, idempotentVerb } from '../route/body.ts'
+import { commandVerb, encodeValue, idempotentVerb, strictVerb } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import type { MigrationShards } from './shards.ts'
 
@@ -34,7 +34,7 @@ const MARK = idempotentVerb(MIGRATION_COMMAND.mark, encodeValue, (bytes): void =
   if (status !== 'ok') throw refusal(status, revision)
 })
 
-const PAUSE = commandVerb(MIGRATION_COMMAND.pause)
+const PAUSE = strictVerb(commandVerb(MIGRATION_COMMAND.pause))
 const PLAIN_PAUSE = commandVerb(QUEUE_COMMAND.pause)
 
 /** The answer to the query `progress`. */
