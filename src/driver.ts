@@ -20,7 +20,7 @@ export {
   queueConformance,
   topicConformance,
 } from './testing/conformance/first.ts'
-export type { Lack } from './testing/conformance/lack.ts'
+export type { Lack, OptionalMethod } from './testing/conformance/lack.ts'
 export type { FacetCase, FacetContext } from './testing/conformance/suite.ts'
 export { conformance } from './testing/conformance/suite.ts'
 export type { MemoryDriverOptions } from './testing/memory/memory.ts'

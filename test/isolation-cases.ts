@@ -13,7 +13,7 @@ export interface IsolationStage {
   readonly map: MapDefinition<number>
   /** The most bytes of a key of this map. */
   readonly longestKey: number
-  sleep(duration: number): Promise<unknown>
+  readonly sleep: (duration: number) => Promise<unknown>
 }
 
 type Case = readonly [name: string, run: (stage: IsolationStage) => Promise<void>]
@@ -76,7 +76,11 @@ function write({ programs, map }: IsolationStage, values: Values): Promise<void>
 }
 
 /** Reads the entries whose values fit a predicate. */
-async function where(t: Transaction, map: MapDefinition<number>, fits = (_: number) => true): Promise<Values> {
+async function where(
+  t: Transaction,
+  map: MapDefinition<number>,
+  fits: (value: number) => boolean = () => true,
+): Promise<Values> {
   return Object.fromEntries((await t.scan(map)).flatMap(({ key, value }) => (fits(value) ? [[key, value]] : [])))
 }
 
@@ -88,14 +92,14 @@ async function stored({ programs, map }: IsolationStage): Promise<Values> {
 }
 
 /** Makes a case that begins with the keys of `START`. */
-function anomaly(name: string, run: (stage: IsolationStage, one: Troupe, other: Troupe) => Promise<void>): Case {
+function scenario(name: string, run: (stage: IsolationStage, one: Troupe, other: Troupe) => Promise<void>): Case {
   return [name, (stage) => write(stage, START).then(() => run(stage, ...stage.programs))]
 }
 
 const isMultipleOf = (divisor: number) => (value: number) => value % divisor === 0
 
 const ANOMALY_CASES: readonly Case[] = [
-  anomaly('G0: the writes of two transactions do not mix', async (stage, one, other) => {
+  scenario('G0: the writes of two transactions do not mix', async (stage, one, other) => {
     const setBoth =
       (add: number): Paused<void> =>
       async (t, pause) => {
@@ -110,7 +114,7 @@ const ANOMALY_CASES: readonly Case[] = [
       { [X]: 12, [Y]: 22 },
     ]).toContainEqual(await stored(stage))
   }),
-  anomaly('G1a: nobody reads the writes of a transaction that fails', async (stage, one, other) => {
+  scenario('G1a: nobody reads the writes of a transaction that fails', async (stage, one, other) => {
     const failing = await begin(one, async (t, pause) => {
       t.set(stage.map, X, 101)
       t.set(stage.map, NEW_Y, 102)
@@ -121,7 +125,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await expect(failing.finish()).rejects.toThrow('given up')
     expect(await other.transaction((t) => where(t, stage.map), PATIENT)).toEqual(START)
   }),
-  anomaly('G1b: nobody reads a value that its transaction overwrites', async (stage, one, other) => {
+  scenario('G1b: nobody reads a value that its transaction overwrites', async (stage, one, other) => {
     const writer = await begin(one, async (t, pause) => {
       t.set(stage.map, X, 101)
       await pause()
@@ -131,7 +135,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await writer.finish()
     expect(await other.transaction((t) => t.get(stage.map, X), PATIENT)).toBe(11)
   }),
-  anomaly('G1c: of two transactions, only the later one reads the write of the other', async ({ map }, one, other) => {
+  scenario('G1c: of two transactions, only the later one reads the write of the other', async ({ map }, one, other) => {
     const cross =
       (written: string, value: number, read: string): Paused<number | undefined> =>
       async (t, pause) => {
@@ -147,7 +151,7 @@ const ANOMALY_CASES: readonly Case[] = [
       [22, 10],
     ]).toContainEqual(ends.map(({ result }) => result))
   }),
-  anomaly('OTV: a transaction that a reader has seen does not vanish in part', async (stage, one) => {
+  scenario('OTV: a transaction that a reader has seen does not vanish in part', async (stage, one) => {
     await write(stage, { [X]: 11, [Y]: 19 })
     const reader = await begin(one, async (t, pause) => {
       const first = await t.get(stage.map, X)
@@ -157,7 +161,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await write(stage, { [X]: 12, [Y]: 18 })
     expect((await reader.finish()).result).toEqual([12, 18, 12])
   }),
-  anomaly('PMP: two predicates of a transaction see the same keys', async (stage, one) => {
+  scenario('PMP: two predicates of a transaction see the same keys', async (stage, one) => {
     const seen: Values[][] = []
     const reader = await begin(one, async (t, pause) => {
       const first = await where(t, stage.map, (value) => value === 30)
@@ -171,7 +175,7 @@ const ANOMALY_CASES: readonly Case[] = [
       [{ [NEW_X]: 30 }, { [NEW_X]: 30 }],
     ])
   }),
-  anomaly('PMP: a deletion by a predicate follows the values at its commit', async (stage, one, other) => {
+  scenario('PMP: a deletion by a predicate follows the values at its commit', async (stage, one, other) => {
     const { map } = stage
     const deleter = await begin(one, async (t, pause) => {
       for (const key of Object.keys(await where(t, map, (value) => value === 20))) t.delete(map, key)
@@ -183,7 +187,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await deleter.finish()
     expect(await stored(stage)).toEqual({ [Y]: 30 })
   }),
-  anomaly('P4: no update is lost', async (stage, one, other) => {
+  scenario('P4: no update is lost', async (stage, one, other) => {
     const add: Paused<void> = async (t, pause) => {
       t.set(stage.map, X, ((await t.get(stage.map, X)) ?? 0) + 1)
       await pause()
@@ -192,7 +196,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await Promise.all(both.map((each) => each.finish()))
     expect(await stored(stage)).toEqual({ [X]: 12, [Y]: 20 })
   }),
-  anomaly('G-single: a reader sees no half of a transfer', async (stage, one) => {
+  scenario('G-single: a reader sees no half of a transfer', async (stage, one) => {
     const reader = await begin(one, async (t, pause) => {
       const first = await t.get(stage.map, X)
       await pause()
@@ -201,7 +205,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await write(stage, { [X]: 12, [Y]: 18 })
     expect((await reader.finish()).result).toEqual([12, 18])
   }),
-  anomaly('G-single: a key does not fit two predicates that exclude each other', async (stage, one) => {
+  scenario('G-single: a key does not fit two predicates that exclude each other', async (stage, one) => {
     const reader = await begin(one, async (t, pause) => {
       const first = await where(t, stage.map, isMultipleOf(5))
       await pause()
@@ -210,7 +214,7 @@ const ANOMALY_CASES: readonly Case[] = [
     await write(stage, { [X]: 12 })
     expect((await reader.finish()).result).toEqual([{ [Y]: 20 }, { [X]: 12 }])
   }),
-  anomaly('G-single: a deletion by a predicate does not rest on half of a transfer', async (stage, one) => {
+  scenario('G-single: a deletion by a predicate does not rest on half of a transfer', async (stage, one) => {
     const deleter = await begin(one, async (t, pause) => {
       const first = await t.get(stage.map, X)
       await pause()
@@ -221,7 +225,7 @@ const ANOMALY_CASES: readonly Case[] = [
     expect((await deleter.finish()).result).toBe(12)
     expect(await stored(stage)).toEqual({ [X]: 12 })
   }),
-  anomaly('G2-item: two writes of different keys cannot both rest on the old values', async (stage, one, other) => {
+  scenario('G2-item: two writes of different keys cannot both rest on the old values', async (stage, one, other) => {
     const withdraw =
       (key: string): Paused<void> =>
       async (t, pause) => {
@@ -236,7 +240,7 @@ const ANOMALY_CASES: readonly Case[] = [
       { [X]: 10, [Y]: -5 },
     ]).toContainEqual(await stored(stage))
   }),
-  anomaly('G2: two new keys cannot both rest on a predicate that no key fits', async (stage, one, other) => {
+  scenario('G2: two new keys cannot both rest on a predicate that no key fits', async (stage, one, other) => {
     const insert =
       (key: string, value: number): Paused<void> =>
       async (t, pause) => {
@@ -251,7 +255,7 @@ const ANOMALY_CASES: readonly Case[] = [
       { ...START, [NEW_Y]: 42 },
     ]).toContainEqual(await stored(stage))
   }),
-  anomaly('G2: a writer comes after a transaction that a reader has seen without it', async (stage, one, other) => {
+  scenario('G2: a writer comes after a transaction that a reader has seen without it', async (stage, one, other) => {
     const writer = await begin(one, async (t, pause) => {
       const found = await where(t, stage.map)
       await pause()
@@ -303,7 +307,7 @@ const RANGE_CASES: readonly Case[] = [
       expect(Object.values(await stored(stage))).toEqual(winners)
     },
   ],
-  anomaly(
+  scenario(
     'a plain insertion, change, deletion or clearing in the range makes the function run again',
     async (stage, _, other) => {
       const [map, range] = [other.map(stage.map), { until: 'eve/' }]
@@ -315,7 +319,7 @@ const RANGE_CASES: readonly Case[] = [
       expect(await disturbed(stage, range, () => map.clear())).toEqual([`${NEW_X},${NEW_Y}`, ''])
     },
   ),
-  anomaly('a key that expires in the range makes the function run again', async (stage, _, other) => {
+  scenario('a key that expires in the range makes the function run again', async (stage, _, other) => {
     const map = other.map(stage.map)
     const expire = async (): Promise<void> => {
       while ((await map.get(NEW_X)) !== undefined) await stage.sleep(50)
@@ -327,16 +331,19 @@ const RANGE_CASES: readonly Case[] = [
       expect(seen.at(-1)).toBe(X)
     }
   }),
-  anomaly('changes outside the range, or beyond the last entry of a limit, let the first run commit', async (stage) => {
-    const beside = (): Promise<void> => write(stage, { 'ann/0': 1, [Y]: 1 })
-    expect(await disturbed(stage, { from: X, until: Y }, beside)).toEqual([X])
-    expect(await disturbed(stage, { from: X, limit: 1 }, () => write(stage, { 'ann/10': 1 }))).toEqual([X])
-    const last = { until: 'eve/', reverse: true, limit: 1 }
-    expect(await disturbed(stage, last, () => write(stage, { 'bob/1': 1 }))).toEqual([Y])
-    expect(await disturbed(stage, last, () => write(stage, { [NEW_Y]: 1 }))).toEqual([Y, NEW_Y])
-    expect(await disturbed(stage, { limit: 1 }, () => write(stage, { 'ann/': 1 }))).toEqual(['ann/0', 'ann/'])
-  }),
-  anomaly(
+  scenario(
+    'changes outside the range, or beyond the last entry of a limit, let the first run commit',
+    async (stage) => {
+      const beside = (): Promise<void> => write(stage, { 'ann/0': 1, [Y]: 1 })
+      expect(await disturbed(stage, { from: X, until: Y }, beside)).toEqual([X])
+      expect(await disturbed(stage, { from: X, limit: 1 }, () => write(stage, { 'ann/10': 1 }))).toEqual([X])
+      const last = { until: 'eve/', reverse: true, limit: 1 }
+      expect(await disturbed(stage, last, () => write(stage, { 'bob/1': 1 }))).toEqual([Y])
+      expect(await disturbed(stage, last, () => write(stage, { [NEW_Y]: 1 }))).toEqual([Y, NEW_Y])
+      expect(await disturbed(stage, { limit: 1 }, () => write(stage, { 'ann/': 1 }))).toEqual(['ann/0', 'ann/'])
+    },
+  ),
+  scenario(
     'a scan has the entries of `map.scan`, with the changes that the transaction made before it',
     async (stage, one) => {
       const { map } = stage
@@ -358,7 +365,7 @@ const RANGE_CASES: readonly Case[] = [
       expect(await stored(stage)).toEqual({ 'ann/0': 5, [NEW_X]: 30, [Y]: 20, [NEW_Y]: 40 })
     },
   ),
-  anomaly('`get` and `scan` agree within a run, even if that run is dropped', async (stage, one) => {
+  scenario('`get` and `scan` agree within a run, even if that run is dropped', async (stage, one) => {
     const { map } = stage
     const seen: unknown[] = []
     const reader = await begin(one, async (t, pause) => {
@@ -374,7 +381,7 @@ const RANGE_CASES: readonly Case[] = [
       [1, 21, 41],
     ])
   }),
-  anomaly('an error that rests on an outdated scan is dropped', async (stage, one) => {
+  scenario('an error that rests on an outdated scan is dropped', async (stage, one) => {
     const scanner = await begin(one, async (t, pause) => {
       const { length } = await t.scan(stage.map)
       await pause()
@@ -384,7 +391,7 @@ const RANGE_CASES: readonly Case[] = [
     await write(stage, { [NEW_X]: 30 })
     expect(await scanner.finish()).toEqual({ result: 3, runs: 2 })
   }),
-  anomaly('a scan is protected together with a fence, which still counts', async (stage, one) => {
+  scenario('a scan is protected together with a fence, which still counts', async (stage, one) => {
     const lock = await one.lock(`${stage.map.name.split('@')[0]}-lock`, PATIENT)
     let runs = 0
     const count = async (t: Transaction): Promise<void> => {
@@ -412,7 +419,7 @@ export const ISOLATION_CASES: readonly Case[] = [...ANOMALY_CASES, ...RANGE_CASE
 
 interface BusyStage extends Pick<IsolationStage, 'map' | 'sleep'> {
   /** Opens one more program. */
-  open(): Troupe
+  readonly open: () => Troupe
 }
 
 /**
@@ -451,7 +458,7 @@ export async function scanBusyRange({ open, map, sleep }: BusyStage): Promise<vo
   await Promise.all([takeNumber, takeNumber, takeNumber, count].map(repeat))
   isOn = false
   await writing
-  expect(numbers.sort()).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8])
+  expect(numbers.sort((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8])
   expect(Math.max(...runs)).toBeGreaterThan(1)
   expect(Math.max(...runs)).toBeLessThanOrEqual(3)
   expect(written).toBeGreaterThan(runs.length)

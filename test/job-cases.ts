@@ -136,7 +136,9 @@ const CASES: Readonly<Record<string, Case>> = {
     await until(stage, () => handled === 3)
     await worker.drain()
     for (let round = 0; round < 100 && (await all(queue.history())).length < 3; round++) await stage.pass()
-    expect((await all(queue.history())).map(({ value }) => value).sort()).toEqual([1, 2, 3])
+    expect((await all(queue.history())).map(({ value }) => value).sort((a, b) => Number(a) - Number(b))).toEqual([
+      1, 2, 3,
+    ])
   },
 
   'a tool without the definition reads the history and the events, and its own work is recorded too': async (stage) => {

@@ -80,7 +80,10 @@ describe.skipIf(Postgres.programs() === undefined)('in PostgreSQL (skipped witho
     return { ...stage, sql }
   }
 
-  test.each(Object.entries(STORIES))('%s', async (_, story) => story(await begin()))
+  test.each(Object.entries(STORIES))('%s', async (_, story) => {
+    expect.hasAssertions()
+    await story(await begin())
+  })
 
   test.each([{}, { codec: 'json' }] as const)(
     'drivers of both versions share a rate limit with %o',
@@ -130,7 +133,10 @@ describe.skipIf(!hasRedis)('in Redis (skipped without it)', () => {
 
   // The driver has no transactions and no `limit`.
   const stories = Object.entries(STORIES).filter(([name]) => !/transaction|`limit`/.test(name))
-  test.each(stories)('%s', async (_, story) => story(await begin()))
+  test.each(stories)('%s', async (_, story) => {
+    expect.hasAssertions()
+    await story(await begin())
+  })
 
   test('a write of a driver that knows no guards ends the computations of its map', async () => {
     const { one } = await begin()

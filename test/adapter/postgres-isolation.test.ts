@@ -1,7 +1,7 @@
 /** The isolation of transactions on PostgreSQL, with and without a namespace. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, describe, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { defineMap, open, type Troupe } from '../../src/index.ts'
 import { postgres } from '../../src/postgres.ts'
 import { ISOLATION_CASES } from '../isolation-cases.ts'
@@ -32,8 +32,9 @@ describe.skipIf(Postgres.programs() === undefined)('transactions on PostgreSQL (
     })
     afterAll(() => Promise.all(programs?.map((troupe) => troupe.close()) ?? []))
 
-    test.each(ISOLATION_CASES)('%s', (_, run) =>
-      run({ programs, map: defineMap(`rooms-${++maps}`), longestKey: LONGEST_KEY, sleep }),
-    )
+    test.each(ISOLATION_CASES)('%s', async (_, run) => {
+      expect.hasAssertions()
+      await run({ programs, map: defineMap(`rooms-${++maps}`), longestKey: LONGEST_KEY, sleep })
+    })
   })
 })

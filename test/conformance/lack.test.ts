@@ -34,8 +34,8 @@ test.each([
 
 test('a case cannot see that a method is missing, and its call is reported even if the case catches the error', () => {
   const lacks: Lack[] = []
-  const { keyValue: maps, close } = plainDriver()
-  const given = completeDriver({ name: 'plain', maps, close } as FacetDriver)
+  const plain = plainDriver()
+  const given = completeDriver({ name: 'plain', maps: plain.keyValue, close: plain.close.bind(plain) } as FacetDriver)
   const { driver } = caseContext({ driver: given, name: 'a', connect: async () => given, sleep }, (lack) =>
     lacks.push(lack),
   )

@@ -96,7 +96,9 @@ export async function expectDataOfThird(troupe: Troupe): Promise<void> {
   expect(await valuesOf(troupe, defineMap('ledger', { sharding: 'range' }))).toEqual([190])
   expect(await troupe.rateLimit('logins', { limit: 1, per: NINE_YEARS }).take('ann')).toMatchObject({ allowed: false })
   const reports = troupe.queue(defineQueue('reports', { history: { count: 100, age: NINE_YEARS } }))
-  expect((await gather(reports.history())).map(({ result }) => result).sort()).toEqual([1, 2, 3, 4, 5])
+  expect((await gather(reports.history())).map(({ result }) => result).sort((a, b) => Number(a) - Number(b))).toEqual([
+    1, 2, 3, 4, 5,
+  ])
 
   executed.length = 0
   const orders = troupe.workflow(order)

@@ -27,6 +27,7 @@ const cases = KINDS.flatMap((sharding) =>
 )
 
 test.each(cases)('with %s sharding, %s', async (sharding, _, story) => {
+  expect.hasAssertions()
   const stage = await begin({}, { sharding })
   await stage.scene.settled(story(stage))
 })

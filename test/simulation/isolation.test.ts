@@ -44,6 +44,7 @@ describe.each(KINDS)('%s', (kind, options) => {
   afterAll(() => scene.close())
 
   test.each(ISOLATION_CASES)('%s', async (_, run) => {
+    expect.hasAssertions()
     await scene.settled(programs[0].map(map).clear())
     await scene.settled(run({ programs, map, longestKey: sharding === 'hash-range' ? 4093 : 4096, sleep }))
   })
@@ -190,6 +191,7 @@ describe.each(KINDS.filter(([kind]) => kind !== 'a map with a placement'))('a bu
   afterEach(() => scene.close())
 
   test('transactions that scan it end within three runs, and its writers go on', async () => {
+    expect.hasAssertions()
     scene = await Scene.begin({ shards: SHARDS, delayMs: 2 })
     const { troupe } = scene.application()
     await scene.settled(troupe.map(map).set('ann/1', 1))

@@ -39,9 +39,9 @@ test.each([ranged, ofTenants])(
           distant.cluster.maps(),
         ),
       )
-      if (round < 4)
-        for (const list of await scene.settled(Promise.all(lists))) expect(list).toMatchObject([{ keys: 12 }])
-      else await scene.pass(round >>> 1)
+      const awaited = round < 4 ? await scene.settled(Promise.all(lists)) : []
+      for (const list of awaited) expect(list).toMatchObject([{ keys: 12 }])
+      if (round >= 4) await scene.pass(round >>> 1)
       expect(await scene.settled(map.clear()), `round ${round}`).toBe(KEYS.length)
       expect(await scene.settled(troupe.cluster.maps())).toEqual([])
       await scene.settled(Promise.all([moved, ...lists]))

@@ -1,7 +1,7 @@
 /** Stalls a restoration or its cancellation at one point after the other, and lets it go on after another run. */
 
 import { beforeAll, expect, test } from 'vitest'
-import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Troupe, TroupeError } from '../../src/index.ts'
 import { backUp, reading } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 import { PATIENT, stall, type Tool, toolOf } from './stalled-run.ts'
@@ -42,7 +42,11 @@ async function interrupt(scene: Scene): Promise<void> {
   let reports = 0
   void driver.backups.restore(reading(backup), { ...PATIENT, onProgress })
   await scene.pass(3000)
-  await expect(valuesOf(scene, troupe)).rejects.toThrow()
+  await expect(valuesOf(scene, troupe)).rejects.toThrow(TroupeError)
+}
+
+async function expectValues(scene: Scene, troupe: Troupe, values: readonly unknown[], event: string): Promise<void> {
+  expect(await valuesOf(scene, troupe), `after ${event}`).toEqual(values)
 }
 
 test.each([
@@ -59,7 +63,7 @@ test.each([
     isOver = resume === undefined
     await scene.settled(other(toolOf(scene)))
     if (other === restore) {
-      expect(await valuesOf(scene, troupe)).toEqual(Array(MAPS.length * KEYS.length).fill(1))
+      await expectValues(scene, troupe, Array(MAPS.length * KEYS.length).fill(1), 'the restoration')
       await scene.settled(
         Promise.all(MAPS.flatMap((map) => [troupe.map(map).delete('a'), troupe.map(map).set('b', 2)])),
       )
@@ -69,7 +73,7 @@ test.each([
     if (end === 'FENCED') fenced++
     // A restoration that has read nothing yet is like one that begins after the cancellation.
     const beginsLater = other === cancel && end === 'done' && fenced === 0
-    if (!beginsLater) expect(await valuesOf(scene, troupe), `after ${tasks} tasks, with ${end}`).toEqual(before)
+    if (!beginsLater) await expectValues(scene, troupe, before, `${tasks} tasks, with ${end}`)
     scene.close()
   }
   expect(fenced).toBeGreaterThan(3)

@@ -38,9 +38,10 @@ export async function stall(
       () => 'done',
       ({ code, message }: { readonly code?: string; readonly message: string }) => code ?? message,
     )
-    .finally(() => {
+    .then(async (end) => {
       hasEnded = true
-      return tool.troupe.close()
+      await tool.troupe.close()
+      return end
     })
   const isDue = (): boolean => scene.cluster.queue.lastOwner === tool.computer && ++executed >= tasks
   await scene.until(scene.now + 60_000, () => hasEnded || isDue())

@@ -160,9 +160,9 @@ export class EffectBuffer {
   }
 
   /** Returns the latest change of each key of a map. */
-  changesOf(map: string): readonly (Effect | Promise<Effect>)[] {
+  changesOf(map: string): readonly Promise<Effect>[] {
     const prefix = entryName(map, '')
-    return [...this.#changes].filter(([name]) => name.startsWith(prefix)).map(([, change]) => change)
+    return [...this.#changes].filter(([name]) => name.startsWith(prefix)).map(([, change]) => Promise.resolve(change))
   }
 
   /** Returns all effects. Rejects if a value does not fit its schema. */

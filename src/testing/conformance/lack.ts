@@ -10,10 +10,13 @@ import { isFeature } from '../../contract/middleware/lacking.ts'
 import { type Facet, methodOf } from '../../contract/middleware/wrap.ts'
 import { FACET_NAMES, operationsOf } from '../../contract/operations.ts'
 
-type OptionalIn<Of> = { [Name in keyof Of]-?: undefined extends Of[Name] ? Name : never }[keyof Of] & string
-
 /** A method that a driver may omit, such as `maps.clear`. */
-type OptionalMethod = { [Name in FacetName]: `${Name}.${OptionalIn<Facets[Name]>}` }[FacetName]
+export type OptionalMethod = {
+  [Name in FacetName]: `${Name}.${{
+    [Method in keyof Facets[Name]]-?: undefined extends Facets[Name][Method] ? Method : never
+  }[keyof Facets[Name]] &
+    string}`
+}[FacetName]
 
 /**
  * The part of the contract without which a conformance case could not run: a facet, a feature, an optional method such

@@ -151,13 +151,20 @@ export class SendQueue {
     const { verb } = operation
     if (verb.isForAnyNode === true && (routes.isKnown || verb.needsLevel !== true)) return routes.anywhere
     if (!routes.isKnown) operation.isLeaderless = links.open.some(({ node }) => node !== '')
-    else if (verb === READY || (verb === RANGES_READY && routes.ranges.length > 0))
-      return void this.#settle(operation, routes.shards)
-    else if (!operation.isBound && verb !== RANGES_READY) operation.shard = routes.shardOf(operation.map, operation.key)
-    if (!routes.isKnown || operation.shard === NO_SHARD) return void wait(operation, this.unplaced)
+    else if (verb === READY || (verb === RANGES_READY && routes.ranges.length > 0)) {
+      this.#settle(operation, routes.shards)
+      return undefined
+    } else if (!operation.isBound && verb !== RANGES_READY)
+      operation.shard = routes.shardOf(operation.map, operation.key)
+    if (!routes.isKnown || operation.shard === NO_SHARD) {
+      wait(operation, this.unplaced)
+      return undefined
+    }
     const route = routes.at(operation.shard)
-    if (route === undefined)
-      return void this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+    if (route === undefined) {
+      this.reject(operation, badArgument('the shard', 'a shard of this cluster', operation.shard))
+      return undefined
+    }
     operation.receipt = route.receipt
     this.order.joinShard(operation, route)
     return route

@@ -24,7 +24,7 @@ export const LOSSLESS_LEVEL: Level = 4
 export const STRICT_LEVEL: Level = 5
 
 /** The highest level that this version executes. Raise it when a release changes what commands do: see decision 17. */
-export const LEVEL: Level = STRICT_LEVEL
+export const LEVEL: Level = 5
 
 /** Throws `VERSION_SKEW` for a higher level: executing unknown commands would make replicas differ. */
 export function expectLevel(what: string, found: Level, known: Level): void {

@@ -21,7 +21,7 @@ import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
  * - `inTurn` `[turn u53]`, then a whole other step. It gives the shard this turn, and executes that step. `busy`: the
  *   shard has another turn of the same round or a later one, and nothing was done.
  */
-export const RESTORE_STEP = {
+const RESTORE_STEP = {
   begin: 1,
   load: 2,
   open: 3,

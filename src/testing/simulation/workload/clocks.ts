@@ -42,7 +42,7 @@ export function withWrongStarts(scenario: Scenario): Scenario {
 
 export function clocksWorkload({ cluster, scenario }: WorkloadPorts): Workload {
   const log = { working: new Set<string>(), isAudited: false }
-  const deadlines = new Deadlines()
+  const deadlines = new DeadlineLog()
   const isPunctual = !mayLoseTime(scenario)
   if (isPunctual) foundAhead(cluster)
   const repeating = (name: string, pauseMs: Millis, act: 'set' | 'look' | 'send'): Program =>
@@ -80,7 +80,7 @@ function foundAhead(cluster: SimulatedCluster): void {
   })
 }
 
-class Deadlines {
+class DeadlineLog {
   readonly all: Deadline[] = []
   /** The schedules that have fired for a time of the right calendar. */
   readonly fired = new Set<string>()

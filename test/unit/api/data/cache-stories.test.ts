@@ -34,6 +34,7 @@ function begin() {
 }
 
 test.each(Object.entries(STORIES))('on the memory driver, %s', async (_, story) => {
+  expect.hasAssertions()
   const stage = begin()
   await stage.settled(story(stage))
 })

@@ -8,7 +8,7 @@ export interface Stage {
   readonly other: Troupe
   /** The options of all maps, such as their sharding. */
   readonly options?: MapOptions
-  sleep(ms: number): Promise<void>
+  readonly sleep: (ms: number) => Promise<void>
 }
 
 type Story = (stage: Stage) => Promise<void>

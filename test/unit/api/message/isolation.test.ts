@@ -10,6 +10,7 @@ const rooms = defineMap<number>('rooms')
 
 describe.each([{}, { namespace: 'hotel' }])('with the options %o', (options) => {
   test.each(ISOLATION_CASES)('%s', async (_, run) => {
+    expect.hasAssertions()
     const { openWith, sleep, until } = openWorld()
     await until(run({ programs: [openWith(options), openWith(options)], map: rooms, longestKey: 4096, sleep }))
   })
@@ -42,6 +43,7 @@ describe('t.scan', () => {
   })
 
   test('transactions that scan a busy range end within three runs, and its writers go on', async () => {
+    expect.hasAssertions()
     const { open, sleep, until } = openWorld()
     await until(scanBusyRange({ open, map: rooms, sleep }))
   })
@@ -128,7 +130,10 @@ describe('t.scan', () => {
     )
     const troupe = open(booking)
     const book = async (guest: string): Promise<boolean> => (await troupe.workflow(booking).start(guest)).result()
-    expect((await until(Promise.all(['ann', 'bob'].map(book)))).sort()).toEqual([false, true])
+    expect((await until(Promise.all(['ann', 'bob'].map(book)))).sort((a, b) => Number(a) - Number(b))).toEqual([
+      false,
+      true,
+    ])
     expect(await troupe.transaction((t) => t.scan(rooms))).toHaveLength(1)
   })
 })

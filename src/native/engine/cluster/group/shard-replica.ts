@@ -45,7 +45,7 @@ export interface ShardPorts extends TimePorts {
   isActive(): boolean
   readonly core: Raft
   /** The level that the members have agreed on. */
-  level(): Level
+  readonly level: () => Level
   readonly writePause: WritePause
   /** The last index of the group's log. */
   last(): LogIndex

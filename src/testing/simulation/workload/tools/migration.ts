@@ -12,6 +12,7 @@ import { amountsOf } from '../../../../api/runtime/migration/plan.ts'
 import type { Side } from '../../../../api/runtime/migration/side.ts'
 import { createTroupe } from '../../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
+import { messageOf } from '../../../../base/error.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { MigrationMark } from '../../../../contract/contract.ts'
 import type { NativeDriver } from '../../../../native/client/native.ts'
@@ -97,7 +98,10 @@ export function migrationWorkload({ cluster, scenario }: WorkloadPorts): Workloa
     ],
     needsAll: true,
     isDone: () => log.isAudited,
-    judge: () => [...log.broken, ...(second.failure === undefined ? [] : [`in the second cluster, ${second.failure}`])],
+    judge: () => [
+      ...log.broken,
+      ...(second.failure === undefined ? [] : [`in the second cluster, ${messageOf(second.failure)}`]),
+    ],
     history: log.history,
   }
 }

@@ -72,7 +72,9 @@ export class PossibleValues {
     return [...new Set([...this.#acknowledged.keys(), ...found.keys()])].flatMap((key) => {
       const [value, expected] = [found.get(key), this.#acknowledged.get(key)]
       const isPossible = value === expected || this.#unknown.get(key)?.some((one) => one === value) === true
-      return isPossible ? [] : `the key ${key} of ${map} is ${value ?? 'absent'}, and should be ${expected ?? 'absent'}`
+      return isPossible
+        ? []
+        : `the key ${key} of ${map} is ${JSON.stringify(value) ?? 'absent'}, and should be ${expected ?? 'absent'}`
     })
   }
 }

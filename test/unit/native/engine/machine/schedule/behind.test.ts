@@ -12,8 +12,16 @@ import { giveAt, recordedServices, restored, sectionsOf } from '../topic/operati
 const SECOND = 1_000_000
 const NAME = { queue: 'q', id: 's' }
 const CRON: ScheduleDefinition = {
-  ...{ rule: 'cron', spec: '* * * * * *', timeZone: '', everyMs: 0, at: 0, until: 0 },
-  ...{ missed: 'all', overlap: 'queue', headers: new Uint8Array(0), payload: Uint8Array.of(1) },
+  rule: 'cron',
+  spec: '* * * * * *',
+  timeZone: '',
+  everyMs: 0,
+  at: 0,
+  until: 0,
+  missed: 'all',
+  overlap: 'queue',
+  headers: new Uint8Array(0),
+  payload: Uint8Array.of(1),
 }
 
 function plan(table: ScheduleTable, now: number, seconds: readonly number[]): void {
