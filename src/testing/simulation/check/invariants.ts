@@ -20,6 +20,7 @@ import { FRAME } from '../../../native/format/wire/request.ts'
 import type { Coverage } from '../world/coverage.ts'
 import type { Scenario } from '../world/scenario.ts'
 import type { Durable, WatchedLog } from '../world/watched-log.ts'
+import { Corrections } from './corrections.ts'
 import { type Election, Ledger, type LedgerReplica, Violation } from './ledger.ts'
 import { Shadow } from './shadow.ts'
 
@@ -47,6 +48,7 @@ const DIGEST_EVERY = 16
 const CHECK_EVERY = 16
 
 export class Invariants {
+  readonly corrections: Corrections = new Corrections()
   readonly elections: Election[] = []
   readonly #coverage: Coverage
   readonly #clock: Clock
@@ -289,6 +291,7 @@ export class Invariants {
     }
     for (const [number, shard] of machine.shards) {
       const hasInterval = number >= this.#hashed
+      this.corrections.watch(shard)
       new Shadow(shard, hashText(id) % 97, report, { ...this.#limits, hasInterval })
     }
   }

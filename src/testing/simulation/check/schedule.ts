@@ -54,25 +54,28 @@ export interface SchedulePromise {
   readonly isComplete: boolean
   /** Whether the schedule sends no message while the last one is not done. */
   readonly isExclusive?: boolean
-  /** Whether the cluster may correct its calendar. An interval then keeps its pace, so its times leave their grid. */
-  readonly mayShift?: boolean
-  /** Whether the calendar may go back. A message keeps its age, so it then seems sent before its time. */
-  readonly mayGoBack?: boolean
 }
 
-/** Checks the history of all schedules. Returns a sentence for each broken promise. */
+/**
+ * Checks the history of all schedules. Returns a sentence for each broken promise.
+ *
+ * @param steps how far each correction has moved a calendar, in microseconds. An interval keeps its pace, so each step
+ * puts it on another grid. A message keeps its age, so a step back moves its `sentAt`.
+ */
 export function checkSchedules(
   history: readonly ScheduleEvent[],
   promises: readonly SchedulePromise[],
+  steps: readonly number[] = [],
 ): readonly string[] {
+  const back = steps.reduce((sum, step) => sum + Math.max(0, -step), 0)
   return promises.flatMap((promise) => {
     const events = history.filter(({ schedule }) => schedule === promise.schedule)
     const firings = events.filter((event) => event.type === 'firing')
     const pauses = events.filter((event) => event.type === 'pause')
     const dones = promise.isExclusive === true ? events.filter((event) => event.type === 'done') : []
     return [
-      ...checkOnce(firings, promise),
-      ...checkTimes(firings, promise),
+      ...checkOnce(firings, back),
+      ...checkTimes(firings, promise, steps.length),
       ...checkPauses(firings, pauses),
       ...checkExclusive(firings, dones),
     ]
@@ -99,7 +102,7 @@ function checkPauses(firings: readonly FiringRecord[], pauses: readonly PauseRec
 }
 
 /** Checks that each scheduled time has one message, which is not sent too early. */
-function checkOnce(firings: readonly FiringRecord[], { mayGoBack = false }: SchedulePromise): string[] {
+function checkOnce(firings: readonly FiringRecord[], back: number): string[] {
   const broken: string[] = []
   const ids = new Map<FiringTime, string>()
   const times = new Map<string, FiringTime>()
@@ -108,7 +111,7 @@ function checkOnce(firings: readonly FiringRecord[], { mayGoBack = false }: Sche
     if (other !== undefined && other !== id) broken.push(`${schedule} fired twice for ${time}: as ${other} and ${id}`)
     if (times.has(id) && times.get(id) !== time)
       broken.push(`${id} of ${schedule} was delivered for ${times.get(id)} and ${time}`)
-    if (sentAt < time && !mayGoBack) broken.push(`${schedule} fired at ${sentAt} for ${time}`)
+    if (sentAt + back < time) broken.push(`${schedule} fired at ${sentAt} for ${time}`)
     ids.set(time, id)
     times.set(id, time)
   }
@@ -116,17 +119,19 @@ function checkOnce(firings: readonly FiringRecord[], { mayGoBack = false }: Sche
 }
 
 /** Checks that a schedule fires only at its times, and skips none if it must be complete. */
-function checkTimes(firings: readonly FiringRecord[], promise: SchedulePromise): string[] {
-  const { schedule, everyMs, isAligned, isComplete, mayShift = false } = promise
+function checkTimes(firings: readonly FiringRecord[], promise: SchedulePromise, steps: number): string[] {
+  const { schedule, everyMs, isAligned, isComplete } = promise
   const times = [...new Set(firings.map(({ time }) => time))].sort((a, b) => a - b)
   const [first] = times
   if (first === undefined) return [`${schedule} never fired`]
   const broken: string[] = []
   const base = isAligned ? 0 : first
   const every = everyMs * 1000
+  const grids = new Set([0])
   for (const [at, time] of times.entries()) {
-    if ((time - base) % every !== 0 && (isAligned || !mayShift))
-      broken.push(`${schedule} fired for ${time}, which is none of its times`)
+    const grid = (time - base) % every
+    if (!isAligned && Number.isFinite(every) && grids.size <= steps) grids.add(grid)
+    if (!grids.has(grid)) broken.push(`${schedule} fired for ${time}, which is none of its times`)
     const next = times[at + 1]
     if (isComplete && next !== undefined && next - time > every) {
       broken.push(`${schedule} did not fire between ${time} and ${next}`)

@@ -16,6 +16,7 @@ import type { NodeEvent } from '../../../native/engine/cluster/node/shared/ports
 import type { Level } from '../../../native/format/command/level.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
 import type { NodeQuestion } from '../../../telemetry/node/facts.ts'
+import type { Corrections } from '../check/corrections.ts'
 import { Invariants } from '../check/invariants.ts'
 import { type Election, Violation } from '../check/ledger.ts'
 import type { Victim } from '../fault/nemesis.ts'
@@ -101,6 +102,10 @@ export class SimulatedCluster implements Victim {
 
   get elections(): readonly Election[] {
     return this.#invariants.elections
+  }
+
+  get corrections(): Corrections {
+    return this.#invariants.corrections
   }
 
   start(): void {

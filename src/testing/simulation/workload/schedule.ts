@@ -35,17 +35,16 @@ interface Planned extends SchedulePromise {
   readonly overlap?: 'skip'
 }
 
-export function scheduleWorkload({ scenario, random }: WorkloadPorts): Workload {
+export function scheduleWorkload({ cluster, scenario, random }: WorkloadPorts): Workload {
   // Whether leader time is steady. A wrong calendar makes it jump, and a schedule then catches up with at most 64
   // missed times.
-  const mayGoBack = clocksLie(scenario)
-  const isSteady = !mayGoBack && !mayLoseTime(scenario)
+  const isSteady = !clocksLie(scenario) && !mayLoseTime(scenario)
   const isQuiet = scenario.faults.length === 0
   const everyMs = 1000 + random.below(2000)
   const planned: readonly Planned[] = [
     plan('all', { every: everyMs }, everyMs, isSteady),
     plan('skip', { every: everyMs + 250 }, everyMs + 250, isQuiet),
-    { ...plan('all', { cron: '*/2 * * * * *' }, 2000, !mayGoBack), schedule: 'cron', isAligned: true },
+    { ...plan('all', { cron: '*/2 * * * * *' }, 2000, !clocksLie(scenario)), schedule: 'cron', isAligned: true },
     { ...plan('skip', { every: everyMs + 500 }, everyMs + 500, false), schedule: RESTING },
   ]
   const exclusive: Planned = {
@@ -57,7 +56,9 @@ export function scheduleWorkload({ scenario, random }: WorkloadPorts): Workload 
   // Use single times only with a steady calendar: one that jumps may pass a single time by so much that it no longer
   // fires.
   const singles = isSteady ? Array.from({ length: SINGLES }, (_, at) => single(at, scenario.virtualSeconds)) : []
-  const all = [...planned, exclusive, ...singles].map((one) => ({ ...one, mayShift: !isSteady, mayGoBack }))
+  const all = [...planned, exclusive, ...singles]
+  const { corrections } = cluster
+  const wentBack = (): boolean => corrections.steps.some((step) => step < 0)
   const log: ScheduleLog = { events: [], isClosing: false, alive: new Map(), fired: new Set() }
   return {
     programs: [
@@ -71,9 +72,9 @@ export function scheduleWorkload({ scenario, random }: WorkloadPorts): Workload 
     needsAll: true,
     isDone: () =>
       planned.every(
-        (one) => (log.alive.get(one.schedule)?.size ?? 0) >= ALIVE || (mayGoBack && awaitsCalendar(one, log)),
+        (one) => (log.alive.get(one.schedule)?.size ?? 0) >= ALIVE || (wentBack() && awaitsCalendar(one, log)),
       ) && [exclusive, ...singles].every(({ schedule }) => log.fired.has(schedule)),
-    judge: () => checkSchedules(log.events, all),
+    judge: () => checkSchedules(log.events, all, corrections.steps),
     history: log.events,
   }
 }

@@ -195,12 +195,14 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
     },
   }
   // Draw the rare faults last, so that seeds keep their scenarios when a fault is added.
-  const rare = FAULTS.slice(USUAL_FAULTS).filter((fault) => random.next() < shareOf(fault))
+  const rare = FAULTS.slice(USUAL_FAULTS).filter((fault) => random.next() < shareOf(fault, drawn))
   return drawn.length === 0 || choice.faults !== undefined ? scenario : { ...scenario, faults: [...drawn, ...rare] }
 }
 
 /** The probability that a seed with faults has this rare fault. */
-function shareOf(fault: FaultKind): number {
+function shareOf(fault: FaultKind, usual: readonly FaultKind[]): number {
+  // A wrong start would turn off checks of time. Seeds with a wrong clock lack these checks anyway.
+  if (fault === 'wrong-start') return usual.includes('clock') ? 0.4 : 0
   return PROCESS_FAULTS.includes(fault) ? 0.4 : 0.2
 }
 

@@ -41,6 +41,13 @@ describe('checkSchedules accepts', () => {
   })
 })
 
+test('checkSchedules excuses one new grid for each correction of the calendar, and a `sentAt` that it has moved', () => {
+  const judge = (history: readonly ScheduleEvent[]): string => checkSchedules(history, [PROMISE], [-3]).join('\n')
+  expect(judge([firing(5, 'a', 2), firing(6, 'b')])).toBe('')
+  expect(judge([firing(5, 'a'), firing(6, 'b'), firing(7, 'c')])).toMatch(/for 7, which is none of its times/)
+  expect(judge([firing(5, 'a', 1)])).toMatch(/fired at 1 for 5/)
+})
+
 describe('checkSchedules reports', () => {
   const cases: readonly (readonly [string, RegExp, ScheduleEvent[], Partial<SchedulePromise>])[] = [
     ['a time that fires twice', /fired twice/, [firing(5, 'a'), firing(5, 'b')], {}],
