@@ -22,6 +22,8 @@ export interface Clock {
   /** The time of a monotonic clock in milliseconds, unrelated to the calendar. */
   now(): Millis
   wallTime(): WallMillis
+  /** Grows by the time for which the computer sleeps, if `now` stands still meanwhile. It is slow to read. */
+  slept?(): Millis
 }
 
 /** A callback that runs once; `cancel` does nothing after it ran. */

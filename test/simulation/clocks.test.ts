@@ -250,6 +250,27 @@ describe('a single node that has started with a wrong clock', () => {
   })
 })
 
+test.each([1, 3])(
+  'the sleep of %i computers counts for durations, but a step of their clocks does not',
+  async (nodes) => {
+    const scene = await Scene.begin({ nodes })
+    const { troupe } = scene.application()
+    const delivered: string[] = []
+    troupe.queue(alarms).work(({ value }) => void delivered.push(value))
+    await scene.settled(troupe.map(sessions).set('ann', 'in', { ttl: 3 * HOUR }))
+    await scene.settled(troupe.queue(alarms).send('delay', { delay: HOUR }))
+    const minutesLeft = async (): Promise<number> =>
+      ((await scene.settled(troupe.map(sessions).get('ann')))?.ttl ?? 0) / MINUTE
+    for (const node of scene.cluster.nodes) scene.cluster.roster.site(node).computer.sleep(2 * HOUR)
+    await scene.pass(2000)
+    expect([delivered, Math.round(await minutesLeft())]).toEqual([['delay'], 60])
+    for (const node of scene.cluster.nodes) scene.cluster.stepClock(node, 2 * HOUR)
+    await scene.pass(2000)
+    expect(Math.round(await minutesLeft())).toBe(60)
+    scene.close()
+  },
+)
+
 test.each([1, 2, 3, 4])('nothing comes early under the wrong clocks of seed %i', async (seed) => {
   const { failure, history } = await simulateWorkload({ workload: 'clocks', seed })
   expect(failure, `npm run sim -- --workload clocks --seed ${seed}`).toBeUndefined()

@@ -1,7 +1,8 @@
 /** The machine's clock, and a scheduler on Node's event loop. */
 
+import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks'
-import { nextTick } from 'node:process'
+import { nextTick, platform } from 'node:process'
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { callbackify } from 'node:util'
 import {
@@ -51,6 +52,16 @@ export class RealClock implements Clock {
 
   wallTime(): WallMillis {
     return this.#source.Date.now()
+  }
+
+  /** On Linux, the uptime includes sleep, and the monotonic clock does not. */
+  slept(): Millis {
+    try {
+      return platform === 'linux' ? uptime() * 1000 - NODE.performance.now() : 0
+    } catch {
+      // A sandbox may hide the uptime.
+      return 0
+    }
   }
 }
 

@@ -7,6 +7,7 @@ import type { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
 import { type KeyInterval, readInterval, writeInterval } from '../../../base/key/key-interval.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
+import type { LeaderMicros } from './batch.ts'
 import { anonymousCommand } from './command.ts'
 import { type End, NO_END } from './key.ts'
 
@@ -24,7 +25,7 @@ import { type End, NO_END } from './key.ts'
  * - `guards` `[step]`, then guards of keys: see `Guards.sectionsOf`. Only a shard of level 5 has any.
  * - `take` `[step, sealed u53, newest u53, keys u53, digest u32, interval]` lets the shard own the interval: its copy is
  *   complete. `sealed` and `newest` are the revisions of the old shard when it sealed the interval, and at present.
- *   `conflict`: the copy has other keys than the old shard.
+ *   From level 5 on, `[time u53, lead u53]` of the old shard follow. `conflict`: the copy has other keys than the old shard.
  * - `seal` `[handover u53, shard u32, interval]` ends the ownership of an interval, which the other shard is to take.
  *   `conflict`: the shard does not own all of it. `waiting`: it has intents, and takes no new ones for a moment.
  * - `reopen` `[handover u53]` undoes `seal`.
@@ -112,23 +113,36 @@ export function digestText({ digest }: Tally): string {
   return digest.toString(16).padStart(8, '0')
 }
 
+/** The time of a shard, and how far that is ahead of its calendar. */
+export interface ShardTime {
+  readonly time: LeaderMicros
+  readonly lead: LeaderMicros
+}
+
 export interface Taking extends Tally {
   readonly sealed: number
   readonly newest: number
   readonly interval: KeyInterval
+  /** Undefined below level 5. */
+  readonly source?: ShardTime | undefined
 }
 
-export function writeTaking(writer: ByteWriter, { sealed, newest, keys, digest, interval }: Taking): void {
+export function writeTaking(writer: ByteWriter, { sealed, newest, keys, digest, interval, source }: Taking): void {
   writer.u53(sealed)
   writer.u53(newest)
   writer.u53(keys)
   writer.u32(digest)
   writeInterval(writer, interval)
+  if (source === undefined) return
+  writer.u53(source.time)
+  writer.u53(source.lead)
 }
 
-export function readTaking(reader: ByteReader): Taking {
+export function readTaking(reader: ByteReader, end: number): Taking {
   const [sealed, newest, keys, digest] = [reader.u53(), reader.u53(), reader.u53(), reader.u32()]
-  return { sealed, newest, keys, digest, interval: readInterval(reader) }
+  const interval = readInterval(reader)
+  const source = reader.at < end ? { time: reader.u53(), lead: reader.u53() } : undefined
+  return { sealed, newest, keys, digest, interval, source }
 }
 
 export function sealCommand(handover: Handover): Uint8Array {

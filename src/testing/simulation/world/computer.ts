@@ -14,6 +14,7 @@ export class Computer implements Clock, Scheduler, EventOwner {
   /** The speed of the computer's clock: 1 is exact. */
   readonly #rate: number
   #wallOffset: Millis = 0
+  #slept: Millis = 0
   /** The tasks that became due during a pause of the computer; undefined while it runs. */
   #held: (() => void)[] | undefined
   #isOff = false
@@ -81,6 +82,16 @@ export class Computer implements Clock, Scheduler, EventOwner {
   /** Blocks the thread in the current task, as a device does. The rest of this task and all other tasks run later. */
   spin(forMs: Millis): void {
     this.#busyUntil = this.trueNow + forMs
+  }
+
+  slept(): Millis {
+    return this.#slept
+  }
+
+  /** Lets the computer wake from a sleep, during which its monotonic clock stood still. No virtual time passes. */
+  sleep(forMs: Millis): void {
+    this.#slept += forMs
+    this.stepWall(forMs)
   }
 
   /** Sets the wall clock, not the monotonic one. */

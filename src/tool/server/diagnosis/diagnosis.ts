@@ -163,6 +163,11 @@ function calendars(nodes: readonly NodeReport[], middle: number): readonly Found
   return [warning('CLUSTER_TIME', `${message} ${remedy}`)]
 }
 
+/** Whether an operator should act. A lead of the log's time does no harm, and nobody can end it. */
+export function needsAction({ code }: Found): boolean {
+  return code !== 'CLOCK_SET_BACK'
+}
+
 function leads(nodes: readonly NodeReport[]): readonly Found[] {
   const leadMs = Math.max(0, ...nodes.map(({ facts }) => facts?.clusterTime?.leadMs ?? 0))
   if (leadMs < MOST_LEAD_MS) return []

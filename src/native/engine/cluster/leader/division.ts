@@ -20,6 +20,7 @@ import {
   type Tally,
   writeTaking,
 } from '../../../format/command/interval.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { marksCommand } from '../../../format/command/mark.ts'
 import { markingCommand } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
@@ -68,6 +69,8 @@ export interface MoveOrders {
 interface Attempt {
   readonly number: number
   step: number
+  /** `IntervalView.postponed` at the beginning. If that grows, the copied keys have outdated ends. */
+  readonly postponed: number
   /** How many changed keys may be left when the part is sealed. */
   fewKeys: number
   /** The changes up to this revision are copied, or in `changed`. */
@@ -86,6 +89,8 @@ const EVERY_MAP = new EveryMap()
 export interface DivisionPorts extends Omit<LeaderPorts, 'time'> {
   readonly machine: Machine
   readonly shards: ShardSender
+  /** The level that the members have agreed on. */
+  level(): Level
 }
 
 export class Division {
@@ -192,7 +197,8 @@ export class Division {
       this.stepDown()
       return
     }
-    this.#attempt = { number, step: 0, fewKeys: FEW_KEYS, seen: machine.revision, changed: new Map() }
+    const { postponed } = machine.view.intervals
+    this.#attempt = { number, postponed, step: 0, fewKeys: FEW_KEYS, seen: machine.revision, changed: new Map() }
     this.#copyFrom()
   }
 
@@ -264,13 +270,18 @@ export class Division {
 
   #open(): void {
     const writer = new ByteWriter()
-    const { revision: newest, view } = this.#ports.machine
+    const { revision: newest, view, time, calendar } = this.#ports.machine
+    if (this.#attempt !== undefined && this.#attempt.postponed !== view.intervals.postponed) {
+      this.#receive()
+      return
+    }
     const tally = view.intervals.tally(this.#handover)
     writeTaking(writer, {
       ...tally,
       sealed: view.intervals.sealed?.revision ?? newest,
       newest,
       interval: this.#handover,
+      source: this.#ports.level() < STRICT_LEVEL ? undefined : { time, lead: calendar.lead },
     })
     this.#load(INTERVAL_COMMAND.take, writer.take(0), () => {
       this.#orders.report(tally)

@@ -47,12 +47,16 @@ export class LeaderTime {
   #apartSince: Millis = 0
   /** The time of the last batch of commands that this node has proposed. */
   #issued: LeaderMicros = 0
+  /** The sleep of the computer that `#time` includes, and that which the last batch of this node included. */
+  #sleptMs: Millis
+  #issuedSleptMs: Millis
 
   constructor(ports: LeaderTimePorts) {
     this.#ports = ports
     this.#clock = ports.clock
     this.#at = ports.clock.now()
     this.#time = ports.machine.time / 1000
+    this.#sleptMs = this.#issuedSleptMs = ports.majority.sleptMs(this.#at)
   }
 
   /**
@@ -70,7 +74,7 @@ export class LeaderTime {
    * @param lag how old the batch is at least
    */
   observe(time: LeaderMicros, isCurrent: boolean, lag: Millis = 0): void {
-    const now = this.#clock.now()
+    const now = this.#read()
     this.#time = Math.max(this.#carried(now), time / 1000 + lag)
     this.#at = now
     if (isCurrent) this.#isSynchronized = true
@@ -81,7 +85,8 @@ export class LeaderTime {
 
   /** Returns the time for the next batch. Only a leader calls this. */
   next(): LeaderMicros {
-    const now = this.#clock.now()
+    const now = this.#read()
+    this.#issuedSleptMs = this.#sleptMs
     this.#time = this.#isSynchronized ? this.#slewed(now) : this.#resumed(now)
     this.#at = now
     this.#isGuess ||= !this.#isSynchronized
@@ -95,11 +100,11 @@ export class LeaderTime {
     return this.#correction(this.#at)
   }
 
-  /** When a batch must correct the calendar, even if nothing else is due; Infinity for never. */
+  /** When a batch must correct the calendar or tell of a sleep, even if nothing else is due; Infinity for never. */
   get dueAt(): LeaderMicros {
     if (!this.#isSynchronized) return NEVER
-    const now = this.#clock.now()
-    if (this.#correction(now) !== undefined) return 0
+    const now = this.#read()
+    if (this.#sleptMs > this.#issuedSleptMs || this.#correction(now) !== undefined) return 0
     if (this.#side === 0 || this.#ports.level() < STRICT_LEVEL) return NEVER
     return Math.ceil(this.#carried(this.#apartSince + TRUST_MS)) * 1000
   }
@@ -131,7 +136,7 @@ export class LeaderTime {
 
   /** Like `now`, but after a restart the clocks tell how much time has passed: the own one, if it is the only one. */
   estimate(): LeaderMicros {
-    return this.#isSynchronized ? this.now() : Math.floor(this.#resumed(this.#clock.now(), true) * 1000)
+    return this.#isSynchronized ? this.now() : Math.floor(this.#resumed(this.#read(), true) * 1000)
   }
 
   /**
@@ -202,7 +207,16 @@ export class LeaderTime {
     return this.#ports.machine.calendar.lead / 1000
   }
 
-  #carried(now: Millis = this.#clock.now()): Millis {
+  /** Reads the monotonic clock. Adds the sleep of the computer, during which that clock has stood still. */
+  #read(): Millis {
+    const now = this.#clock.now()
+    const sleptMs = this.#ports.majority.sleptMs(now)
+    this.#time += sleptMs - this.#sleptMs
+    this.#sleptMs = sleptMs
+    return now
+  }
+
+  #carried(now: Millis = this.#read()): Millis {
     return this.#time + now - this.#at
   }
 }

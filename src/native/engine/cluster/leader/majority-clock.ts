@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Clock, Millis, WallMillis } from '../../../../base/time.ts'
+import { Sleep } from './sleep.ts'
 
 /** Clocks that differ by at most this time agree. */
 export const TOLERANCE_MS: Millis = 1000
@@ -29,6 +30,7 @@ export interface MajorityPorts {
 export class MajorityClock implements Clock {
   readonly #ports: MajorityPorts
   readonly #peers = new Map<NodeId, Offset>()
+  readonly #sleep: Sleep
   /** The offset of the own wall clock for which the fields below were computed; NaN if they are outdated. */
   #own: Millis = Number.NaN
   /** By how much each clock from `earliest` to `latest` is at least ahead of the own one, ascending. */
@@ -40,6 +42,7 @@ export class MajorityClock implements Clock {
 
   constructor(ports: MajorityPorts) {
     this.#ports = ports
+    this.#sleep = new Sleep(ports.clock)
   }
 
   now(): Millis {
@@ -63,10 +66,21 @@ export class MajorityClock implements Clock {
     return this.#read(now) + this.#latest
   }
 
-  /** Like `earliest`, but a clock that is before `passed` is known to be wrong, and counts only if all are. */
+  /**
+   * Like `earliest`, but skips the clocks that are before `passed` if a later one is nearer to it. Otherwise `passed` itself
+   * may be a little ahead, and the later clock wrong.
+   */
   earliestAfter(passed: WallMillis, now: Millis): WallMillis {
     const own = this.#read(now)
-    return own + (this.#between.find((ahead) => own + ahead >= passed - TOLERANCE_MS) ?? this.#earliest)
+    const earliest = own + this.#earliest
+    const later = own + (this.#between.find((ahead) => own + ahead >= passed - TOLERANCE_MS) ?? this.#earliest)
+    return later - passed <= passed - earliest ? later : earliest
+  }
+
+  /** How long this computer has slept since the node began, while its monotonic clock stood still. */
+  sleptMs(now: Millis): Millis {
+    this.#read(now)
+    return this.#sleep.totalMs
   }
 
   knows(node: NodeId): boolean {
@@ -109,6 +123,7 @@ export class MajorityClock implements Clock {
   }
 
   #compare(own: Millis): void {
+    this.#sleep.note(own)
     const members = this.#ports.members()
     const peers = members.flatMap((node) => this.#peers.get(node) ?? [])
     // A peer agrees exactly with this node if the way of its answer explains the difference.

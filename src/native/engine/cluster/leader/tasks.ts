@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
+import type { Level } from '../../../format/command/level.ts'
 import { readConsumeRequest, readConsumersRequest, readExtendRequest } from '../../../format/wire/delivery.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import { readSubscribeRequest } from '../../../format/wire/subscription.ts'
@@ -23,6 +24,7 @@ export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine
   readonly shards: ShardSender
   isWatched(map: string, key: string): boolean
+  level(): Level
 }
 
 /** Pause before a leader proposes what it could not propose during a handover. */

@@ -79,6 +79,8 @@ export class KeyValue {
   guard: ((map: string, isWrite: boolean) => void) | undefined = undefined
   /** The latest end of a key that the last query has hidden; {@link NO_END} if it has hidden none. */
   hiddenEnd: End = NO_END
+  /** The sum of all jumps of `postpone`. Snapshots do not have it. */
+  postponed: LeaderMicros = 0
   /** The time of the present query, and the clock that has not been read for it yet. */
   #queryTime: LeaderMicros = 0
   #queryClock: (() => LeaderMicros) | undefined = undefined
@@ -279,6 +281,7 @@ export class KeyValue {
 
   /** Keeps the remaining time of each key when the shard's time jumps. */
   postpone(jump: LeaderMicros): void {
+    this.postponed += jump
     for (const map of this.#maps.values()) {
       if (map.table?.expires !== true) continue
       map.table.postpone(jump)

@@ -8,9 +8,11 @@ import { compareKeys } from '../../../../base/key/key-order.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { readRecord, writeRecord } from '../../../format/command/interval.ts'
 import { NO_END } from '../../../format/command/key.ts'
+import type { RecordNumber } from '../../records/record-store.ts'
 import { commonRange, rangeOf } from '../key-value/count.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import type { Memtable } from '../key-value/memtable.ts'
+import { moved } from '../table/calendar.ts'
 import type { IntervalView, MapKey } from '../table/leader-view.ts'
 import type { Task } from '../table/table.ts'
 
@@ -28,6 +30,10 @@ export class IntervalRecords {
 
   get bytes(): number {
     return this.keyValue.maps().reduce((sum, [, { bytes }]) => sum + bytes, 0)
+  }
+
+  get postponed(): LeaderMicros {
+    return this.keyValue.postponed
   }
 
   read(interval: KeyInterval, start?: MapKey): ReturnType<IntervalView['read']> {
@@ -109,6 +115,20 @@ export class IntervalRecords {
       }
       this.keyValue.raise(revision)
       this.keyValue.load(record)
+    }
+  }
+
+  /** Moves the ends of the keys in an interval. They keep their revisions. */
+  protected shiftEnds(interval: KeyInterval, by: LeaderMicros): void {
+    for (const [map, table] of this.keyValue.maps()) {
+      const range = commonRange(map, interval)
+      if (range === undefined || !table.expires) continue
+      const records: RecordNumber[] = []
+      table.scan(range, false, (record) => table.endOf(record) === NO_END || records.push(record) > 0)
+      for (const record of records) {
+        const [key, value] = [new Uint8Array(table.keyOf(record)), new Uint8Array(table.valueOf(record))]
+        this.keyValue.load({ map, key, value, revision: table.revisionOf(record), end: moved(table.endOf(record), by) })
+      }
     }
   }
 

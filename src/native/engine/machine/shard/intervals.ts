@@ -17,6 +17,7 @@ import {
   withoutInterval,
   writeInterval,
 } from '../../../../base/key/key-interval.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { BINDING_COMMAND } from '../../../format/command/binding.ts'
 import { COMMAND, expectEnd, type Outcome, QUERY, readCondition, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, readPreparation } from '../../../format/command/intent.ts'
@@ -31,9 +32,11 @@ import {
   writeHandover,
 } from '../../../format/command/interval.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
+import { STRICT_LEVEL } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { readHeldRanges } from '../../../format/command/range.ts'
 import { forEachPart } from '../../../format/command/transaction.ts'
+import { shiftBetween } from '../table/calendar.ts'
 import type { IntervalView, SealedInterval } from '../table/leader-view.ts'
 import { expectVersion, type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
 import type { DatedSessions } from './dated-sessions.ts'
@@ -120,7 +123,6 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     else if (kind === INTERVAL_COMMAND.receive) this.#receive(task)
     else if (kind === INTERVAL_COMMAND.load && this.#takesNext(task)) this.store(task)
     else if (kind === INTERVAL_COMMAND.guards && this.#takesNext(task)) this.#takeGuards(task)
-    else if (kind === INTERVAL_COMMAND.take && this.#takesNext(task)) this.#take(task)
     else if (kind === INTERVAL_COMMAND.seal) this.#seal(readHandover(reader), task)
     else if (kind === INTERVAL_COMMAND.reopen) this.#reopen(reader.u53(), outcome)
     else if (kind === INTERVAL_COMMAND.release) this.#release(reader.u53(), task)
@@ -130,6 +132,18 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
   /** Adds the sessions of the shard from which this one takes over keys, so that no command runs in both. */
   adopt(task: Task, sessions: DatedSessions): void {
     if (this.#takesNext(task)) sessions.adopt(decodeSessions(task.reader, task.end), task.time)
+  }
+
+  /**
+   * Executes `take`. Returns the time that the shard must have reached, so that no key comes back that has expired in the
+   * old shard.
+   */
+  take(task: Task): LeaderMicros {
+    const reached = this.#takesNext(task) ? this.#take(task) : undefined
+    if (task.outcome.status === STATUS.ok) expectEnd(task.reader, task.end)
+    // Below level 5, the revision stands for the time of the old shard.
+    const fallback = task.level < STRICT_LEVEL || task.outcome.status === STATUS.ok ? this.keyValue.revision : 0
+    return this.keyValue.expires ? (reached ?? fallback) : 0
   }
 
   /** Whether a step is the next one of the present attempt, and has arrived undamaged. */
@@ -280,13 +294,15 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.keyValue.guards.load(new ByteReader(reader.raw(end - reader.at)))
   }
 
-  #take({ reader, outcome, time }: Task): void {
-    const { sealed, newest, keys, digest, interval } = readTaking(reader)
+  /** Returns the old shard's time in the terms of this one, if the command tells it. */
+  #take(task: Task): LeaderMicros | undefined {
+    const { reader, end, outcome, time } = task
+    const { sealed, newest, keys, digest, interval, source } = readTaking(reader, end)
     const own = this.tally(interval)
     if (own.keys !== keys || own.digest !== digest) {
       this.#next = { ...this.#next, step: FAILED }
       outcome.status = STATUS.conflict
-      return
+      return undefined
     }
     this.keyValue.raise(newest)
     if (this.#arrivals.length >= MOST_MOVES) this.#forgottenAt = this.#arrivals.shift()?.at ?? 0
@@ -294,6 +310,10 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.taken = this.#next.handover
     this.takenTally = { keys, digest }
     this.#open(withInterval(this.owned, interval), sealed || this.keyValue.revision || time)
+    if (source === undefined) return undefined
+    const shift = shiftBetween(source, { time, lead: task.lead ?? 0 })
+    if (shift !== 0) this.shiftEnds(interval, shift)
+    return source.time + shift
   }
 
   /** Opens the shard for further keys, whose watches have seen at least `revision` if they have seen any. */

@@ -21,6 +21,8 @@ export interface RestoreState {
   readonly claimed: number
   /** The run that may restore the shard, or cancel that. */
   readonly turn: Turn
+  /** How much more this shard's time leads its calendar than that in the backup did. `savedAt` includes it. */
+  readonly shift: LeaderMicros
 }
 
 export const NOT_RESTORED: RestoreState = {
@@ -31,6 +33,7 @@ export const NOT_RESTORED: RestoreState = {
   done: 0,
   claimed: 0,
   turn: NO_TURN,
+  shift: 0,
 }
 
 /**
@@ -44,8 +47,8 @@ export function writeRestoreState(writer: ByteWriter, state: RestoreState): void
   writer.u53(state.savedAt)
   writer.u8(state.pausesQueues ? 1 : 0)
   writer.u53(state.done)
-  if (state.claimed !== 0 || state.turn !== NO_TURN) writer.u53(state.claimed)
-  if (state.turn !== NO_TURN) writer.u53(state.turn)
+  const optional = [state.claimed, state.turn, state.shift]
+  for (const number of optional.slice(0, optional.findLastIndex((one) => one !== 0) + 1)) writer.u53(number)
 }
 
 export function readRestoreState(reader: ByteReader): RestoreState {
@@ -53,5 +56,5 @@ export function readRestoreState(reader: ByteReader): RestoreState {
   const [backup, parts, savedAt] = [reader.u53(), reader.u32(), reader.u53()]
   const [pausesQueues, done] = [reader.u8() === 1, reader.u53()]
   const optional = (): number => (reader.remaining === 0 ? 0 : reader.u53())
-  return { backup, parts, savedAt, pausesQueues, done, claimed: optional(), turn: optional() }
+  return { backup, parts, savedAt, pausesQueues, done, claimed: optional(), turn: optional(), shift: optional() }
 }

@@ -11,6 +11,7 @@ import { NO_END } from '../../../format/command/key.ts'
 import { type Level, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type RestoreStep, roundOf } from '../../../format/command/restore.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
+import { dateOf } from '../table/calendar.ts'
 import type { PieceStore } from '../table/pieces.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
 import { FRAME_LIMIT_BYTES, readSnapshotHeader, SNAPSHOT_FRAME } from './snapshot.ts'
@@ -132,11 +133,16 @@ export class ShardRestore {
   }
 
   #open({ time, level }: At): Outcome {
-    const { backup, savedAt, claimed } = this.state
+    const { backup, savedAt, claimed, shift } = this.state
     const { keyValue, tables } = this.#ports.state()
     this.state = { ...NOT_RESTORED, done: backup, claimed }
     keyValue.raise(time + MARGIN_MICROS)
     this.#ports.changed()
+    if (shift > 0) {
+      keyValue.postpone(shift)
+      tables.leases.postpone(shift)
+      tables.queues.correct({ jump: shift, dates: shift, date: dateOf(time, tables.calendar) })
+    }
     tables.reopen(time, { level, gap: Math.max(0, time - savedAt) + MARGIN_MICROS })
     return answer(STATUS.ok, 0)
   }
@@ -157,10 +163,13 @@ export class ShardRestore {
       if (header.level > level)
         throw malformed(`a backup has commands of level ${header.level}, but this cluster uses only level ${level}`)
       keyValue.raise(header.revision)
-      this.#ports.reached(Math.max(header.time, time - tables.calendar.lead + header.calendar.lead))
-      // The data has the times of the old shard. The leader corrects the calendar at once if that was wrong.
-      if (level >= STRICT_LEVEL) tables.calendar.adopt({ lead: header.calendar.lead, doubt: DOUBT.guessed })
-      this.state = { ...this.state, savedAt: header.time }
+      // No time goes back, so the shard goes on with the larger lead. The data follows when the shard opens.
+      const lead = Math.max(tables.calendar.lead, header.calendar.lead)
+      const shift = lead - header.calendar.lead
+      this.#ports.reached(Math.max(header.time + shift, time - tables.calendar.lead + lead))
+      // The leader corrects the calendar at once if that of the old shard was wrong.
+      if (level >= STRICT_LEVEL) tables.calendar.adopt({ lead, doubt: DOUBT.guessed })
+      this.state = { ...this.state, savedAt: header.time + shift, shift }
     } else if (kind === SNAPSHOT_FRAME.records || kind === SNAPSHOT_FRAME.expiringRecords)
       loadRecords(frame, keyValue, kind === SNAPSHOT_FRAME.expiringRecords)
     else if (kind === SNAPSHOT_FRAME.table) {

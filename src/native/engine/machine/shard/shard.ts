@@ -581,8 +581,9 @@ export class Shard implements Machine {
 
   /** Takes an interval, and with it the time of its last owner, whose clock may be ahead. */
   #take(reader: ByteReader, end: number): void {
-    this.#tableOf(INTERVAL_COMMAND.take).run(this.#taskOf(INTERVAL_COMMAND.take, reader, end))
-    if (this.#keyValue.expires) this.#task.time = this.#time = Math.max(this.#time, this.revision)
+    const task = this.#taskOf(INTERVAL_COMMAND.take, reader, end)
+    if (task.level < CORRECTED_LEVEL) this.#tableOf(task.kind).run(task)
+    else this.#task.time = this.#time = Math.max(this.#time, this.#tables.intervals.take(task))
   }
 
   /** Executes a transaction: see `native/format/command/transaction.ts`. */

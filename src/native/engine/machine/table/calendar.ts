@@ -1,11 +1,16 @@
 /** The relation between the time of a shard, which measures durations, and the calendar: see decision 8. */
 
 import { DOUBT, FIRST_DATE, type LeaderMicros } from '../../../format/command/batch.ts'
+import type { ShardTime } from '../../../format/command/interval.ts'
 
 /** Clocks that go back by more than this were wrong before. A smaller step may be a mistake itself, as for cron(8). */
 export const GROSS_MICROS: LeaderMicros = 3 * 3_600_000_000
 /** A smaller change of `lead` is not worth a pass over all messages. Entries that were under way together bring such. */
 const LEAST_CHANGE: LeaderMicros = 100_000
+/** Calendars that differ by at most this time agree. */
+const MOST_SKEW: LeaderMicros = 1_000_000
+/** A handover that takes longer lets the keys live longer by its time. */
+const LONGEST_HANDOVER: LeaderMicros = 60_000_000
 
 export interface CalendarState {
   /** How far the shard's time is ahead of the calendar, because wrong clocks were ahead once. Usually 0. */
@@ -45,6 +50,16 @@ export class Calendar implements CalendarState {
     this.lead += dates
     return { jump, dates, date }
   }
+}
+
+/**
+ * How far the end of a key moves when another shard takes the key over. It keeps its date if both calendars agree, apart
+ * from the time that the handover may take. Otherwise it keeps its remaining time.
+ */
+export function shiftBetween(source: ShardTime, target: ShardTime): LeaderMicros {
+  const [ofTimes, ofLeads] = [target.time - source.time, target.lead - source.lead]
+  const passed = ofTimes - ofLeads
+  return passed >= -MOST_SKEW && passed <= LONGEST_HANDOVER ? ofLeads : ofTimes
 }
 
 /** Converts a time of the shard to the calendar. 0 and the times that mean "never" stay. */

@@ -253,6 +253,8 @@ export interface MapKey {
 
 /** The intervals of keys that a shard owns. Shards of hashed keys have none. */
 export interface IntervalView {
+  /** Grows when the ends of all keys move with a jump of the shard's time. */
+  readonly postponed: LeaderMicros
   /** Disjoint intervals in order; empty until the shard is open, and in shards of hashed keys. */
   readonly owned: readonly KeyInterval[]
   /** The number of the last handover by which this shard has taken an interval; 0 before the first. */

@@ -5,7 +5,7 @@ import { findNameProblems } from '../../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
-import { diagnose, type Observation } from '../../../server/diagnosis/diagnosis.ts'
+import { diagnose, needsAction, type Observation } from '../../../server/diagnosis/diagnosis.ts'
 import type { Found } from '../../../server/diagnosis/problems.ts'
 import { findInNamespaces, findRunProblems } from '../../../server/diagnosis/workflows.ts'
 import { addressesOf, CLIENT_FLAGS, clientOptions, onCluster } from '../../client/client-command.ts'
@@ -49,7 +49,7 @@ executes. Each problem comes with a remedy.`,
     const problems = diagnose(observation)
     const text = async (): Promise<readonly string[]> =>
       findings(observation, problems, await loadLayout(terminal.width))
-    const exitCode = problems.length === 0 ? EXIT.done : EXIT.failed
+    const exitCode = problems.some(needsAction) ? EXIT.failed : EXIT.done
     const note = observation.runs === undefined ? UNCHECKED_RUNS : undefined
     return { json: { problems, nodes: observation.nodes }, text, note, exitCode }
   }),

@@ -27,6 +27,7 @@ test('a move stops repeating its commands once it has seen how slowly the target
     },
     isActive: () => true,
     term: () => 1,
+    level: () => 5,
     touch: () => undefined,
     propose: () => undefined,
   })

@@ -3,7 +3,7 @@ import type { NodeReport } from '../../../../../src/api/runtime/nodes.ts'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../../../../src/base/identity.ts'
-import { diagnose, type Observation } from '../../../../../src/tool/server/diagnosis/diagnosis.ts'
+import { diagnose, needsAction, type Observation } from '../../../../../src/tool/server/diagnosis/diagnosis.ts'
 import { TestCluster } from '../../../native/engine/cluster/cluster.ts'
 import { GOOD, report } from '../node-reports.ts'
 
@@ -62,6 +62,7 @@ test("`troupe doctor` names a difference between the cluster's time and the cloc
   expect(diagnose(observed([report('n1', leading(0, 3_600_000))]))).toEqual([
     expect.objectContaining({ code: 'CLOCK_SET_BACK', message: expect.stringContaining('3600 s ahead of the clocks') }),
   ])
+  expect(diagnose(observed([report('n1', leading(-9000, 3_600_000))])).map(needsAction)).toEqual([true, false])
 })
 
 test('`troupe doctor` names a lock only if the same holder has kept it while somebody waits', () => {

@@ -57,9 +57,13 @@ test.each([
   expect(boundsOf(viewOf(errors))).toEqual(bounds)
 })
 
-test('a clock that is before a time that has certainly passed does not count', () => {
-  expect(viewOf([-9000, 0, undefined]).earliestAfter(TRUE - 5000, NOW)).toBe(TRUE)
+test('a clock does not count if it is further before the log than another one is after it', () => {
+  expect(viewOf([-11_000, 0, undefined]).earliestAfter(TRUE - 5000, NOW)).toBe(TRUE)
   expect(viewOf([-3000, 0, undefined]).earliestAfter(TRUE - 5000, NOW)).toBe(TRUE - 3000)
+})
+
+test('a right clock that is a little before the log does not make a clock count that is far ahead', () => {
+  expect(viewOf([86_400_000, 0, undefined]).earliestAfter(TRUE + 5000, NOW)).toBe(TRUE)
 })
 
 test('an answer that was under way for long does not make a right clock seem behind', () => {
