@@ -178,15 +178,34 @@ test('a flow whose name exists sends no keyed child, and holds no key', LONG, as
   expect((await scene.settled(lines(troupe))).slice(0, KEYS.length)).toEqual(Array(KEYS.length).fill([0, 2]))
 })
 
-test('no later flow or plain call overtakes a keyed child of a flow', LONG, async () => {
+test('no later message overtakes a keyed child of a flow, although its queue was full', LONG, async () => {
   const { troupe } = scene.application()
+  const small = defineQueue<string>('small', { limit: 2, placement: 'seats' })
+  const [queue, flows] = [troupe.queue(small), troupe.queue(defineQueue<number>('flows', { placement: 'seats' }))]
   const run = async (): Promise<void> => {
-    for (const number of [0, 1, 2]) await sendFlow(troupe, `${number}`, number)
-    await Promise.all(KEYS.map((key) => troupe.queue(jobs).send(3, { key })))
+    const fillers = await Promise.all([queue.send('x', { key: 'a' }), queue.send('y', { key: 'a' })])
+    await flows.sendFlow(0, (children) => children.send(small, 'child', { key: 'a' }), { key: 'b' })
+    await Promise.all(fillers.map(({ id }) => queue.remove(id)))
+    await queue.send('later', { key: 'a' })
   }
   await scene.settled(run())
-  await scene.pass(500)
-  expect((await scene.settled(lines(troupe))).slice(0, KEYS.length)).toEqual(Array(KEYS.length).fill([0, 1, 2, 3]))
+  await scene.pass(2000)
+  expect(await scene.settled(valuesOf(queue.peek()))).toEqual(['child', 'later'])
+})
+
+test('a commit with a fence and a scan names its limit, which is one lower', LONG, async () => {
+  const { troupe } = scene.application()
+  const lock = await scene.settled(troupe.lock('guard'))
+  const commit = (messages: number): Promise<void> =>
+    troupe.transaction(
+      async (t) => {
+        await t.scan(seats)
+        for (let number = 0; number < messages; number++) t.emit(jobs, number)
+      },
+      { fence: lock },
+    )
+  await scene.settled(commit(1021))
+  await expect(scene.settled(commit(1022))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
 })
 
 test('the keys of a transaction end together, although all nodes stop right after its commit', LONG, async () => {

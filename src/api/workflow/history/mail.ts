@@ -108,7 +108,7 @@ export class Post {
     this.#queues.set(workflow, queue)
     // The queue has no schema, so the message is no promise.
     const message = outgoingMessage(queue, mail, { key, delay }, this.#codec) as OutgoingMessage
-    // All letters of a run or a gate come from its shard, and those of different senders need no order.
+    // A run or a gate sends all its letters from one shard, and those of different senders need no order.
     return { type: 'send', queue: { name: queue.name, rules: queue.rules }, message, isLoose: true }
   }
 }

@@ -1,6 +1,6 @@
 /** Transactions without a delivered message. */
 
-import { checkInteger } from '../../../base/argument.ts'
+import { checkInteger, invalidArgument } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
@@ -175,6 +175,7 @@ export class NativeTransactions implements Transactions {
     // A turn needs a further part, the decision.
     if (draft.parts.length >= PARTS_LIMIT) turn?.release()
     if (turn?.isOver !== false && this.#effects.isAtHome(effects, draft)) return submit(draft.parts, options)
+    if (draft.parts.length >= PARTS_LIMIT) throw tooManyParts()
     return this.#effects.commits.commit({ fence, turn, ...commit }, options, submit)
   }
 
@@ -238,6 +239,13 @@ function homeOf(place: Place, effects: readonly TransactionEffect[], fence: Fenc
   const keyed = effects.filter(isKeyEffect)
   const hashed = keyed.filter(({ map }) => !isRanged(map))
   return hashed.findLast(({ type }) => type !== 'expect') ?? hashed[0] ?? { map: '', key: keyed[0]?.key ?? place.key }
+}
+
+/** The home can have all effects although other shards take part, if those only check the range of a scan. */
+function tooManyParts(): TroupeError {
+  return invalidArgument(
+    `a transaction with a fence and a scan may have at most ${PARTS_LIMIT - 2} keys, scans, messages and records together, got ${PARTS_LIMIT - 1}: divide it`,
+  )
 }
 
 function namesHome({ map }: Place): boolean {
