@@ -155,7 +155,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       watch: { args: ['name', 'plain', 'plain'], isOptional: true, isSync: true },
       scan: { args: ['name', 'plain', 'options'], isSync: true },
       list: LIST,
-      guard: { args: ['name', 'plain', 'options'], isOptional: true },
+      warrant: { args: ['name', 'plain', 'options'], isOptional: true },
       release: { args: ['plain', 'options'], isOptional: true },
     },
   },

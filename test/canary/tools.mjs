@@ -5,9 +5,9 @@ const MIGRATION = ['--workload', 'migration']
 
 export const TOOLS = [
   {
-    name: 'execute the writes of a conversion whose guard has ended',
+    name: 'execute the writes of a conversion whose warrant has ended',
     file: 'native/engine/cluster/node/store/leaderless.js',
-    find: '!this.eventual.hasGuard(guard)',
+    find: '!this.eventual.hasWarrant(warrant)',
     replace: 'false',
     seeds: 40,
     options: CONVERSION,

@@ -1,6 +1,7 @@
 /** Stalls a conversion or its cancellation at one point after the other, and lets it go on after another run. */
 
 import { expect, onTestFinished, test } from 'vitest'
+import { required } from '../../src/base/assert.ts'
 import { defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/index.ts'
 import { Scene } from './scene.ts'
 import { PATIENT, stall } from './stalled-run.ts'
@@ -128,20 +129,47 @@ test.each(PAIRS)(
     }),
 )
 
+async function crashOne(scene: Scene): Promise<string> {
+  const down = required(scene.followers[0], 'a follower')
+  scene.cluster.crash(down)
+  await scene.pass(3000)
+  return down
+}
+
+test('a Paxos map is converted without a member, unless that may know an earlier run', { tags: 'long' }, async () => {
+  const scene = await Scene.begin()
+  onTestFinished(() => scene.close())
+  const { troupe } = scene.application()
+  const [strong, paxos] = [defineMap('m'), defineMap('m', KINDS.paxos as MapOptions)]
+  await scene.settled(troupe.map(paxos).set('a', 1))
+  const down = await crashOne(scene)
+  expect(await scene.settled(troupe.cluster.convert(paxos, strong, { stopped: true }))).toEqual({ keys: 1 })
+  expect(await scene.settled(troupe.cluster.convert(strong, paxos, { stopped: true }))).toEqual({ keys: 1 })
+  const onProgress = ({ phase }: { readonly phase: string }): void => {
+    if (phase === 'copying') throw new Error('interrupted')
+  }
+  const convert = (options = {}): Promise<unknown> =>
+    scene.settled(troupe.cluster.convert(paxos, strong, { stopped: true, ...options }))
+  await expect(convert({ onProgress })).rejects.toThrow('interrupted')
+  await expect(convert()).rejects.toThrow(`start ${down}, or`)
+  await expect(convert()).rejects.toThrow(`start ${down}, or`)
+})
+
 test('a change of the kind waits for a member that is down, and bars nothing meanwhile', { tags: 'long' }, async () => {
   const scene = await Scene.begin()
   onTestFinished(() => scene.close())
   const { troupe } = scene.application()
   const [from, to] = [defineMap('m'), defineMap('m', KINDS.eventual as MapOptions)]
-  for (const node of scene.followers.slice(0, 1)) scene.cluster.crash(node)
+  const down = await crashOne(scene)
   await scene.settled(troupe.map(from).set('a', 1))
-  await expect(scene.settled(troupe.cluster.convert(from, to, { stopped: true }))).rejects.toThrow('all members must')
+  const converted = scene.settled(troupe.cluster.convert(from, to, { stopped: true }))
+  await expect(converted).rejects.toThrow(`start ${down}, or`)
   await scene.settled(troupe.map(from).set('a', 2))
   await scene.settled(troupe.cluster.convert(from, to, { stopped: true, cancel: true }))
   expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'strong', keys: 1 }])
 })
 
-test('a cluster of level 4, which has no guards, changes the kind of a map as before', { tags: 'long' }, async () => {
+test('a cluster of level 4, which has no warrants, changes the kind of a map as before', { tags: 'long' }, async () => {
   const scene = await Scene.begin({ nodes: 1, level: 4 })
   onTestFinished(() => scene.close())
   const { troupe } = scene.application()

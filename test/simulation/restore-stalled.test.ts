@@ -1,6 +1,6 @@
 /** Stalls a restoration or its cancellation at one point after the other, and lets it go on after another run. */
 
-import { beforeAll, expect, test } from 'vitest'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { defineMap, type MapDefinition, type Troupe, TroupeError } from '../../src/index.ts'
 import { backUp, reading } from './backup-scene.ts'
 import { Scene } from './scene.ts'
@@ -77,4 +77,21 @@ test.each([
     scene.close()
   }
   expect(fenced).toBeGreaterThan(3)
+})
+
+test('a backup with registers is restored while a member is down', { tags: 'long' }, async () => {
+  const flags = defineMap<number>('flags', { consensus: 'paxos' })
+  const source = await Scene.begin(SIZE)
+  await source.settled(source.application().troupe.map(flags).set('a', 1))
+  const saved = await backUp(source)
+  source.close()
+  const scene = await Scene.begin({ shards: SIZE.shards })
+  onTestFinished(() => scene.close())
+  const map = scene.application().troupe.map(flags)
+  // The members choose their first acceptors when a register is first used.
+  await scene.settled(map.get('a'))
+  for (const node of scene.followers.slice(0, 1)) scene.cluster.crash(node)
+  await scene.pass(3000)
+  await scene.settled(toolOf(scene).driver.backups.restore(reading(saved)))
+  expect((await scene.settled(map.get('a')))?.value).toBe(1)
 })

@@ -14,13 +14,19 @@ export type { EventualCount, EventualItem, EventualKind } from '../model/eventua
 export type { EventualStep } from '../model/eventual/step.ts'
 
 /** Options of a tool's write to a map without a leader. */
-export interface GuardOptions extends CallOptions {
-  /** The result of {@link EventualMaps.guard}. The write rejects with `FENCED` once this guard has ended. */
-  readonly guard?: string | undefined
+export interface WarrantOptions extends CallOptions {
+  /** The result of {@link EventualMaps.warrant}. The write rejects with `FENCED` once this warrant has ended. */
+  readonly warrant?: string | undefined
+}
+
+/** Options of the calls that begin and end a warrant. */
+export interface WarrantScope extends CallOptions {
+  /** Whether a minority of the nodes may be down, as long as no earlier warrant has to be ended. Default: false. */
+  readonly allowsMinority?: boolean
 }
 
 /** Options of every call on eventually consistent maps. */
-export interface EventualOptions extends GuardOptions {
+export interface EventualOptions extends WarrantOptions {
   /** The call waits until its node has these changes and all earlier ones of the same nodes. */
   readonly after?: readonly Dot[]
 }
@@ -120,11 +126,11 @@ export interface EventualMaps {
   /** Lists the maps that have keys, in the order of their names. In large maps, keys that were just deleted count, too. */
   list(options: CallOptions): Promise<readonly MapSize[]>
   /**
-   * Returns a guard for writes to these maps and to registers, and ends the guards of this name that have lower steps and
-   * were returned before the call. It resolves once this program sees all writes of all nodes; with undefined while the
-   * engine has no guards. Omit this method and the next one if the engine cannot convert maps.
+   * Returns a warrant for writes to these maps and to registers, and ends the warrants of this name that have lower steps
+   * and were returned before the call. It resolves once this program sees all writes of all nodes; with undefined while
+   * the engine has no warrants. Omit this method and the next one if the engine cannot convert maps.
    */
-  guard?(name: string, step: number, options: CallOptions): Promise<string | undefined>
-  /** Ends a guard, and resolves once all nodes have the writes of this program. */
-  release?(guard: string, options: CallOptions): Promise<void>
+  warrant?(name: string, step: number, options: WarrantScope): Promise<string | undefined>
+  /** Ends a warrant whose writes have all been answered. Resolves once all nodes have the writes of this program. */
+  release?(warrant: string, options: WarrantScope): Promise<void>
 }

@@ -2,11 +2,11 @@
 
 import type { MapSize } from '../model/status.ts'
 import type { CallOptions, Revision } from './call.ts'
-import type { GuardOptions } from './eventual.ts'
+import type { WarrantOptions } from './eventual.ts'
 import type { Absent, KeyRange, ScannedEntry, StoredValue, Written } from './map.ts'
 
 /** Options of every change of a register. */
-export interface RegisterWriteOptions extends GuardOptions {
+export interface RegisterWriteOptions extends WarrantOptions {
   /**
    * The change happens only if the key still has this revision, or for `0n` only if the key is absent. Otherwise the
    * call rejects with `CONFLICT`.

@@ -26,7 +26,7 @@ export interface Turn {
   /** Numbers the marks of strong maps, and the writes to them. */
   readonly step: number
   /** Fences the writes to maps without a leader. Undefined until all nodes run version 0.4.0. */
-  readonly guard?: string | undefined
+  readonly warrant?: string | undefined
   /** Rejects with `FENCED` if another run has taken over. */
   confirm(): Promise<void>
   /** Changes keys of other strong maps, in a transaction that depends on the turn. */
@@ -121,14 +121,14 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
       const found = await map.get(key, call)
       return found && stored(found)
     },
-    write: (entry, ifRevision, { guard }) => write(ports, identity.name, entry, { ...call, guard, ifRevision }),
-    mark: async (state, { guard, confirm }, source) => {
+    write: (entry, ifRevision, { warrant }) => write(ports, identity.name, entry, { ...call, warrant, ifRevision }),
+    mark: async (state, { warrant, confirm }, source) => {
       if (state !== 'converted') return
       let confirmed: Promise<void> | undefined
       const remove = async ({ key }: ScannedEntry): Promise<void> => {
-        if (guard === undefined) confirmed ??= confirm()
+        if (warrant === undefined) confirmed ??= confirm()
         await confirmed
-        await write(ports, identity.name, { key }, { ...call, guard })
+        await write(ports, identity.name, { key }, { ...call, warrant })
       }
       await forEachEntry(source.scan(), remove, () => {
         confirmed = undefined

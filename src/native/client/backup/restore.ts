@@ -11,8 +11,11 @@ import { loadEntries, type RestoredMaps } from './entries.ts'
 import type { BackupHeader } from './format.ts'
 import { overtaken, RestoreTurn } from './turn.ts'
 
-/** The name of the guard under which restorations write registers and eventually consistent keys. */
-const GUARDED = 'troupe/restore'
+/** The name of the warrant under which restorations write registers and eventually consistent keys. */
+const WARRANTED = 'troupe/restore'
+
+/** Registers need only a majority. The first load of an eventually consistent key waits for all members by itself. */
+const MAJORITY = { allowsMinority: true } as const
 
 export interface RestoreOptions extends CallOptions {
   /** Whether queues begin paused. */
@@ -89,31 +92,31 @@ export class Restoration {
     const turn = await RestoreTurn.next(this.#router, options)
     const checked = await turn.take({ type: 'check', backup: 1 })
     const hasKeysLeft = checked.some(isClaimed)
-    if (hasKeysLeft) await this.#release(await this.#guard(turn, options), options)
+    if (hasKeysLeft) await this.#release(await this.#warrant(turn, options), options)
     // Delete the range-sharded maps while the shards are closed, so that an interrupted call can be repeated.
     if (checked.every(isClosed)) await turn.clearRanges()
     const all = await turn.inAll({ type: 'cancel', backup: 0 })
     return { isCancelled: all.some(({ status }) => status === 'ok'), hasKeysLeft }
   }
 
-  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. Resolves with a guard. */
+  /** Makes the cluster refuse all other backups from now on. The first shard remembers that. Resolves with a warrant. */
   async #claim(turn: RestoreTurn, backup: number, options: CallOptions): Promise<string | undefined> {
     expectOwn(await turn.step(0, { type: 'claim', backup }))
-    return this.#guard(turn, options)
+    return this.#warrant(turn, options)
   }
 
   /** Ends the writes of earlier runs to maps without a leader. */
-  async #guard(turn: RestoreTurn, options: CallOptions): Promise<string | undefined> {
-    const guard = await this.#maps.eventualMaps.guard(GUARDED, turn.number, options)
+  async #warrant(turn: RestoreTurn, options: CallOptions): Promise<string | undefined> {
+    const warrant = await this.#maps.eventualMaps.warrant(WARRANTED, turn.number, { ...options, ...MAJORITY })
     await turn.confirm().catch(async (error: unknown) => {
-      await this.#release(guard, options).catch(() => {})
+      await this.#release(warrant, options).catch(() => {})
       throw error
     })
-    return guard
+    return warrant
   }
 
-  async #release(guard: string | undefined, options: CallOptions): Promise<void> {
-    if (guard !== undefined) await this.#maps.eventualMaps.release(guard, options)
+  async #release(warrant: string | undefined, options: CallOptions): Promise<void> {
+    if (warrant !== undefined) await this.#maps.eventualMaps.release(warrant, { ...options, ...MAJORITY })
   }
 
   async #checkCluster({ shards, level }: BackupHeader, options: CallOptions): Promise<void> {

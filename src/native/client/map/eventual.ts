@@ -17,13 +17,14 @@ import type {
   EventualWatchOptions,
   EventualWrite,
   EventualWritten,
-  GuardOptions,
   KeyRange,
   Receipt,
+  WarrantOptions,
+  WarrantScope,
 } from '../../../contract/contract.ts'
 import { type FoundEntry, type Page, type Selection, withTtl } from '../../../contract/model/eventual/page.ts'
 import type { Write } from '../../../contract/model/eventual/step.ts'
-import type { MapSize } from '../../../contract/model/status.ts'
+import type { MapSize, MemberStatus } from '../../../contract/model/status.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import {
   type EventualCall,
@@ -37,11 +38,12 @@ import {
 } from '../../format/wire/eventual.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
 import { encodeValue } from '../route/body.ts'
+import { askStatus } from '../route/nodes.ts'
 import { type Asked, Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
 import { conditionOf, NodeTimes, WriteRequest } from './eventual-request.ts'
 import { EventualWatch } from './eventual-watch.ts'
-import { guarded, releaseGuard, takeGuard } from './guards.ts'
+import { releaseWarrant, takeWarrant, warranted } from './warrants.ts'
 
 type Place = Pick<Asked, 'map' | 'key'>
 
@@ -129,7 +131,7 @@ export class NativeEventualMaps implements EventualMaps {
   #write(verb: Verb<WrittenAnswer>, write: Write, options: EventualOptions): Promise<EventualWritten> {
     const times = this.#times
     const request = new WriteRequest(write, options, times)
-    const operation = new Operation(guarded(verb, options), { map: write.map, key: write.key, request })
+    const operation = new Operation(warranted(verb, options), { map: write.map, key: write.key, request })
     // `router.submit` with `then` would cost a second promise for each write.
     return new Promise((resolve, reject) => {
       const answered = ({ change, hasFound }: WrittenAnswer): void =>
@@ -179,11 +181,11 @@ export class NativeEventualMaps implements EventualMaps {
    *
    * @param mayExist whether an earlier call may have added the key; then the call needs all members, and takes longer
    */
-  async load(map: string, entry: EventualEntry, mayExist: boolean, options: GuardOptions): Promise<boolean> {
+  async load(map: string, entry: EventualEntry, mayExist: boolean, options: WarrantOptions): Promise<boolean> {
     try {
       const request = { type: 'load', map, entry, mayExist } as const
       const plain = mayExist ? LOAD : LOAD_ONCE
-      const verb = guarded(isTimed(request) ? timed(plain) : plain, options)
+      const verb = warranted(isTimed(request) ? timed(plain) : plain, options)
       return (await this.#submit(verb, { map, key: entry.key }, request, options)).hasFound
     } catch (error) {
       if (mayExist || !isTroupeError(error, 'OUTCOME_UNKNOWN')) throw error
@@ -210,13 +212,17 @@ export class NativeEventualMaps implements EventualMaps {
     return this.#submit(LIST, {}, { type: 'list' }, options)
   }
 
-  async guard(name: string, step: number, options: CallOptions): Promise<string | undefined> {
-    await this.#router.whenReady(options)
-    return this.#router.sessions.level < STRICT_LEVEL ? undefined : takeGuard(this, name, step, options)
+  async members(options: CallOptions): Promise<readonly MemberStatus[]> {
+    return (await askStatus(this.#router, options)).members
   }
 
-  release(guard: string, options: CallOptions): Promise<void> {
-    return releaseGuard(this, guard, options)
+  async warrant(name: string, step: number, options: WarrantScope): Promise<string | undefined> {
+    await this.#router.whenReady(options)
+    return this.#router.sessions.level < STRICT_LEVEL ? undefined : takeWarrant(this, name, step, options)
+  }
+
+  release(warrant: string, options: WarrantScope): Promise<void> {
+    return releaseWarrant(this, warrant, options)
   }
 
   #submit<Answer>(verb: Verb<Answer>, place: Place, request: EventualCall, options: EventualOptions): Promise<Answer> {

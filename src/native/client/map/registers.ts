@@ -33,8 +33,8 @@ import { unknownOutcome } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import { revisionNumber } from '../route/parts.ts'
 import type { Router } from '../route/router.ts'
-import { guarded } from './guards.ts'
 import { KnownRounds, RegisterWrite, type WriteCall, waitWithin } from './register-write.ts'
+import { warranted } from './warrants.ts'
 
 const GET: Verb<RegisterAnswer> = {
   ...anyNodeVerb(OPERATION.register, (bytes) => readRegisterAnswer(new ByteReader(bytes))),
@@ -140,7 +140,7 @@ export class NativeRegisters implements Registers {
   async #write(call: WriteCall, options: RegisterWriteOptions): Promise<RegisterAnswer> {
     const { map, key, change } = call
     const request = new RegisterWrite(call, options.timeout ?? DEFAULT_TIMEOUT_MS, this.#rounds)
-    const operation = new Operation(guarded(WRITES[change.type], options), { map, key, request })
+    const operation = new Operation(warranted(WRITES[change.type], options), { map, key, request })
     const answer = await new Promise<RegisterAnswer>((resolve, reject) => {
       operation.resolve = resolve
       operation.reject = (error) => {

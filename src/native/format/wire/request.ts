@@ -150,8 +150,8 @@ export const OPERATION = {
   eventualTimed: 30,
   /** Begins a stream of the changes of an eventually consistent map; see `native/format/wire/eventual.ts`. */
   eventualWatch: 31,
-  /** A write of a map without a leader that needs a valid guard; see `native/format/wire/guard.ts`. From level 5 on. */
-  guarded: 32,
+  /** A write of a map without a leader that needs a valid warrant; see `native/format/wire/warrant.ts`. From level 5 on. */
+  warranted: 32,
 } as const
 
 /** The statuses of replies, each with the bytes that follow it. */

@@ -20,8 +20,8 @@ import {
   writePage,
   writeWritten,
 } from '../../../format/wire/eventual.ts'
-import { GUARDS } from '../../../format/wire/guard.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
+import { WARRANTS } from '../../../format/wire/warrant.ts'
 import { Exchange } from '../../protocol/eventual/exchange.ts'
 import { ExpiryTimer } from '../../protocol/eventual/expiry-timer.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
@@ -31,7 +31,7 @@ import { EventualReplica, type Time } from '../../protocol/eventual/replica.ts'
 import type { HashSecret } from '../../records/key-hash.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { NodeMeters } from '../group/execution.ts'
-import { NODE_OUT_OF_MEMORY, refusal, refusalOf, UNGUARDED } from '../stream/refusal.ts'
+import { NO_WARRANT, NODE_OUT_OF_MEMORY, refusal, refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 import { type JournalLog, LogJournal } from './log-journal.ts'
 import { WatchStreams } from './watch-streams.ts'
@@ -90,7 +90,7 @@ export interface EventualPorts extends TimePorts {
 interface Pending {
   readonly source: ReplyTarget
   readonly id: number
-  /** Tells whether the guard of a tool's write has ended. */
+  /** Tells whether the warrant of a tool's write has ended. */
   readonly isFenced?: (() => boolean) | undefined
 }
 
@@ -179,8 +179,8 @@ export class EventualMaps {
     return this.#replica.seen.size === 0
   }
 
-  hasGuard(guard: string): boolean {
-    return readItems(this.#replica, GUARDS, guard, false).length > 0
+  hasWarrant(warrant: string): boolean {
+    return readItems(this.#replica, WARRANTS, warrant, false).length > 0
   }
 
   /** Whether this node has joined later or lost its log, and has not got the data of the other members yet. */
@@ -322,7 +322,7 @@ export class EventualMaps {
 
   #answer({ source, id, isFenced }: Pending, request: EventualRequest, time: Time): void {
     if (isFenced?.() === true) {
-      source.reply(id, REPLY.refused, UNGUARDED)
+      source.reply(id, REPLY.refused, NO_WARRANT)
       return
     }
     try {
@@ -499,13 +499,13 @@ export class EventualMaps {
   }
 }
 
-/** A guard is no data. A cancellation needs one, and must work in a full cluster. */
+/** A warrant is no data. A cancellation needs one, and must work in a full cluster. */
 function needsRoom(request: EventualRequest): boolean {
-  return request.type === 'write' && request.write.steps.some(isAddition) && request.write.map !== GUARDS
+  return request.type === 'write' && request.write.steps.some(isAddition) && request.write.map !== WARRANTS
 }
 
 function isListed({ name }: { readonly name: string }): boolean {
-  return name !== GUARDS
+  return name !== WARRANTS
 }
 
 function neededForBackup(missing: readonly string[], without: readonly string[]): Uint8Array {

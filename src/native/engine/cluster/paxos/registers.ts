@@ -32,7 +32,7 @@ import { Paxos } from '../../protocol/paxos/paxos.ts'
 import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
-import { NODE_OUT_OF_MEMORY, refusal, UNGUARDED } from '../stream/refusal.ts'
+import { NO_WARRANT, NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
 
 export interface RegistersPorts extends TimePorts {
@@ -220,7 +220,7 @@ export class PaxosRegisters {
     this.#ports.schedule()
   }
 
-  /** @param isFenced tells whether the guard of a tool's write has ended */
+  /** @param isFenced tells whether the warrant of a tool's write has ended */
   request(source: ReplyTarget, { id, bytes }: Request, isFenced?: () => boolean): void {
     const list = readRegisterListCall(new ByteReader(bytes))
     if (list !== undefined) {
@@ -502,7 +502,7 @@ class RegisterCaller implements RegisterRequest {
     this.#caller = caller
   }
 
-  /** Each attempt asks anew, so a write that has waited beyond the end of its guard changes nothing. */
+  /** Each attempt asks anew, so a write that has waited beyond the end of its warrant changes nothing. */
   get change(): Change {
     return this.#caller.isFenced?.() === true ? { type: 'get' } : this.#change
   }
@@ -511,7 +511,7 @@ class RegisterCaller implements RegisterRequest {
     const { source, id, durability, copies, isFenced } = this.#caller
     const mayHaveChanged = typeof outcome === 'string' || outcome.status === 'written' || outcome.status === 'deleted'
     if (outcome === 'no-quorum') source.reply(id, REPLY.refused, NO_QUORUM)
-    else if (!mayHaveChanged && isFenced?.() === true) source.reply(id, REPLY.refused, UNGUARDED)
+    else if (!mayHaveChanged && isFenced?.() === true) source.reply(id, REPLY.refused, NO_WARRANT)
     else {
       const answer = outcome === 'unknown' ? UNKNOWN : outcome
       const writer = new ByteWriter(16 + (answer.value?.length ?? 0))

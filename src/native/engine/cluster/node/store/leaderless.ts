@@ -4,8 +4,8 @@ import { hashText } from '../../../../../base/binary/hash.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { FIRST_LEVEL, LOSSLESS_LEVEL } from '../../../../format/command/level.ts'
-import { readGuarded } from '../../../../format/wire/guard.ts'
 import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
+import { readWarranted } from '../../../../format/wire/warrant.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
 import { EventualMaps } from '../../eventual/eventual-maps.ts'
@@ -39,7 +39,7 @@ const OPERATIONS: ReadonlySet<number> = new Set([
   OPERATION.eventual,
   OPERATION.eventualTimed,
   OPERATION.eventualWatch,
-  OPERATION.guarded,
+  OPERATION.warranted,
 ])
 
 const STRANDED = refusal(
@@ -158,15 +158,15 @@ export class Leaderless implements NodePart {
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
   answer(source: Source, request: Request): boolean {
     if (!OPERATIONS.has(request.operation)) return false
-    if (request.operation !== OPERATION.guarded) this.#answer(source, request)
+    if (request.operation !== OPERATION.warranted) this.#answer(source, request)
     else {
-      const { guard, request: inner } = readGuarded(request)
-      this.#answer(source, inner, () => !this.eventual.hasGuard(guard))
+      const { warrant, request: inner } = readWarranted(request)
+      this.#answer(source, inner, () => !this.eventual.hasWarrant(warrant))
     }
     return true
   }
 
-  /** @param isFenced tells whether the guard of the request has ended */
+  /** @param isFenced tells whether the warrant of the request has ended */
   #answer(source: Source, request: Request, isFenced?: () => boolean): void {
     // A new node has no data yet, and may never become a member. So it sends the client to another node.
     if (!this.#parts.introductions.isFounded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
