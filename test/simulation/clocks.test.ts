@@ -28,6 +28,17 @@ function start({ cluster }: Scene, at: number, error: Millis): void {
   cluster.stepClock(node, error)
 }
 
+function expectPending(values: readonly unknown[], delivered: readonly string[]): void {
+  expect([values, delivered]).toEqual([['in', 'in'], []])
+}
+
+function expectEnded(values: readonly unknown[], delivered: readonly string[]): void {
+  expect([values, delivered.toSorted()]).toEqual([
+    [undefined, undefined],
+    ['at', 'delay', 'schedule'],
+  ])
+}
+
 /** Sets deadlines of every kind, and tells how far each is from the true time. */
 class Deadlines {
   readonly #scene: Scene
@@ -59,12 +70,9 @@ class Deadlines {
   async expectOnTime(lateMs: Millis = 1000): Promise<void> {
     const scene = this.#scene
     await scene.until(this.#due - 1000, () => false)
-    expect([await this.#keys(), [...this.#delivered.keys()]]).toEqual([['in', 'in'], []])
+    expectPending(await this.#keys(), [...this.#delivered.keys()])
     await scene.until(this.#due + lateMs, () => false)
-    expect([await this.#keys(), [...this.#delivered.keys()].sort()]).toEqual([
-      [undefined, undefined],
-      ['at', 'delay', 'schedule'],
-    ])
+    expectEnded(await this.#keys(), [...this.#delivered.keys()])
   }
 
   #keys(): Promise<unknown[]> {
@@ -77,6 +85,7 @@ describe('one wrong clock of three', () => {
   const cases = [DAY, -DAY].flatMap((error) => [0, 1, 2].map((wrong) => [error, wrong] as const))
 
   test.each(cases)('a clock that is %d ms off at node %d after a full stop moves no deadline', async (error, wrong) => {
+    expect.hasAssertions()
     const scene = await Scene.begin({ shards: 3 })
     const deadlines = new Deadlines(scene)
     await deadlines.set(30_000)
@@ -88,6 +97,7 @@ describe('one wrong clock of three', () => {
   test.each([DAY, -DAY])(
     'a clock that is %d ms off moves no deadline while only one other node is up',
     async (error) => {
+      expect.hasAssertions()
       const scene = await Scene.begin({ shards: 3 })
       const deadlines = new Deadlines(scene)
       await deadlines.set(30_000)
@@ -100,6 +110,7 @@ describe('one wrong clock of three', () => {
   test.each([false, true])(
     'if two nodes cannot tell how long a stop has lasted, the third one shortens no duration (after another stop: %s)',
     async (stopsAgain) => {
+      expect.hasAssertions()
       const scene = await Scene.begin({ shards: 3 })
       const deadlines = new Deadlines(scene)
       await deadlines.set(HOUR)
@@ -113,6 +124,7 @@ describe('one wrong clock of three', () => {
   )
 
   test.each([DAY, -DAY])('a founder whose clock is %d ms off does not set the time of the cluster', async (error) => {
+    expect.hasAssertions()
     const scene = Scene.unfounded({ shards: 3 })
     scene.cluster.stepClock(scene.cluster.nodes[0] as NodeId, error)
     await scene.pass(5000)
@@ -227,7 +239,9 @@ describe('a single node that has started with a wrong clock', () => {
       await scene.pass(1000)
       fired = []
       await scene.pass(2000)
-      expect(fired.sort()).toEqual(['cron', 'cron', 'every', 'every', 'from', 'from'].map((value) => [value, true]))
+      expect(fired.sort(([a], [b]) => a.localeCompare(b))).toEqual(
+        ['cron', 'cron', 'every', 'every', 'from', 'from'].map((value) => [value, true]),
+      )
       await scene.settled(troupe.topic(events).publish('now'))
       const [partition] = await scene.settled(troupe.topic(events).partitions())
       expect(isNow(partition?.newest ?? 0)).toBe(true)
@@ -236,6 +250,7 @@ describe('a single node that has started with a wrong clock', () => {
   )
 
   test('a node that was founded a day behind keeps its keys when it follows its corrected clock', async () => {
+    expect.hasAssertions()
     const scene = Scene.unfounded({ nodes: 1 })
     scene.cluster.stepClock(scene.cluster.nodes[0] as NodeId, -DAY)
     await scene.pass(5000)

@@ -41,11 +41,13 @@ async function atEachPoint(kinds: readonly string[], run: (given: Case) => Promi
   const scene = await Scene.begin({ shards: 2 })
   onTestFinished(() => scene.close())
   const { troupe } = scene.application()
-  for (let tasks = 1; ; tasks += STRIDE) {
+  let tasks = 1
+  for (; ; tasks += STRIDE) {
     const [from, to] = kinds.map((kind) => defineMap<number>(`m${tasks}`, KINDS[kind] as MapOptions)) as [Map, Map]
     for (const key of ['t/a', 't/b']) await scene.settled(troupe.map(from).set(key, 1))
-    if (!(await run({ scene, troupe, from, to, tasks }))) return expect(tasks).toBeGreaterThan(10)
+    if (!(await run({ scene, troupe, from, to, tasks }))) break
   }
+  expect(tasks).toBeGreaterThan(10)
 }
 
 /** Returns the keys of both maps, or the errors that their reads get, and the catalogue's entries about them. */
@@ -80,22 +82,25 @@ const codeOf = (call: Promise<unknown>): Promise<string> =>
 test.each(PAIRS)(
   'a stalled conversion from %s to %s changes nothing after another run has finished',
   { tags: 'long' },
-  (...kinds) =>
-    atEachPoint(kinds, async (given) => {
+  (...kinds) => {
+    expect.hasAssertions()
+    return atEachPoint(kinds, async (given) => {
       const { scene, troupe, from, to, tasks } = given
       const resume = await stall(scene, tasks, (tool) => tool.troupe.cluster.convert(from, to, STOPPED))
       if (resume === undefined) return false
       await scene.settled(troupe.cluster.convert(from, to, STOPPED))
       await expectNoChange(given, to, resume)
       return true
-    }),
+    })
+  },
 )
 
 test.each(PAIRS)(
   'a stalled conversion from %s to %s changes nothing after it was cancelled or reversed',
   { tags: 'long' },
-  (...kinds) =>
-    atEachPoint(kinds, async (given) => {
+  (...kinds) => {
+    expect.hasAssertions()
+    return atEachPoint(kinds, async (given) => {
       const { scene, troupe, from, to, tasks } = given
       const resume = await stall(scene, tasks, (tool) => tool.troupe.cluster.convert(from, to, STOPPED))
       if (resume === undefined) return false
@@ -108,7 +113,8 @@ test.each(PAIRS)(
       if (end === 'NOT_FOUND') await resume()
       else await expectNoChange(given, from, resume)
       return true
-    }),
+    })
+  },
 )
 
 test.each(PAIRS)(

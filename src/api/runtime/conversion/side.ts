@@ -28,7 +28,7 @@ export interface Turn {
   /** Fences the writes to maps without a leader. Undefined until all nodes run version 0.4.0. */
   readonly warrant?: string | undefined
   /** Rejects with `FENCED` if another run has taken over. */
-  confirm(): Promise<void>
+  readonly confirm: () => Promise<void>
   /** Changes keys of other strong maps, in a transaction that depends on the turn. */
   commit(plan: () => Promise<readonly TransactionEffect[]>): Promise<void>
 }
