@@ -74,3 +74,13 @@ test('a restore keeps keys and delays, although the time of the new cluster was 
   expect(delivered).toEqual([expect.closeTo(due, -3), expect.closeTo(due, -3)])
   scene.close()
 })
+
+test('the first writes of a program succeed, although its clock is a day ahead', async () => {
+  const scene = await Scene.begin({ nodes: 1, shards: 2 })
+  const { troupe, computer } = scene.application()
+  computer.stepWall(DAY)
+  await scene.settled(troupe.map(sessions).get('ann'))
+  await scene.settled(Promise.all(['first', 'last'].map((value) => troupe.map(ranged).set('ann', value))))
+  expect((await scene.settled(troupe.map(ranged).get('ann')))?.value).toBe('last')
+  scene.close()
+})

@@ -379,6 +379,7 @@ export class Router implements LinkHandler, RetryPorts {
     if (topology.epoch !== this.#topology?.epoch) this.#queue.replacing.reset()
     // The level of a cluster only rises, but a node that was away may not know the newest one yet.
     this.sessions.level = Math.max(topology.level, topology.identity === this.identity ? this.sessions.level : 0)
+    this.sessions.toldTime(topology.time)
     this.#topology = topology
     const owners = this.routes.adopt(topology)
     const renewed = this.routes.toShards.filter((route) => this.#learn(route, owners.get(route.shard), topology.self))

@@ -4,7 +4,7 @@
  */
 
 import type { Random } from '../../../base/random.ts'
-import type { Clock } from '../../../base/time.ts'
+import type { Clock, Millis, WallMillis } from '../../../base/time.ts'
 import { COMMAND, encodeEndSession, sequenceAt } from '../../format/command/command.ts'
 import { CORRECTED_LEVEL, type Level } from '../../format/command/level.ts'
 import { idempotentVerb } from './body.ts'
@@ -20,15 +20,25 @@ const END_SESSION = idempotentVerb(
   () => undefined,
 )
 
+/** How far a session may begin ahead of the nodes' time, which is a little old when it arrives. */
+const MOST_AHEAD_MS: Millis = 60_000
+
 export class Sessions {
   readonly #clock: Clock
   readonly #random: Random
   /** The level on which the cluster's members have agreed. Dated sessions, which count from a time, need level 3. */
   level: Level = 0
+  /** How far the nodes' time is ahead of the monotonic clock; Infinity if they have not told it. */
+  #nodesAhead: Millis = Number.POSITIVE_INFINITY
 
   constructor({ clock, random }: { readonly clock: Clock; readonly random: Random }) {
     this.#clock = clock
     this.#random = random
+  }
+
+  /** Notes the time of the nodes. A shard refuses sessions from the future, which leaves a repeated write in doubt. */
+  toldTime(time: WallMillis | undefined): void {
+    if (time !== undefined && time > 0) this.#nodesAhead = time - this.#clock.now()
   }
 
   /** Returns the session of the next write to a shard. */
@@ -51,8 +61,9 @@ export class Sessions {
     link?.send(operation)
   }
 
-  /** The first sequence number of a session that begins now, by this driver's clock. */
+  /** The first sequence number of a session that begins now, by this driver's clock unless that is far ahead. */
   #sequence(): number {
-    return sequenceAt(Math.floor(this.#clock.wallTime() * 1000))
+    const latest = this.#clock.now() + this.#nodesAhead + MOST_AHEAD_MS
+    return sequenceAt(Math.floor(Math.min(this.#clock.wallTime(), latest) * 1000))
   }
 }

@@ -47,6 +47,8 @@ export interface Topology {
   readonly ranges?: readonly RangeOwner[]
   /** The shards that had intervals, and still know the outcomes of their writes. Default: none. */
   readonly spares?: readonly RangeOwner[]
+  /** The time of a majority of the nodes' clocks, in milliseconds since 1970. Absent from a node before version 0.4.0. */
+  readonly time?: number
 }
 
 /** The group that owns a range shard, with the first point of the shard's interval. */
@@ -86,6 +88,7 @@ export function writeTopology(writer: ByteWriter, topology: Topology): void {
   for (const { copies } of topology.shards) writer.u32(copies)
   writeRanges(writer, topology.ranges)
   writeRanges(writer, topology.spares)
+  if (topology.time !== undefined) writer.f64(topology.time)
 }
 
 function writeRanges(writer: ByteWriter, ranges: readonly RangeOwner[] = []): void {
@@ -138,7 +141,20 @@ export function readTopology(reader: ByteReader): Topology {
   })
   const ranges = reader.remaining > 0 ? list(reader, readRange) : []
   const spares = reader.remaining > 0 ? list(reader, readRange) : []
-  return { cluster, epoch, self, durability, nodes, shards: counted, level, collectsSpans, identity, ranges, spares }
+  const known = {
+    cluster,
+    epoch,
+    self,
+    durability,
+    nodes,
+    shards: counted,
+    level,
+    collectsSpans,
+    identity,
+    ranges,
+    spares,
+  }
+  return reader.remaining > 0 ? { ...known, time: reader.f64() } : known
 }
 
 function readOwner(reader: ByteReader): ShardOwner {

@@ -19,6 +19,7 @@ import {
   readWatchRequest,
 } from '../../../../format/wire/request.ts'
 import { READS } from '../../group/reads.ts'
+import type { MajorityClock } from '../../leader/majority-clock.ts'
 import type { Members } from '../../member/members.ts'
 import { isRemovalOf, type MemberRequest, readMemberRequest } from '../../member/request.ts'
 import { ProgramRelay } from '../../program/programs.ts'
@@ -43,6 +44,7 @@ const TOO_LARGE = refusal(
 )
 
 interface RouterParts extends NodeView {
+  readonly majority: MajorityClock
   readonly requests: OwnRequests
   readonly members: Members
   readonly inspection: Inspection

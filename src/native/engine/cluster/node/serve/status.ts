@@ -3,6 +3,7 @@
 import { defined } from '../../../../../base/argument.ts'
 import { ByteWriter } from '../../../../../base/binary/bytes.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
+import type { Clock } from '../../../../../base/time.ts'
 import type { ClusterStatus, GroupStatus, MemberStatus } from '../../../../../contract/model/status.ts'
 import { NO_RANGES, type RangeShard } from '../../../../format/sharding/ranges.ts'
 import { NO_SHARD } from '../../../../format/wire/request.ts'
@@ -79,7 +80,7 @@ function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
 }
 
 /** Encodes the topology, the answer with the status `REPLY.topology`. */
-export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
+export function topologyOf(view: NodeView & { readonly majority: Clock }, collectsSpans: boolean): Uint8Array {
   const { settings, groups } = view
   const { addresses, identity } = view.introductions
   const { shards, spares } = groups.shardMap?.ranges ?? NO_RANGES
@@ -97,6 +98,7 @@ export function topologyOf(view: NodeView, collectsSpans: boolean): Uint8Array {
     identity,
     ranges: shards.map(rangeOwner),
     spares: spares.map(rangeOwner),
+    time: view.majority.wallTime(),
   })
   return writer.take()
 }
