@@ -1,9 +1,12 @@
 /** Counts and clears the keys of a map while they move between range shards. */
 
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { knownMap } from '../../src/api/data/map/definitions.ts'
 import { defineMap, type Troupe } from '../../src/index.ts'
+import { Router } from '../../src/native/client/route/router.ts'
 import { Proposals } from '../../src/native/engine/cluster/group/proposals.ts'
 import { Scene } from './scene.ts'
+import { toolOf } from './stalled-run.ts'
 
 const ranged = defineMap<string>('items', { sharding: 'range' })
 const ofTenants = defineMap<string>('items', { sharding: 'directory' })
@@ -83,6 +86,29 @@ test('a cache keeps to its limit during a slow merge, in which no copy counts', 
   await scene.settled(merged)
   expect(await scene.count(ranged)).toBe(20)
 })
+
+test.each(['t0/0', 't2/2'])(
+  'a cache counts a moving key once if the shard of %s answers late',
+  { tags: 'long' },
+  async (key) => {
+    const { scene, troupe } = await begin()
+    await scene.settled(troupe.cluster.split(ranged, 't1/'))
+    await scene.settled(troupe.map(ranged).setMany(KEYS.map((one) => [one, ''])))
+    const { receipt } = await scene.settled(troupe.map(ranged).set(key, ''))
+    const ask = Reflect.get(Router.prototype, 'ask')
+    let asked = 0
+    // The second query to a shard chooses the keys.
+    const held = vi.spyOn(Router.prototype, 'ask').mockImplementation(async function (this: Router, ...given) {
+      if (given[1] === receipt.shard && ++asked === 2) await troupe.cluster.merge(ranged, 't1/')
+      return ask.apply(this, given)
+    })
+    onTestFinished(() => held.mockRestore())
+    const trimmed = toolOf(scene).driver.maps.trim?.(knownMap(ranged).name, { keys: 3 }, {})
+    await scene.settled(Promise.resolve(trimmed))
+    expect(asked).toBeGreaterThan(1)
+    expect(await scene.count(ranged)).toBe(3)
+  },
+)
 
 test('a cluster of level 4 clears a range map as before', { tags: 'long' }, async () => {
   const scene = await Scene.begin({ nodes: 1, level: 4 })

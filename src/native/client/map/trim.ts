@@ -8,7 +8,6 @@ import {
   encodeUsageQuery,
   KEY_COMMAND,
   type Usage,
-  type UsageTerms,
   type UsedKey,
 } from '../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
@@ -28,19 +27,20 @@ const EVICT = commandVerb(KEY_COMMAND.evict)
 export async function trim(router: Router, map: string, limit: MapLimit, options: CallOptions): Promise<number> {
   const hashed = await router.whenReady(options)
   return despiteMoves(router, options, async () => {
-    const ranged = (): number[] => partsOf(router.routes.ranges, { map, from: '', until: '' }).map(({ shard }) => shard)
-    const shards = isRanged(map) ? [...new Set(ranged())] : hashed
-    const usages = (count: number, terms?: UsageTerms): Promise<Usage[]> =>
-      Promise.all(
-        shards.map((shard) =>
-          router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, count, terms)).then(decodeUsage),
-        ),
-      )
-    const { estimate, bytes } = excessOf(await usages(0), limit)
+    const parts = isRanged(map) ? partsOf(router.routes.ranges, { map, from: '', until: '' }) : []
+    const shards = isRanged(map) ? [...new Set(parts.map(({ shard }) => shard))] : hashed
+    const usageIn = (shard: number, count: number, hugeBytes: number): Promise<Usage> => {
+      // Name the intervals, because one may move from a shard that has answered to one that has not.
+      const intervals = parts.filter((part) => part.shard === shard)
+      const terms = router.sessions.level >= STRICT_LEVEL ? { hugeBytes, intervals, used: [] } : undefined
+      return router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, count, terms)).then(decodeUsage)
+    }
+    const usages = (count: number, hugeBytes: number): Promise<Usage[]> =>
+      Promise.all(shards.map((shard) => usageIn(shard, count, hugeBytes)))
+    const { estimate, bytes } = excessOf(await usages(0, 0), limit)
     if (estimate <= 0) return 0
     const hugeBytes = bytes > 0 ? Math.max(1, Math.floor((limit.bytes ?? 0) / 2)) : 0
-    const terms = router.sessions.level >= STRICT_LEVEL ? { hugeBytes, used: [] } : undefined
-    const chosen = choose(await usages(Math.min(estimate, MOST_KEYS), terms), limit)
+    const chosen = choose(await usages(Math.min(estimate, MOST_KEYS), hugeBytes), limit)
     await Promise.all(
       shards.flatMap((shard, at) => {
         const keys = chosen.filter((key) => key.at === at)
@@ -64,7 +64,9 @@ export async function use(router: Router, map: string, keys: readonly string[], 
       byShard.set(shard, used)
     }
     const tell = ([shard, used]: readonly [number, string[]]): Promise<Uint8Array> =>
-      router.ask(ASK, shard, options, (writer) => encodeUsageQuery(writer, map, 0, { hugeBytes: 0, used }))
+      router.ask(ASK, shard, options, (writer) =>
+        encodeUsageQuery(writer, map, 0, { hugeBytes: 0, intervals: [], used }),
+      )
     return Promise.all(Array.from(byShard, tell))
   })
 }

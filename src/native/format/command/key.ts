@@ -1,6 +1,7 @@
 /** The commands that let keys expire, or read and change a key in one step, and the query for caches. */
 
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
+import { type KeyInterval, readInterval, withInterval, writeInterval } from '../../../base/key/key-interval.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Demand, ExpiryOptions } from '../../../contract/contract.ts'
 import { rateOf } from '../../../contract/convention/rate.ts'
@@ -142,6 +143,8 @@ export interface Usage {
 export interface UsageTerms {
   /** The answer lists the keys above this size first, as the longest idle. 0 for no such size. */
   readonly hugeBytes: number
+  /** The intervals that a range shard must own, and whose keys it counts. Without any, it counts all that it owns. */
+  readonly intervals: readonly KeyInterval[]
   /** Keys that count as read now. */
   readonly used: readonly string[]
 }
@@ -153,7 +156,19 @@ export function encodeUsageQuery(writer: ByteWriter, map: string, limit: number,
   writer.u32(limit)
   if (terms === undefined) return
   writer.u53(terms.hugeBytes)
+  writer.u32(terms.intervals.length)
+  for (const interval of terms.intervals) writeInterval(writer, interval)
   for (const key of terms.used) writer.text(key)
+}
+
+/** Reads a query for a {@link Usage} from behind its map up to the used keys. */
+export function readUsageQuery(reader: ByteReader): Omit<UsageTerms, 'used'> & { readonly limit: number } {
+  const limit = reader.u32()
+  if (reader.remaining === 0) return { limit, hugeBytes: 0, intervals: [] }
+  const hugeBytes = reader.u53()
+  const intervals: KeyInterval[] = []
+  for (let left = reader.u32(); left > 0; left--) intervals.push(readInterval(reader))
+  return { limit, hugeBytes, intervals: intervals.reduce(withInterval, []) }
 }
 
 /** Writes the answer after its head. */

@@ -18,7 +18,7 @@ import {
   STATUS,
 } from '../../../format/command/command.ts'
 import type { CopiedRecord } from '../../../format/command/interval.ts'
-import { type End, hasLifetime, KEY_COMMAND, NO_END, ttlAt, writeUsage } from '../../../format/command/key.ts'
+import { type End, hasLifetime, KEY_COMMAND, NO_END, readUsageQuery, ttlAt } from '../../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
 import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
@@ -37,7 +37,7 @@ import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
 import { findIn, firstEndOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
 import { expectedUntil } from './range-check.ts'
-import { answerScan, MOST_PAGE_ENTRIES, usageOf } from './scan.ts'
+import { answerScan, answerUsage, MOST_PAGE_ENTRIES } from './scan.ts'
 
 const ENCODER = new TextEncoder()
 const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -517,11 +517,10 @@ export class KeyValue {
     return true
   }
 
-  /** Answers a `usage` query. Only the keys that the shard owns count. */
+  /** Answers a `usage` query. Only the asked keys count, or else those that the shard owns. */
   usage(reader: ByteReader, reply: ByteWriter): boolean {
     const { name, table } = this.#readMap(reader)
-    const limit = reader.u32()
-    const hugeBytes = reader.remaining > 0 ? reader.u53() : 0
+    const asked = readUsageQuery(reader)
     if (this.#caches.size < MOST_CACHES) this.#caches.add(name)
     if (reader.remaining > 0) table?.uses()
     while (reader.remaining > 0) {
@@ -531,9 +530,8 @@ export class KeyValue {
     }
     reply.u8(STATUS.ok)
     reply.u53(this.#revision)
-    const part = table !== undefined && this.isMoving() ? { map: name, table, intervals: this.owned() } : undefined
-    const usage = table && usageOf(table, { limit, hugeBytes, part }, this.#now())
-    writeUsage(reply, usage ?? { keys: 0, bytes: 0, oldest: [] })
+    const intervals = asked.intervals.length > 0 ? asked.intervals : this.isMoving() ? this.owned() : undefined
+    answerUsage(reply, { map: name, table, intervals }, asked, this.#now())
     return true
   }
 

@@ -5,7 +5,7 @@ import type { Span } from '../../../../base/binary/span.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { readTtlFlag, STATUS } from '../../../format/command/command.ts'
-import type { Usage, UsedKey } from '../../../format/command/key.ts'
+import { type Usage, type UsedKey, writeUsage } from '../../../format/command/key.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import type { RecordNumber } from '../../records/record-store.ts'
 import { isWithin, type MapPart, outside, recordsIn } from './count.ts'
@@ -97,8 +97,23 @@ function readSpan(reader: ByteReader): Span {
   return { bytes: reader.bytes, start: reader.skipText(KEY_LIMIT_BYTES), end: reader.at }
 }
 
+/** Writes the usage of a map within the intervals, or of all its keys without these. */
+export function answerUsage(
+  reply: ByteWriter,
+  {
+    map,
+    table,
+    intervals,
+  }: Pick<MapPart, 'map'> & { readonly [Key in 'table' | 'intervals']: MapPart[Key] | undefined },
+  asked: { readonly limit: number; readonly hugeBytes: number },
+  now: LeaderMicros,
+): void {
+  const usage = table && usageOf(table, { ...asked, part: intervals && { map, table, intervals } }, now)
+  writeUsage(reply, usage ?? { keys: 0, bytes: 0, oldest: [] })
+}
+
 /** Returns the size of a table, and up to `limit` of its keys that were used longest ago. */
-export function usageOf(
+function usageOf(
   table: Memtable,
   asked: { readonly limit: number; readonly hugeBytes: number; readonly part?: MapPart | undefined },
   now: LeaderMicros,

@@ -31,7 +31,7 @@ import {
   type Tally,
   writeHandover,
 } from '../../../format/command/interval.ts'
-import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
+import { isKeyed, KEY_COMMAND, readUsageQuery } from '../../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/mark.ts'
 import { readHeldRanges } from '../../../format/command/range.ts'
@@ -209,8 +209,9 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     const kind = reader.u8()
     if (kind === QUERY.get) return this.#owns(pointOf(reader.text(), reader.text()))
     if (kind === QUERY.scan) return this.owns(intervalOf(reader.text(), reader.text(), reader.text()))
-    if (kind !== QUERY.maps || this.version === 0) return this.version > 0
+    if ((kind !== QUERY.maps && kind !== QUERY.usage) || this.version === 0) return this.version > 0
     reader.skipText()
+    if (kind === QUERY.usage) return readUsageQuery(reader).intervals.every((interval) => this.owns(interval))
     reader.u32()
     return readIntervals(reader).every((interval) => this.owns(interval))
   }
