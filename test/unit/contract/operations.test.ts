@@ -71,9 +71,11 @@ describe('the table of operations', () => {
     expect(ROWS.filter(({ args }) => args.length > 4)).toEqual([])
   })
 
-  test('the first argument of an operation has a role with a name, unless it is a node', () => {
+  test('the first argument of an operation has a role with a name, unless it is a node or a warrant', () => {
     const plain = ROWS.filter(({ args }) => args[0] === 'plain').map(({ name }) => name)
-    expect(plain).toEqual(DECLARED.filter(({ first }) => first === 'node').map(({ name }) => name))
+    expect(plain).toEqual(
+      DECLARED.filter(({ first }) => first === 'node' || first === 'warrant').map(({ name }) => name),
+    )
   })
 
   test.each(ROWS)('in a namespace, `$name` passes only full names to the driver', async (row) => {

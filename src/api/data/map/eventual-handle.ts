@@ -123,7 +123,7 @@ abstract class Handle<Value, Input, Content extends object, Read> {
 
   async clear(options: EventualCallOptions = NO_OPTIONS): Promise<number> {
     check('map.clear', options, CALL)
-    const write = { map: this.name, key: ALL_KEYS, value: undefined, options }
+    const write = { map: this.name, key: ALL_KEYS, value: undefined, options, hasSteps: true } as const
     return this.#parts.writes.enter(write, this.#parts, (_, left) =>
       clearEventual(this.#maps, this.name, callWith(left)),
     )

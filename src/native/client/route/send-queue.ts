@@ -186,7 +186,9 @@ export class SendQueue {
   #mayProceed(operation: Operation<unknown>): boolean {
     const now = this.#ports.clock.now()
     if (operation.deadline - now < timeNeededBy(operation)) {
-      operation.delay ??= operation.turns?.[0]?.lane.setback?.delay
+      const setback = operation.turns?.[0]?.lane.setback
+      operation.delay ??= setback?.delay
+      operation.isLeaderless ||= setback?.isLeaderless === true
       this.order.leave(operation)
       return false
     }

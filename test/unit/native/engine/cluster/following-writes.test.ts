@@ -1,4 +1,4 @@
-/** Tests the `set`s of one key that a driver sends together, when their shard does not execute them at once. */
+/** Tests the `set`s of one key that follow each other without waiting, when their shard does not execute them at once. */
 
 import { afterEach, expect, test, vi } from 'vitest'
 import type { TroupeError } from '../../../../../src/base/error.ts'
@@ -15,7 +15,7 @@ const MAP = 'events@+range'
 
 afterEach(() => vi.restoreAllMocks())
 
-/** Starts a cluster, and a set whose end releases the later sets of its key as one batch. */
+/** Starts a cluster, and a first set. */
 async function begin(nodes = ['n1']) {
   const memory = new MemoryBudget(Number.POSITIVE_INFINITY)
   const cluster = new TestCluster(nodes, 1, { memory, snapshots: () => new MemorySnapshots() })
@@ -49,20 +49,21 @@ async function begin(nodes = ['n1']) {
   return { memory, cluster, driver, done, set, stored, expire, first: set(1) }
 }
 
-test('a refused batch fails each of its sets without effect, and later writes to the key go on', async () => {
+test('a refused set has no effect, and later writes to the key go on', async () => {
   const { memory, driver, done, set, stored, first } = await begin()
-  vi.spyOn(memory, 'refuses').mockImplementation((command) => command[0] === COMMAND.transaction)
+  vi.spyOn(memory, 'refuses').mockImplementation((command) => command[0] === COMMAND.set && (command.at(-1) ?? 0) > 1)
   const calls = [first, set(2), set(3)]
   const deleted = driver.maps.delete(MAP, 'z', { ifRevision: 1n }).catch((error: TroupeError) => error.code)
   expect(await done(Promise.all([...calls, deleted]))).toEqual(['ok', 'OVERLOADED', 'OVERLOADED', 'CONFLICT'])
   expect(await stored()).toBe(1)
+  vi.restoreAllMocks()
   expect([await done(set(4)), await stored()]).toEqual(['ok', 4])
 })
 
-test('a batch that is refused after it may have happened is sent again, and succeeds', async () => {
+test('sets that are refused after they may have happened are sent again, and succeed', async () => {
   const { memory, cluster, driver, done, set, stored, first } = await begin()
-  const calls = [set(2), set(3)]
   await done(first)
+  const calls = [set(2), set(3)]
   cluster.loseAnswers(driver, () => true)
   await cluster.run(10)
   const refuses = vi.spyOn(memory, 'refuses').mockReturnValue(true)
@@ -74,34 +75,34 @@ test('a batch that is refused after it may have happened is sent again, and succ
   expect([await done(Promise.all(calls)), await stored()]).toEqual([['ok', 'ok'], 3])
 })
 
-test('a batch whose session has expired is executed in a new one, before the later writes', async () => {
+test('sets whose session has expired are executed in a new one, before the later writes', async () => {
   const { driver, done, set, expire, first } = await begin()
-  const calls = [set(2), set(3)]
-  const deleted = driver.maps.delete(MAP, 'z', {})
   await done(first)
   expire()
+  const calls = [set(2), set(3)]
+  const deleted = driver.maps.delete(MAP, 'z', {})
   expect(await done(Promise.all(calls))).toEqual(['ok', 'ok'])
   expect(await done(deleted)).toMatchObject({ existed: true })
   expect((await done(driver.maps.get(MAP, 'z', {}))).value).toBeUndefined()
 })
 
-test('an aborted set does not follow its batch into a new session, in which its id would be wrong', {
+test('an aborted set does not follow the set before it into a new session, in which its id would be wrong', {
   tags: 'long',
 }, async () => {
   const { cluster, done, set, stored, expire, first } = await begin()
   const abort = new AbortController()
-  const calls = [set(2), set(3, { signal: abort.signal })]
   await done(first)
   expire()
+  const calls = [set(2), set(3, { signal: abort.signal })]
   await cluster.run(0.1)
   abort.abort()
   expect([await done(Promise.all(calls)), await stored()]).toEqual([['ok', 'OUTCOME_UNKNOWN'], 2])
 })
 
-test('a batch that may have happened is not repeated after its session has expired', async () => {
+test('sets that may have happened are not repeated after their session has expired', async () => {
   const { cluster, driver, done, set, stored, expire, first } = await begin()
-  const calls = [set(2), set(3)]
   await done(first)
+  const calls = [set(2), set(3)]
   cluster.loseAnswers(driver, () => true)
   await cluster.run(10)
   expire()
@@ -111,24 +112,24 @@ test('a batch that may have happened is not repeated after its session has expir
   expect([await done(set(4)), await stored()]).toEqual(['ok', 4])
 })
 
-test('the sets of a batch for a shard without a leader end with NO_QUORUM, and not with unknown outcomes', {
+test('sets for a shard without a leader end with NO_QUORUM, and not with unknown outcomes', {
   tags: 'long',
 }, async () => {
   const { cluster, done, set, first } = await begin(['n1', 'n2', 'n3'])
   await done(first)
   for (const node of ['n2', 'n3']) cluster.crash(node)
   await cluster.run(10_000)
-  // The timeouts are so close together that some would end while the batch is under way.
+  // The timeouts are so close together that some would end while their set is under way.
   const calls = Array.from({ length: 1000 }, (_, at) => set(2, { timeout: at === 0 ? 100 : 1000 + at / 2 }))
   expect(new Set(await done(Promise.all(calls.slice(1))))).toEqual(new Set(['NO_QUORUM']))
 })
 
-test('a batch goes on asking for a leader after some of its sets have timed out', async () => {
+test('a set goes on asking for a leader after those before it have timed out', async () => {
   const { cluster, done, set, first } = await begin(['n1', 'n2', 'n3'])
   await done(first)
   for (const node of ['n2', 'n3']) cluster.crash(node)
   await cluster.run(10_000)
-  // News of the topology would also send the batch again.
+  // News of the topology would also send the set again.
   vi.spyOn(Router.prototype, 'topology').mockReturnValue()
   const calls = [100, 1000, 5000].map((timeout) => set(2, { timeout }))
   await cluster.run(2000)
