@@ -103,7 +103,7 @@ test.each(['t0/0', 't2/2'])(
       return ask.apply(this, given)
     })
     onTestFinished(() => held.mockRestore())
-    const trimmed = toolOf(scene).driver.maps.trim?.(knownMap(ranged).name, { keys: 3 }, {})
+    const trimmed = toolOf(scene).driver.expiry.trim?.(knownMap(ranged).name, { keys: 3 }, {})
     await scene.settled(Promise.resolve(trimmed))
     expect(asked).toBeGreaterThan(1)
     expect(await scene.count(ranged)).toBe(3)
