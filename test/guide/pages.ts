@@ -344,7 +344,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       'write flags: linearizable',
     ],
   },
-  'docs/guide/data/transactions.md': { end: CLOSE, prints: ['70', '100'] },
+  'docs/guide/data/transactions.md': { end: CLOSE, prints: ['70', '100', '1'] },
   'docs/guide/data/sharding.md': {
     end: CLOSE,
     prints: ['2026-07-01/a', 'acme n1 n1', 'acme/cart-1 3'],
