@@ -94,7 +94,7 @@ test('a map whose changes the shard has forgotten is named as a whole', async ()
 
 test('messages that a full queue has kept in the outboxes arrive before the freeze ends', async () => {
   const { scene, world } = await begin({ shards: 3 })
-  const queue = queueOf('jobs', { limit: 1 })
+  const queue = queueOf('jobs', { limit: 1, order: 'none' })
   const commit = (key: string): Promise<string> => {
     const send = { type: 'send', queue, message: outgoing(key, { key: 'k' }) } as const
     return endOf(world.program.transactions.commit({ map: 'plain', key }, [send], CALL))
