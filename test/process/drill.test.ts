@@ -55,7 +55,7 @@ test('`troupe drill` cuts a node off for a while, and reports which calls each s
 })
 
 test('if the `troupe drill` command is killed while it cuts off a node, `troupe status` shows both sides, and the nodes end the cut by themselves', async () => {
-  const drill = new OsProcess(process.execPath, [main, 'drill', 'split', 'n3', '--seconds', '20', '--connect', connect])
+  const drill = new OsProcess(process.execPath, [main, 'drill', 'split', 'n3', '--seconds', '60', '--connect', connect])
   await drill.says('cannot reach')
   await until(async () => (await nodesUp()) < 3)
   await drill.end('SIGKILL')

@@ -11,7 +11,12 @@ test.each<[string, readonly FaultKind[]]>([
   ['programs are killed and suspended while they commit', ['kill', 'stall']],
   ['nodes crash and are cut off', ['crash', 'partition', 'kill']],
 ])('transfers between shards stay strictly serializable and block no key for long while %s', async (_, faults) => {
-  const { failure, history, coverage } = await simulateWorkload({ workload: 'accounts', faults, ...SIZE })
+  const { failure, history, coverage } = await simulateWorkload({
+    workload: 'accounts',
+    faults,
+    ...SIZE,
+    virtualSeconds: 20,
+  })
   expect(failure).toBeUndefined()
   const events = history as readonly AccountEvent[]
   const transfers = transactionsOf(events).filter(({ writes }) => Object.keys(writes).length > 1)
