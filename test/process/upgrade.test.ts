@@ -70,7 +70,6 @@ test(
     await Promise.all(loads.map((load) => load.stop()))
     for (const load of loads)
       expect(await stage.finish(load, client, { ...half, longestWriteMs: 1500 })).toEqual({ failed: [], unknown: 0 })
-    if (before === LEVEL) return
     await expect(restart(first, 'earlier')).rejects.toThrow('VERSION_SKEW')
   }),
 )
