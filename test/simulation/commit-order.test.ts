@@ -70,7 +70,7 @@ async function valuesOf(messages: AsyncIterable<{ readonly value: unknown }>): P
 
 function sendFlow(troupe: Troupe, name: string, number: number): Promise<unknown> {
   const flows = troupe.queue(defineQueue<number>('flows'))
-  return flows.sendFlow(number, (children) => KEYS.forEach((key) => void children.send(jobs, number, { key })), {
+  return flows.sendFlow(number, (children) => KEYS.forEach((key) => children.send(jobs, number, { key })), {
     name,
   })
 }
