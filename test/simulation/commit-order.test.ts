@@ -70,9 +70,13 @@ async function valuesOf(messages: AsyncIterable<{ readonly value: unknown }>): P
 
 function sendFlow(troupe: Troupe, name: string, number: number): Promise<unknown> {
   const flows = troupe.queue(defineQueue<number>('flows'))
-  return flows.sendFlow(number, (children) => KEYS.forEach((key) => children.send(jobs, number, { key })), {
-    name,
-  })
+  return flows.sendFlow(
+    number,
+    (children) => {
+      for (const key of KEYS) children.send(jobs, number, { key })
+    },
+    { name },
+  )
 }
 
 const COMMITS: Readonly<Record<string, (troupe: Troupe, number: number) => Promise<unknown>>> = {
