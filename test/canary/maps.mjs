@@ -80,7 +80,7 @@ export const MAPS = [
     find: 'return !this.#tables.intents.isWaiting(head.session, predecessor.sequence);',
     replace: 'return false;',
     seeds: 40,
-    options: ['--workload', 'maps'],
+    options: ['--workload', 'maps', '--nodes', '3', '--faults', 'pause'],
   },
   {
     name: 'let a write with an unknown outcome land after later ones',
