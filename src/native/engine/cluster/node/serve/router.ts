@@ -369,7 +369,8 @@ export class NodeRouter implements NodePart {
     const { shardMap: map, hasLeft } = this.#parts.groups
     const owner = map === undefined || source.epoch > map.epoch ? undefined : ownerOf(map, shard)
     if (owner !== undefined) return owner
-    if (hasLeft) source.reply(id, REPLY.refused, LEFT)
+    // A member would pass the refusal on to its own program, which would then give up a node that works.
+    if (hasLeft && !source.isPeer) source.reply(id, REPLY.refused, LEFT)
     else source.reply(id, REPLY.notLeader, leaderHint(undefined))
     return
   }
