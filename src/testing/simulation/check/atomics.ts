@@ -90,7 +90,7 @@ function checkCounter(calls: readonly Count[]): readonly string[] {
     if (type === 'increment' && increments.some((other) => other !== call && other.value === value))
       return [`${what}, as another one does`]
     const isOwn = (other: Count): boolean => other.program === program && other.type === 'increment'
-    const earlier = answered.filter((other) => other.ended < begun - (isOwn(other) ? 0 : staleMs))
+    const earlier = answered.filter((other) => (isOwn(other) ? other.ended <= begun : other.ended < begun - staleMs))
     const newer = earlier.find((other) => other.value > value - Number(type === 'increment'))
     return newer === undefined
       ? []
@@ -143,7 +143,7 @@ function checkRefreshes(calls: readonly Refresh[]): readonly string[] {
   const answered = calls.filter(({ outcome }) => outcome === 'ok')
   return answered.flatMap(({ type, begun, computedAt }) => {
     const isBetween = (call: Refresh): boolean =>
-      call.type === 'invalidate' && computedAt < call.begun && call.ended < begun
+      call.type === 'invalidate' && computedAt < call.begun && call.ended <= begun
     const deletion = type === 'refresh' ? answered.find(isBetween) : undefined
     if (deletion === undefined) return []
     const [at, deleted] = [begun.toFixed(1), deletion.begun.toFixed(1)]

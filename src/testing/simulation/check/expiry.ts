@@ -96,7 +96,7 @@ function checkReturn(life: Life): readonly string[] {
   const written = writtenBy(life)
   const current = life.sightings.filter(isLinearizable)
   for (const gone of current.filter(({ isPresent, begun }) => !isPresent && begun > written)) {
-    const back = current.find(({ isPresent, begun }) => isPresent && begun > gone.ended)
+    const back = current.find(({ isPresent, begun }) => isPresent && begun >= gone.ended)
     if (back !== undefined) return [`${life.key} was absent for ${describe(gone)}, and is back for ${describe(back)}`]
   }
   return []

@@ -218,7 +218,7 @@ function checkSendOrder(sends: readonly SendRecord[]): string[] {
   for (const send of accepted.sort((a, b) => a.invokedAt - b.invokedAt)) {
     for (
       let next = byReturn[returned];
-      next !== undefined && next.returnedAt < send.invokedAt;
+      next !== undefined && next.returnedAt <= send.invokedAt;
       next = byReturn[++returned]
     ) {
       if (numberOf(next.id) > numberOf(newest.get(next.key)?.id)) newest.set(next.key, next)

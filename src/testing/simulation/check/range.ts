@@ -68,7 +68,7 @@ function checkRead(
   if (tokens.some((token, at) => left[at] !== token)) return [`${key} had a value that is no beginning of its last one`]
   const known = new Set(tokens)
   const missing = all.find(
-    (one) => one.key === key && one.outcome === 'ok' && one.ended < begun && !known.has(one.token),
+    (one) => one.key === key && one.outcome === 'ok' && one.ended <= begun && !known.has(one.token),
   )
   return missing === undefined ? [] : [`a read of ${key} missed ${missing.token}, which had been added before`]
 }
@@ -87,6 +87,6 @@ function checkScan({ keys, begun }: Survey, additions: readonly Addition[]): rea
   const wrong = keys.find((key, at) => at > 0 && compareKeys(keys[at - 1] ?? '', key) >= 0)
   if (wrong !== undefined) return [`a scan yielded ${wrong} twice or out of order`]
   const found = new Set(keys)
-  const missing = additions.find(({ key, outcome, ended }) => outcome === 'ok' && ended < begun && !found.has(key))
+  const missing = additions.find(({ key, outcome, ended }) => outcome === 'ok' && ended <= begun && !found.has(key))
   return missing === undefined ? [] : [`a scan missed ${missing.key}, which had been written before`]
 }

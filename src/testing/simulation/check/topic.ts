@@ -125,7 +125,7 @@ function checkPublishOrder(publishes: readonly PublishRecord[]): string[] {
     const late = publishes.find(
       (earlier) =>
         earlier.partition === later.partition &&
-        earlier.returnedAt < later.invokedAt &&
+        earlier.returnedAt <= later.invokedAt &&
         (earlier.offset ?? -1) > (later.offset ?? Number.POSITIVE_INFINITY),
     )
     return late === undefined ? [] : [`${later.content} was published after ${late.content} and has a lower offset`]

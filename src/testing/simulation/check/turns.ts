@@ -53,7 +53,8 @@ function checkOrder({ name, notes }: Line, calls: ReadonlyMap<string, NotedCall>
   for (const note of notes) {
     const call = calls.get(note.by)
     if (call === undefined) return [`${name} has a note of ${note.by}, which nobody has called`]
-    if (latest !== undefined && call.ended < latest.begun)
+    // A call that awaits another one begins at the very time at which that has ended.
+    if (latest !== undefined && call.ended <= latest.begun)
       broken.push(`${name} has ${latest.id} before ${call.id}, which had ended before that began`)
     if (note.place !== undefined && note.place < (highest?.place ?? 0))
       broken.push(`${name} has ${highest?.by} before ${call.id}, which has used the counter earlier`)

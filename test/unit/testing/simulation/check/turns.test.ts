@@ -18,6 +18,7 @@ test('the check of turns accepts concurrent calls in any order, and many runs du
 
 test.each<[string, NotedCall[], Line, RegExp]>([
   ['a note that overtakes that of an earlier call', IN_TURN, line(B, A), /had ended before/],
+  ['a note that overtakes that of an awaited call', [call('a', 0, 1), call('b', 1, 2)], line(B, A), /had ended before/],
   ['notes against the order of a conflict', AT_ONCE, line({ ...A, place: 4 }, { ...B, place: 3 }), /used the counter/],
   ['a lost note', IN_TURN, line(A), /lacks the note of b/],
   ['a repeated note', IN_TURN, line(A, B, B), /twice/],
