@@ -62,3 +62,27 @@ describe('a message that is retried', () => {
     expect(quantile(beside.latencies, 1)).toBeLessThan(RETRY_MS / 10)
   })
 })
+
+test.each([{}, { keepRules: true }, { maxAttempts: 7 }])(
+  'the messages of a key keep their order while a sender with the options %o learns that its queue has only one shard',
+  async (options) => {
+    const scene = await Scene.begin({ shards: 4, delayMs: 20 })
+    const queue = scene.application().troupe.queue(defineQueue<number>('calls', options))
+    const limited = scene.application().troupe.queue(defineQueue<number>('calls', { concurrency: 1 }))
+    for (const one of [queue, limited]) await scene.settled(one.send(0).then(({ id }) => one.remove(id)))
+    const [keys, numbers] = [[...'abcdefgh'], Array.from({ length: 100 }, (_, at) => at)]
+    const sends: Promise<unknown>[] = []
+    for (const number of numbers) {
+      sends.push(...keys.map((key) => queue.send(number, { key })))
+      await scene.pass(3)
+    }
+    await scene.settled(Promise.all(sends))
+    const found = new Map(keys.map((key) => [key, [] as unknown[]]))
+    const read = async (): Promise<void> => {
+      for await (const { key, value } of limited.peek()) found.get(key)?.push(value)
+    }
+    await scene.settled(read())
+    expect([...found.values()].map(String)).toEqual(keys.map(() => String(numbers)))
+    scene.close()
+  },
+)

@@ -61,6 +61,11 @@ export class QueueRuleBook {
   readonly #reduced = new WeakMap<QueueRules, QueueRules>()
   /** The queues that are limited to one shard, with the time at which that was read. */
   readonly #singles = new Map<string, Millis>()
+  /**
+   * The queues that have turned out to have one shard, while messages are under way to all shards. These messages come
+   * back, and are sent again. Later ones wait for that.
+   */
+  readonly #redirects = new Map<string, Promise<void>>()
 
   constructor(router: Router) {
     this.#router = router
@@ -69,6 +74,10 @@ export class QueueRuleBook {
 
   /** Returns the queue with its rules, if a call can rely on them at once. */
   known(queue: NamedQueue): RuledQueue | undefined {
+    return this.#redirects.size > 0 && this.#redirects.has(queue.name) ? undefined : this.#stored(queue)
+  }
+
+  #stored(queue: NamedQueue): RuledQueue | undefined {
     if (hasRules(queue)) return this.#book.has(queue.name, this.#knownTo(queue.rules)) ? queue : undefined
     const learnt = this.#learnt.get(queue.name)
     return learnt !== undefined && learnt.waiting === 0 && this.#isFresh(learnt) ? learnt.queue : undefined
@@ -94,8 +103,17 @@ export class QueueRuleBook {
 
   /** Notes that the queue is limited to one shard, as a shard has said. This holds until the cluster says otherwise. */
   markSingle(name: string): void {
-    this.#singles.set(name, this.#router.clock.now())
+    this.#noteSingle(name)
     this.#learn(name, {}).catch(() => undefined)
+  }
+
+  #noteSingle(name: string): void {
+    const { clock, scheduler } = this.#router
+    const earlier = this.#singles.has(name) ? undefined : this.#router.afterMessages(name)
+    this.#singles.set(name, clock.now())
+    // The entry stays until the waiting calls were sent, so that no later call overtakes them.
+    const done = earlier?.then(() => scheduler.defer(() => this.#redirects.delete(name)))
+    if (done !== undefined) this.#redirects.set(name, done)
   }
 
   /**
@@ -117,8 +135,13 @@ export class QueueRuleBook {
 
   /** Makes sure that all shards know the queue's rules. Reads them if the definition has none. */
   async prepare(queue: NamedQueue, options: CallOptions): Promise<RuledQueue> {
-    const known = this.known(queue)
-    if (known !== undefined) return known
+    const ruled = this.#stored(queue) ?? (await this.#obtain(queue, options))
+    const done = this.#redirects.get(queue.name)
+    if (done !== undefined) await waitFor({ done, failure: undefined }, this.#router, options)
+    return ruled
+  }
+
+  async #obtain(queue: NamedQueue, options: CallOptions): Promise<RuledQueue> {
     if (!hasRules(queue)) return this.#learn(queue.name, options)
     const { name, rules } = queue
     // The level of the cluster is known only when the router is ready.
@@ -196,7 +219,7 @@ export class QueueRuleBook {
       }
     }
     learnt.at = this.#router.clock.now()
-    if (learnt.queue.rules.single) this.#singles.set(name, learnt.at)
+    if (learnt.queue.rules.single) this.#noteSingle(name)
     else this.#singles.delete(name)
   }
 }

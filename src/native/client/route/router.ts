@@ -222,6 +222,22 @@ export class Router implements LinkHandler, RetryPorts {
     if (!this.order.hasWrites(places, this.routes)) return undefined
     const barrier = new Operation(READY, {})
     this.order.joinLast(barrier, places, this.routes)
+    return this.#pass(barrier, options)
+  }
+
+  /** Resolves once the messages of a queue that are under way now have ended, or are late; undefined if there are none. */
+  afterMessages(queue: string): Promise<unknown> | undefined {
+    this.#queue.sendBundles()
+    const lanes = this.routes.all.flatMap(({ queueLanes }) => queueLanes.get(queue) ?? [])
+    const barriers = lanes.map((lane) => {
+      const barrier = new Operation(READY, {})
+      barrier.turns = [lane.add(barrier, lane.last)]
+      return this.#pass(barrier, {})
+    })
+    return barriers.length === 0 ? undefined : Promise.allSettled(barriers)
+  }
+
+  #pass(barrier: Operation<unknown>, options: CallOptions): Promise<unknown> {
     return this.submit(barrier, options).finally(() => this.order.leave(barrier))
   }
 
