@@ -76,6 +76,8 @@ const TIMINGS: readonly Timing[] = [
   { slotMs: 10_000, callEveryMs: 750, crashMs: 6740, burstPauseMs: 0, overtimeMs: 0 },
   { slotMs: 10_000, callEveryMs: 250, crashMs: 5740, burstPauseMs: 0, overtimeMs: 0 },
   { slotMs: 20_000, callEveryMs: 750, crashMs: 6240, burstPauseMs: 20, overtimeMs: 125 },
+  // A program can have both races: that of a burst in the first two timings, and that of a worker's end in the third.
+  { slotMs: 20_000, callEveryMs: 750, crashMs: 6240, burstPauseMs: 20, overtimeMs: 500 },
 ]
 /** The share of slots (groups of calls) with a crash. */
 const CRASHES = 0.15
