@@ -91,12 +91,24 @@ async function searchInTurn(job) {
     writeFileSync(join(dist, file), text)
     const { seed, reason } = await search(dist, bug, ['--seeds', `${seeds}`])
     cpSync(join(unchanged, file), join(dist, file))
-    const isFound = seed !== undefined && (values.only === true || (await passes(bug, seed)))
-    const where = seed === undefined ? 'NOT FOUND' : isFound ? `seed ${seed} of ${seeds}` : `SEED ${seed} FAILS ANYWAY`
+    const miss = await missOf(bug, { seed, reason })
+    const where = miss ?? `seed ${seed} of ${seeds}`
     console.log(`${where.padEnd(22)} ${secondsSince(began).padStart(6)}  ${name}: ${reason.slice(0, 110)}`)
-    if (isFound) count++
+    if (miss === undefined) count++
   }
   return count
+}
+
+/**
+ * Says why a search has not found its bug; undefined if it has.
+ * @param {Planted} bug
+ * @param {Omit<Finding, 'hasPassed'>} finding
+ */
+async function missOf(bug, { seed, reason }) {
+  if (seed === undefined) return 'NOT FOUND'
+  // Such a bug does not fit the code any more. It says nothing about the checkers.
+  if (/^(Type|Reference)Error/.test(reason)) return 'ONLY THROWS'
+  return values.only === true || (await passes(bug, seed)) ? undefined : `SEED ${seed} FAILS ANYWAY`
 }
 
 /**

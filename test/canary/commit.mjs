@@ -58,8 +58,8 @@ export const COMMIT = [
     file: INTENTS,
     find: 'const isMessage = isStrict && head.session !== 0 && isOrdered(kind);',
     replace: 'const isMessage = false;',
-    seeds: 60,
-    options: [...TURNS, '--nodes', '3', '--faults', 'partition,network,slow-link'],
+    seeds: 20,
+    options: [...TURNS, '--nodes', '3', '--faults', 'slow-link'],
   },
   {
     name: 'give a transaction no turn after a conflict',

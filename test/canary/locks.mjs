@@ -54,7 +54,7 @@ export const LOCKS = [
     file: 'native/engine/cluster/group/group.js',
     find: 'if (operation === OPERATION.keepAlive) readLeases(bytes);',
     replace:
-      'if (operation === OPERATION.keepAlive) return this.shard(shard).tasks.keepAlive(source, id, readLeases(bytes));',
+      'if (operation === OPERATION.keepAlive) return this.shard(shard).tasks.leases.keepAlive(source, id, readLeases(bytes));',
     seeds: 100,
     options: ['--workload', 'lock', '--faults', 'exile', '--nodes', '3', '--shards', '1'],
   },

@@ -88,7 +88,7 @@ export const MAPS = [
     find: 'for (const cancellation of cancellationsOf(write))',
     replace: 'for (const cancellation of [])',
     seeds: 60,
-    options: ['--workload', 'maps'],
+    options: ['--workload', 'maps', '--nodes', '3', '--faults', 'partition'],
   },
   {
     name: 'let a write to a register with an unknown outcome land after later ones',

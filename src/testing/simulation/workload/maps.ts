@@ -13,6 +13,8 @@ import { isEventual, type Kind, KindMap, LED_KINDS, ledMap, VALUE_KINDS } from '
 import { attempt, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CALL = { timeout: 5000 }
+/** A write with this timeout ends before its client has tried another node, so its only copy may arrive late. */
+const HASTY = { timeout: 150 }
 const ANCHOR = 'all/anchor'
 /** A scan of a map with `sharding: 'hash-range'` costs 256 reads. */
 const SCANNED: readonly Kind[] = ['hash', 'range', 'paxos', 'last-writer-wins']
@@ -96,8 +98,9 @@ async function burst(step: Step): Promise<void> {
   const maps = VALUE_KINDS.map((kind) => new KindMap(troupe, kind, `written-${kind}`, random.next() < 0.2))
   const values = Array.from({ length: 2 + random.below(4) }, (_, at) => (random.next() < 0.3 ? undefined : at))
   const calls = maps.map((): ReturnType<typeof attempt<{ readonly token?: string }>>[] => [])
+  const options = random.next() < 0.5 ? HASTY : CALL
   for (const value of values) {
-    for (const [at, map] of maps.entries()) calls[at]?.push(attempt(map.write(key, value, CALL)))
+    for (const [at, map] of maps.entries()) calls[at]?.push(attempt(map.write(key, value, options)))
     if (gapMs > 0) await sleep(random.next() * gapMs)
   }
   const check = async (map: KindMap, at: number): Promise<void> => {
