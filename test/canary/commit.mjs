@@ -70,6 +70,14 @@ export const COMMIT = [
     options: TURNS,
   },
   {
+    name: 'let a turn wait for its further keys behind its own rivals',
+    file: 'native/engine/machine/intent/claims.js',
+    find: 'if (behind.size === 0) this.add(claim);',
+    replace: 'if (behind.size >= 0) this.add(claim);',
+    seeds: 60,
+    options: ['--workload', 'turns', '--nodes', '1', '--shards', '1', '--faults', ''],
+  },
+  {
     name: 'let the turn of a dead program hold its keys for good',
     file: 'native/engine/machine/intent/reservations.js',
     find: 'isGranted(claim) && claim.until <= now',

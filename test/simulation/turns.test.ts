@@ -4,7 +4,7 @@ import { afterEach, expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { TURN_LIMIT_MS } from '../../src/base/limit.ts'
 import type { Millis } from '../../src/base/time.ts'
-import { defineMap, type Transaction } from '../../src/index.ts'
+import { defineMap, defineQueue, type Transaction } from '../../src/index.ts'
 import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { type Application, Scene, type SceneOptions } from './scene.ts'
 
@@ -68,6 +68,31 @@ async function hangInTurn({ troupe }: Application, firstMs: Millis): Promise<voi
   troupe.transaction((t) => transfer(t, work), { timeout: 60_000 }).catch(() => {})
   await scene.until(scene.now + 20_000, () => runs === 2)
 }
+
+test.each([1, 4])(
+  'a slow transaction keeps its turn while its rivals wait with the same message (%i shards)',
+  LONG,
+  async (shards) => {
+    await begin({ shards })
+    const notes = defineQueue<number>('notes')
+    const change = async (t: Transaction, work?: () => Promise<void>): Promise<void> => {
+      await transfer(t, work)
+      for (const key of 'abcdef') t.emit(notes, 1, { key })
+    }
+    let [isOn, runs] = [true, 0]
+    const rivals = [scene.application(), scene.application()].map(async ({ troupe }) => {
+      for (; isOn; await sleep(100)) await troupe.transaction((t) => change(t))
+    })
+    const work = (): Promise<void> => {
+      runs++
+      return sleep(400)
+    }
+    await scene.settled(scene.application().troupe.transaction((t) => change(t, work)))
+    isOn = false
+    await scene.settled(Promise.all(rivals))
+    expect(runs).toBe(2)
+  },
+)
 
 test.each([1, 4])(
   'sixteen programs with %i callers each commit in at most three runs on average',

@@ -34,7 +34,7 @@ export class Claim {
   state: (typeof CLAIM_STATES)[number] = 'waiting'
   /** For how many earlier claims this one still waits. */
   awaited = 0
-  /** The later claims that wait for this one, in the order of their tickets. */
+  /** The later claims that wait for this one, in their order. */
   readonly followers: Claim[] = []
 
   constructor(ticket: number, head: CommandHead, body: Uint8Array, { isStrict, locks }: Claiming) {
@@ -69,10 +69,10 @@ interface Line {
 
 /**
  * Invariant: a claim is ready once all earlier claims that conflict with it are gone, and only a ready one is removed. So
- * the tickets and locks of the claims determine the order in which they run.
+ * the order and the locks of the claims determine when they run.
  */
 export class Claims {
-  /** By their tickets, the oldest first. */
+  /** By their tickets, in the order of their arrival. Only `addAhead` changes that order. */
   readonly all: Map<number, Claim> = new Map()
   /** The claims that lock ranges. A range has no line: a new claim is compared with each of these. */
   readonly ranged: Set<Claim> = new Set()
@@ -98,13 +98,11 @@ export class Claims {
     for (const claims of this.#byTurn.values()) yield* claims
   }
 
-  /** Returns the claims for which the newest one waits, directly or through others, back to the ticket `oldest`. */
-  awaitedBy(newest: Claim, oldest: number): ReadonlySet<Claim> {
+  /** Returns the claims for which the newest one waits, directly or through others. */
+  awaitedBy(newest: Claim): ReadonlySet<Claim> {
     const awaited = new Set([newest])
-    for (const claim of [...this.all.values()].reverse()) {
-      if (claim.ticket < oldest) break
+    for (const claim of [...this.all.values()].reverse())
       if (claim.followers.some((follower) => awaited.has(follower))) awaited.add(claim)
-    }
     awaited.delete(newest)
     return awaited
   }
@@ -147,7 +145,7 @@ export class Claims {
     return candidates.size === 0 ? [] : [...candidates.values()].filter((claim) => collideInRange(locks, claim.locks))
   }
 
-  /** Adds a claim whose ticket is the highest. */
+  /** Adds a claim behind all others. */
   add(claim: Claim): void {
     const { ticket, head, preparation } = claim
     const lacking = without(claim.locks, claim.covers)
@@ -155,11 +153,36 @@ export class Claims {
     if (claim.locks.ranges !== undefined) this.ranged.add(claim)
     this.all.set(ticket, claim)
     this.bytes += claim.body.length
-    if (preparation !== undefined) this.#byId.set(preparation.id, claim)
-    else if (head.session !== 0) this.#bySequence.set(`${head.session} ${head.sequence}`, claim)
+    // A client that asks again after a dismissal uses the same id.
+    if (preparation !== undefined && (claim.state !== 'cancelled' || !this.#byId.has(preparation.id)))
+      this.#byId.set(preparation.id, claim)
+    if (preparation === undefined && head.session !== 0) this.#bySequence.set(`${head.session} ${head.sequence}`, claim)
     const turn = claim.reservation?.turn
     if (turn !== undefined) this.#byTurn.set(turn, (this.#byTurn.get(turn) ?? new Set<Claim>()).add(claim))
     for (const [lock, isExclusive] of lacking) this.#join(claim, lock, isExclusive)
+  }
+
+  /** Adds a claim ahead of all that wait for these holders, directly or through others. It may be ready at once. */
+  addAhead(claim: Claim, holders: readonly Claim[]): void {
+    const behind = new Set(holders.flatMap(({ followers }) => followers))
+    for (const { followers } of behind) for (const follower of followers) behind.add(follower)
+    if (behind.size === 0) this.add(claim)
+    else {
+      const all = [...this.all.values()]
+      this.#rebuild([...all.filter((one) => !behind.has(one)), claim, ...all.filter((one) => behind.has(one))])
+    }
+    if (claim.awaited === 0) this.#ready.push(claim)
+  }
+
+  #rebuild(claims: readonly Claim[]): void {
+    for (const table of [this.all, this.ranged, this.#lines, this.#byId, this.#byTurn, this.#bySequence]) table.clear()
+    this.bytes = 0
+    for (const claim of claims) {
+      claim.awaited = 0
+      claim.followers.length = 0
+      this.add(claim)
+      if (claim.state === 'holding') this.hold(claim)
+    }
   }
 
   /** Turns a ready `prepare` into an intent. */

@@ -44,7 +44,7 @@ import { type FrozenTable, type Renewal, TABLE, type Table, type Task, tableOf }
 import { Claim, type Claims } from './claims.ts'
 import { demandedIn, isOrdered, lockOf, locksOf, partsIn, readOrder, without, writesIn } from './locks.ts'
 import type { Locks } from './range-locks.ts'
-import { grant, isGranted, lapsedIn, overtake } from './reservations.ts'
+import { enqueue, grant, isGranted, lapsedIn } from './reservations.ts'
 import { IntentState } from './snapshot.ts'
 
 const INTENT_MICROS: LeaderMicros = INTENT_MS * 1000
@@ -106,8 +106,8 @@ export class IntentTable implements Table, IntentView {
   overdue(now: LeaderMicros): ReadonlyMap<number, number> {
     const tickets = new Map<number, number>()
     for (const { ticket, state, preparation } of this.#claims.all.values()) {
-      if (ticket + INTENT_MICROS > now) break
-      if (state === 'holding' && preparation !== undefined) tickets.set(preparation.home, ticket)
+      if (ticket + INTENT_MICROS > now || state !== 'holding' || preparation === undefined) continue
+      tickets.set(preparation.home, Math.max(ticket, tickets.get(preparation.home) ?? 0))
     }
     return tickets
   }
@@ -334,8 +334,8 @@ export class IntentTable implements Table, IntentView {
     if (!this.#claims.blocks(without(locks, covers), preparation.home)) {
       if (this.#passes(task, preparation)) this.#hold(this.#add(PREPARE, task, locks, covers), task)
     } else if (preparation.waits) {
-      const claim = this.#add(PREPARE, task, locks)
-      overtake(this.#claims, claim)
+      const claim = this.#claimOf(PREPARE, task, locks)
+      enqueue(this.#claims, claim)
       answer(task.outcome, STATUS.held, claim.ticket)
     } else answer(task.outcome, STATUS.busy)
   }
@@ -427,7 +427,7 @@ export class IntentTable implements Table, IntentView {
   #sweep(task: Task): void {
     const { number: through } = readVerdict(task)
     for (const claim of this.#claims.all.values()) {
-      if (claim.ticket > through) return
+      if (claim.ticket > through) continue
       if (claim.state === 'holding' && claim.preparation?.home === task.source) this.#drop(claim)
     }
   }
@@ -450,9 +450,13 @@ export class IntentTable implements Table, IntentView {
     return this.size >= this.#limits.intents || this.#claims.bytes >= this.#limits.intentBytes
   }
 
-  #add(head: CommandHead, { reader, end, time, level }: Task, locks: Locks, covers: readonly Claim[] = []): Claim {
+  #claimOf(head: CommandHead, { reader, end, time, level }: Task, locks: Locks): Claim {
     const body = new Uint8Array(reader.bytes.subarray(reader.at, end))
-    const claim = new Claim(this.#nextTicket(time), head, body, { isStrict: level >= STRICT_LEVEL, locks })
+    return new Claim(this.#nextTicket(time), head, body, { isStrict: level >= STRICT_LEVEL, locks })
+  }
+
+  #add(head: CommandHead, task: Task, locks: Locks, covers: readonly Claim[] = []): Claim {
+    const claim = this.#claimOf(head, task, locks)
     claim.covers = covers
     for (const reservation of covers) reservation.usedBy = claim.ticket
     this.#claims.add(claim)

@@ -26,16 +26,24 @@ export function lapsedIn(claims: Claims, now: LeaderMicros): readonly number[] {
 }
 
 /**
+ * Lets a `prepare` wait for its keys. If it adds keys to a running turn, it passes all claims that wait for this turn.
+ * Behind them, the turn would wait for itself.
+ */
+export function enqueue(claims: Claims, claim: Claim): void {
+  claims.addAhead(claim, claim.reservation === undefined ? [] : claims.ofTurn(claim.reservation.turn).filter(isGranted))
+  overtake(claims, claim)
+}
+
+/**
  * Ends the reservations of later turns for which a new `prepare` would wait (wound-wait). Its client may hold keys of other
  * shards for which they wait. It also ends those of its own turn, which would never leave.
  */
-export function overtake(claims: Claims, newest: Claim): void {
+function overtake(claims: Claims, newest: Claim): void {
   const own = newest.reservation ?? (newest.preparation?.isStrict === true ? undefined : FIRST)
   if (own === undefined) return
   const later = [...claims.reservations()].filter((claim) => claim !== newest && givesWay(claim, own))
   if (later.length === 0) return
-  const oldest = later.reduce((least, { ticket }) => Math.min(least, ticket), newest.ticket)
-  const awaited = claims.awaitedBy(newest, oldest)
+  const awaited = claims.awaitedBy(newest)
   // The order of the tickets is the same on a replica that has loaded a snapshot.
   for (const claim of later.filter((one) => awaited.has(one)).sort((one, other) => one.ticket - other.ticket)) {
     if (claim.state === 'waiting') claims.dismiss(claim)

@@ -45,6 +45,11 @@ function reserving(turn: number, parts: readonly Part[], rank = turn, home = 0):
   return preparing(1000 + turn, parts, { home, waits: true, reservation: { turn, rank, holdMs: 1000 } })
 }
 
+/** Adds keys to a turn. This reservation has the id 5000 higher. */
+function extending(turn: number, parts: readonly Part[]): Uint8Array {
+  return preparing(5000 + turn, parts, { waits: true, reservation: { turn, rank: turn, holdMs: 1000 } })
+}
+
 function deciding(turn: number, ...parts: Part[]): Uint8Array {
   return command(COMMAND.transaction, (writer) => encodeTransaction(writer, [decidePart(turn, []), ...parts]))
 }
@@ -74,6 +79,15 @@ test('an earlier turn ends the later ones in its way at once, also those behind 
   run(shard, 1, [reserving(1, [A]), reserving(5, [A]), both, reserving(6, [deleting('c')])])
   expect(run(shard, 2, [reserving(3, [B])])).toEqual(['held', 'then busy'])
   expect(run(shard, 3, [releasing(1), releasing(6)])).toEqual(['ok', 'ok', 'then busy', 'then absent', 'then ok'])
+})
+
+test('a turn gets a further key before the commands that wait for this turn, and after all others', () => {
+  const shard = new Shard()
+  const both = command(COMMAND.transaction, (writer) => encodeTransaction(writer, [A, B]), from(7, 1))
+  run(shard, 1, [preparing(9, [B]), reserving(1, [A]), both, reserving(2, [B])])
+  expect(run(shard, 2, [extending(1, [B])])).toEqual(['held'])
+  expect(run(shard, 3, [abortCommand(9)])).toEqual(['ok', 'then ok'])
+  expect(run(shard, 4, [deciding(1, A, B)])).toEqual(['absent', 'then absent', 'then ok'])
 })
 
 test('a reservation that an intent has taken over neither lapses nor gives way, and ends with the intent', () => {
@@ -162,6 +176,8 @@ test('a replica that loads a snapshot after each entry gives the same turns as o
       reserving(turn, [deleting(key()), order()], earlier()),
       reserving(turn + 1000, [order()], earlier(), random.below(3)),
       releasing(turn + 995),
+      extending(turn - random.below(4), [deleting(key()), order()]),
+      releasing(turn + 3996),
       preparing(earlier(), [deleting(key()), record()], { home: random.below(2) }),
       turn % 32 === 0 ? clearing() : command(TOPIC_COMMAND.publish, record().encode, from(7, turn)),
       deciding(earlier(), deleting(key())),
