@@ -138,3 +138,8 @@ test('a key of an eventually consistent map is restored once, although the answe
   const { failure } = await simulateWorkload({ workload: 'backup', seed: 677 })
   expect(resultOf('backup', 677, failure)).toBe('all promises kept')
 })
+
+test('a write under a lease fails with LEASE_LOST, also if the lease was lost in another shard', async () => {
+  const { failure } = await simulateWorkload({ workload: 'share', seed: 851 })
+  expect(resultOf('share', 851, failure)).toBe('all promises kept')
+})

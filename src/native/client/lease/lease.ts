@@ -408,7 +408,8 @@ class NativeLeaseHold implements LeaseHold, Subscriber {
     } catch (error) {
       if (!isTroupeError(error, 'FENCED')) throw error
       lease.ended()
-      lease.lost.throwIfAborted()
+      // The loss in another shard ends the lease in this one too.
+      this.lost.throwIfAborted()
       throw error
     }
   }
