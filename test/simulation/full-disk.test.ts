@@ -176,6 +176,24 @@ test('a follower without room for the writes that it has missed gets a snapshot 
   expect(applied(follower)).toEqual(applied(scene.leader))
 })
 
+test('a node without room for the eventual writes that it has missed still restarts, and gets them once it has room', async () => {
+  const { scene, troupe } = await begin()
+  const [follower = scene.leader] = scene.followers
+  const eventual = defineMap<string>('eventual', { consistency: 'eventual', merge: 'last-writer-wins' })
+  scene.cluster.storageOf(follower).crowd()
+  scene.cluster.crash(follower)
+  await scene.pass(2000)
+  for (let at = 0; at < 22; at++) await scene.settled(troupe.map(eventual).set(`${at}`, VALUE))
+  for (const _ of [1, 2]) {
+    await scene.restart(follower, 0)
+    await scene.pass(10_000)
+  }
+  scene.cluster.storageOf(follower).repair()
+  await scene.pass(20_000)
+  const own = scene.application([follower]).troupe.map(eventual)
+  for (let at = 0; at < 22; at++) expect((await scene.settled(own.get(`${at}`)))?.value).toBe(VALUE)
+})
+
 test('a node that has lost its reserve on a full disk serves reads, and writes again once there is room', async () => {
   const { scene, troupe } = await begin({ nodes: 1 })
   const storage = scene.cluster.storageOf(scene.leader)

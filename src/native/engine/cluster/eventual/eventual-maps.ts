@@ -80,6 +80,8 @@ export interface EventualPorts extends TimePorts {
   isFull(): boolean
   /** Returns the refusal of a write that adds so many bytes, if a disk has no room for them. */
   readonly diskRefusal?: (bytes: number) => Uint8Array | undefined
+  /** See `ExchangePorts.lacksRoom`. */
+  readonly lacksRoom?: (bytes: number) => boolean
   readonly meters?: Pick<NodeMeters, 'conflicted' | 'repaired' | 'hinted'> | undefined
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   schedule(): void
@@ -150,6 +152,7 @@ export class EventualMaps {
       self: ports.self,
       type: FRAME.eventual,
       send: (to, frame) => ports.send(to as NodeId, frame),
+      lacksRoom: ports.lacksRoom,
       repaired: (keys) => ports.meters?.repaired(keys),
       hinted: (event, hints) => ports.meters?.hinted(event, hints),
     })

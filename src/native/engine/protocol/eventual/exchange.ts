@@ -7,10 +7,10 @@ import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import type { Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { VersionVector } from '../../../../base/causality/version-vector.ts'
 import type { Millis } from '../../../../base/time.ts'
-import { isDeadline } from '../../../../contract/model/eventual/item.ts'
+import { isDead, isDeadline } from '../../../../contract/model/eventual/item.ts'
 import { changeFor, compare, compareHinted } from './comparison.ts'
 import { PARTS } from './digests.ts'
-import { type Change, writeChange } from './entries.ts'
+import { type Change, readChange, writeChange } from './entries.ts'
 import { type Hint, type HintEvent, Hints } from './hints.ts'
 import {
   beginNews,
@@ -79,6 +79,8 @@ export interface ExchangePorts {
   readonly type: number
   /** Sends a copy of a frame, which arrives in order or not at all. False if there is no room for it. */
   send(to: string, frame: Uint8Array): boolean
+  /** Whether the disk lacks room for so many bytes of changes. */
+  readonly lacksRoom?: ((bytes: number) => boolean) | undefined
   /** Called when a comparison has brought changes of so many keys. */
   repaired(keys: number): void
   /** Counts hints. A key counts once for each replica that has missed it. */
@@ -201,6 +203,13 @@ export class Exchange {
     const peer = this.#peers.get(from)
     if (peer === undefined) return
     const message = readMessage(new ByteReader(frame, 1))
+    // A later comparison brings these changes again.
+    if ('changes' in message && this.#ports.lacksRoom?.(frame.length) === true && addsData(message.changes))
+      this.#missed(peer, now)
+    else this.#handle(from, peer, message, now)
+  }
+
+  #handle(from: string, peer: Peer, message: ReplicaMessage, now: Millis): void {
     switch (message.type) {
       case 'news':
         this.#replica.apply(message.changes, now)
@@ -401,6 +410,12 @@ export class Exchange {
     this.#endHandoff(peer)
     peer.dueAt = Math.min(peer.dueAt, now + SECOND_DELAY_MS)
   }
+}
+
+function addsData(changes: Uint8Array): boolean {
+  const reader = new ByteReader(changes)
+  while (reader.remaining > 0) if (!readChange(reader).added.every(isDead)) return true
+  return false
 }
 
 /**

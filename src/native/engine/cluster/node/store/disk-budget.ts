@@ -105,7 +105,12 @@ export class DiskBudget {
   declines(message: RaftMessage): boolean {
     if (!this.#context.isDiskFull || message.type !== 'append') return false
     const missed = message.entries.filter(({ index }) => index <= message.commit)
-    const bytes = missed.reduce((sum, { payload }) => sum + payload.length, 0)
+    return this.declinesMissed(missed.reduce((sum, { payload }) => sum + payload.length, 0))
+  }
+
+  /** Whether so many bytes that other nodes have stored already would take the rest of the reserve. */
+  declinesMissed(bytes: number): boolean {
+    if (!this.#context.isDiskFull) return false
     if (bytes > SMALL_BYTES && this.#roomBytes - bytes < this.#baseBytes / 2) return true
     this.#roomBytes -= bytes
     return false

@@ -92,6 +92,7 @@ export class Leaderless implements NodePart {
       hashSecret: settings.hashSecret,
       hasLost: charter.isDamaged(LOCAL_GROUP.eventual),
       send: (to, frame) => transport.sendForApplications(to, frame),
+      lacksRoom: (bytes) => storage.disk.declinesMissed(bytes),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
     })
     this.registers = new PaxosRegisters({
