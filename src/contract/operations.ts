@@ -115,6 +115,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       clear: { args: ['name', 'options'], isOptional: true },
       scan: { args: ['name', 'plain', 'options'], needs: ['maps.linearizable'], isSync: true },
       list: { ...LIST, isOptional: true },
+      time: { args: ['name', 'plain', 'options'], isOptional: true },
       mark: { args: ['name', 'plain', 'options'], isOptional: true },
       convey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
       peek: { args: ['name', 'plain', 'options'], isOptional: true },

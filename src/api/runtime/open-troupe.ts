@@ -13,6 +13,7 @@ import { blueprintOf, type SpawnOptions, spawn } from '../actor/process/spawn.ts
 import { Caches } from '../data/cache/caches.ts'
 import { followedDriver } from '../data/cache/followed-driver.ts'
 import { badFence, CALL_OPTIONS, checkCall, checkFence, type FencedCall, NO_OPTIONS } from '../data/call.ts'
+import { EngineClock } from '../data/engine-clock.ts'
 import { type HandlerName, HotReload } from '../data/hot-reload.ts'
 import { type Barrier, barrier, type Latch, latch, once } from '../data/lock/barrier.ts'
 import {
@@ -145,6 +146,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       trimmer: new Trimmer({ ...ports, driver: untraced }),
       computations: new Computations(ports),
       definitions: this.#definitionsOf(parts, { ...ports, driver: untraced }),
+      engineClock: new EngineClock(clock, untraced),
       updates: new UpdateQueues(),
       writes: new WriteQueues(),
       sends: new WriteQueues(),

@@ -1,7 +1,7 @@
 /** The facets of maps: records, and watches of their changes. */
 
 import type { ErrorCode } from '../../base/error.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import type { MapSize } from '../model/status.ts'
 import type { CallOptions, Fence, Receipt, Revision } from './call.ts'
 
@@ -181,12 +181,21 @@ export interface Maps {
    * that must count the keys may stop at `enough` for each map.
    */
   list?(options: CallOptions & { readonly enough?: number }): Promise<readonly MapSize[]>
+  /**
+   * Tells the engine's time where this key is stored, for workflows and entities. If this method is omitted or resolves
+   * with undefined, they use the clock of their program.
+   */
+  time?(map: string, key: string, options: CallOptions): Promise<WallMillis | undefined>
   /** Marks a map for all programs. Omit this method and the next two if the engine cannot convert maps. */
   mark?(map: string, mark: MapMark, options: CallOptions): Promise<void>
   /** Writes a key of a map that is filling. Rejects with `FENCED` unless its mark has this step. */
   convey?(map: string, key: string, value: Uint8Array, options: WriteOptions & Pick<MapMark, 'step'>): Promise<Written>
-  /** Reads a key, whichever mark its map has. */
-  peek?(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent>
+  /** Reads a key, whichever mark its map has. `time` is the engine's time of the read, from which the `ttl` counts. */
+  peek?(
+    map: string,
+    key: string,
+    options: CallOptions,
+  ): Promise<(StoredValue | Absent) & { readonly time?: WallMillis }>
   /**
    * Tells a cache which keys of a map have changed in a shard. The answer covers every write that was acknowledged
    * before the call. `shard` is the one in the receipt of `get`. If this method is omitted, maps with `cache` read as

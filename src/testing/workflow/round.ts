@@ -1,5 +1,6 @@
 /** One round of a simulated workflow: a run from its start to its end, with at most one kill. */
 
+import { EngineClock } from '../../api/data/engine-clock.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { RunHandle } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
@@ -82,7 +83,9 @@ export class Round {
     this.#computer = this.#newComputer()
     const time = { clock: this.#computer, scheduler: this.#computer }
     this.#driver = memoryDriver({ shards: 1 }, { ...time, planCron })
-    const parts = { ...time, driver: completeDriver(this.#driver), codec: new ValueCodec(), random: this.#random }
+    const driver = completeDriver(this.#driver)
+    const engineClock = new EngineClock(time.clock, driver)
+    const parts = { ...time, driver, engineClock, codec: new ValueCodec(), random: this.#random }
     this.recorder = new Recorder(plan.workflows, parts, (value) => ports.show(value))
   }
 

@@ -1,6 +1,7 @@
 /** A call that this program has made. */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Clock } from '../../../base/time.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type WallMillis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
@@ -27,7 +28,7 @@ export interface Route {
   /** The name of the entity's definition. */
   readonly entity: string
   readonly network: EntityNetwork
-  readonly parts: TimePorts & { readonly codec: ValueCodec }
+  readonly parts: TimePorts & { readonly codec: ValueCodec; readonly engineClock: Clock }
 }
 
 export interface Asked {
@@ -205,8 +206,8 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
 
   /** Notes that a run of this call may have begun, and made steps. */
   #leaveRun(): void {
-    const { clock } = this.#route.parts
-    if (this.#run !== undefined) this.since ??= clock.wallTime() - (clock.now() - this.madeAt)
+    const { clock, engineClock } = this.#route.parts
+    if (this.#run !== undefined) this.since ??= engineClock.wallTime() - (clock.now() - this.madeAt)
     this.#run = undefined
   }
 

@@ -4,6 +4,7 @@ import { CronTimes } from '../../../base/calendar/cron.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { pause, pauseUnlessAborted } from '../../../call/pause.ts'
+import type { EngineClock } from '../../data/engine-clock.ts'
 import { checkKey } from '../../data/key.ts'
 import type { MessageParts, Working } from '../../message/parts.ts'
 import type { EntityCollection } from '../definition/collection.ts'
@@ -27,6 +28,7 @@ export interface EntityParts extends MessageParts {
   /** Aborts when the driver closes. */
   readonly closed: AbortSignal
   readonly contexts: AsyncContexts
+  readonly engineClock: EngineClock
 }
 
 /** The things that live in owned shards. Those of workflows are runs. */

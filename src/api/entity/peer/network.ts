@@ -55,6 +55,7 @@ export interface OutgoingCall
 
 export interface NetworkParts {
   readonly clock: Clock
+  readonly engineClock: Clock
   readonly scheduler: Scheduler
   readonly random: Random
   readonly codec: ValueCodec
@@ -89,7 +90,7 @@ export class EntityNetwork implements PeerHandler {
       return { name, version, map, handlers: [...Object.keys(handlers), ...asking], queries: asking }
     })
     this.#receiverOf = receiverOf
-    this.#answered = new AnsweredCalls(parts.clock)
+    this.#answered = new AnsweredCalls(parts.engineClock)
     this.#answered.joined(this.id)
   }
 

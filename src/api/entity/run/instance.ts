@@ -223,11 +223,12 @@ export class Instance implements Before {
 
   /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
   async #serve(request: Request): Promise<Failure | undefined> {
-    const { clock, handlers } = this.#shard.parts
-    const { name } = this.#shard.definition
+    const { clock, engineClock, handlers } = this.#shard.parts
+    const { name, map } = this.#shard.definition
     let run: EntityRun | undefined
     let began: Millis | undefined
     try {
+      if (engineClock.isStale) await this.#throughOutage(request, () => engineClock.compare(map, this.id, {}))
       const stored = this.#stored ?? (await this.#loaded(request))
       if (stored === undefined || !this.#shard.takes(request)) {
         request.moved()

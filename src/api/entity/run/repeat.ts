@@ -24,7 +24,7 @@ const SKEW_MS: Millis = 60_000
 
 const NOTHING = new Uint8Array(0)
 
-type Parts = Pick<RunParts, 'clock' | 'codec' | 'log'>
+type Parts = Pick<RunParts, 'engineClock' | 'codec' | 'log'>
 
 export function isStep({ program }: StoredCall): boolean {
   return program.startsWith(STEP)
@@ -46,7 +46,7 @@ export function withRequest(
   const kept = reply.encoded.length > REPLY_LIMIT_BYTES ? NOTHING : reply.encoded
   const calls = origin === undefined ? stored : withCall(stored, { ...origin, reply: kept })
   if (step === undefined) return calls
-  const number = Math.max(0, Math.ceil(parts.clock.wallTime()))
+  const number = Math.max(0, Math.ceil(parts.engineClock.wallTime()))
   return withCall(calls, { program: step + inputHashOf(request, parts), number, reply: kept })
 }
 

@@ -13,6 +13,7 @@ import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { ExpiryOptions, TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
+import type { EngineClock } from '../../data/engine-clock.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
 import { EffectBuffer, type EffectParts, idempotencyKeyOf } from '../../message/effects.ts'
 import type { MessageParts } from '../../message/parts.ts'
@@ -32,6 +33,7 @@ const TIMER_NAME = /^[^\0]{1,128}$/
 
 export interface RunParts extends EffectParts, Pick<MessageParts, 'handlers' | 'tracer' | 'log'> {
   readonly contexts: AsyncContexts
+  readonly engineClock: EngineClock
   readonly random: Random
   /** Returns the first time of a cron expression that is later than `after`; undefined if it has none. */
   readonly nextTime: (
@@ -215,12 +217,12 @@ export class EntityRun implements EntitySelf<unknown> {
       throw invalidArgument(
         unknownName(`entity '${this.definition.name}' has no handler`, handler, Object.keys(handlers)),
       )
-    const { clock, codec } = this.#parts
+    const { engineClock, codec } = this.#parts
     const { cron, timeZone = '' } = options
     const repeated = cron === undefined ? {} : { cron: { cron, timeZone } }
     const slot = this.timersAfter.get(name)?.slot ?? 0
     const timer = { handler, input: codec.encode([...input]), slot, ...repeated }
-    this.#set(name, timer, this.#timeOf(options, clock.wallTime()))
+    this.#set(name, timer, this.#timeOf(options, engineClock.wallTime()))
     this.#state.revive()
   }
 
@@ -242,7 +244,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const { number, handler, input, cron, at = 0 } = timer
     // The message of a skipped timer becomes a dead letter, so the next message must not replace it.
     const rest = { handler, input, slot: timer.slot + (isSkipped ? 1 : 0) }
-    const next = cron && this.#parts.nextTime(cron, Math.max(at, this.#parts.clock.wallTime()))
+    const next = cron && this.#parts.nextTime(cron, Math.max(at, this.#parts.engineClock.wallTime()))
     if (cron !== undefined && next !== undefined) this.#set(name, { ...rest, cron }, { at: next })
     else if (isSkipped) this.#changedTimers().set(name, { ...rest, number, isDead: true })
     else this.#changedTimers().delete(name)

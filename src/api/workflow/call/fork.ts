@@ -25,7 +25,7 @@ export async function fork(commander: Commander, wanted: Fork, options: CallOpti
   const taken = (): TroupeError =>
     new TroupeError('CONFLICT', `${store.nameOf(id)} exists: choose another id for the fork`)
   if ((await store.readHead(id, options)).head !== undefined) throw taken()
-  const fresh = newHead(Math.floor(store.parts.clock.wallTime()), store.parts.random)
+  const fresh = newHead(Math.floor(await store.time(id, options)), store.parts.random)
   const pages = await store.writePages(fresh.nonce, copied, options)
   const { version, seed, inputHash, keep } = origin
   const plan = (draft: Draft): void => {

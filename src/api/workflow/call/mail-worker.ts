@@ -71,7 +71,7 @@ export class MailWorker {
     if (mail.type === 'expire') return this.#commander.store.expirePages(mail, mail.ttl)
     if (mail.type === 'enter' || mail.type === 'leave' || mail.type === 'tick')
       return new Gate(this.#definition, this.#commander.store, key, context).take(mail)
-    if (mail.type === 'wake' && mail.alarm > this.#parts.clock.wallTime() + EARLY_MS)
+    if (mail.type === 'wake' && mail.alarm > (await this.#commander.store.time(key, NO_OPTIONS)) + EARLY_MS)
       return this.#postpone(key, mail.alarm, context)
     const hasApplied = await this.#commander.tellOwner(key, mail, NO_OPTIONS).catch((error: unknown) => {
       if (!isRefusal(error)) throw error
@@ -87,7 +87,7 @@ export class MailWorker {
   async #postpone(id: string, alarm: WallMillis, context: HandlerContext): Promise<void> {
     const { head } = await this.#commander.store.readHead(id, NO_OPTIONS)
     if (head?.alarm !== alarm) return
-    const delay = alarmDelay(head, this.#parts.clock.wallTime())
+    const delay = alarmDelay(head, this.#parts.engineClock.wallTime())
     context.emit(mailOf(this.#definition.name), { type: 'wake', alarm }, { key: id, delay })
   }
 

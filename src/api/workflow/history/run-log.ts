@@ -105,12 +105,13 @@ export class RunLog {
 
   /** Commits the first changes, which it moves to `taken`. Returns false if they must be planned again. */
   async #writeSome(taken: Pending[]): Promise<boolean> {
-    const { clock } = this.#store.parts
+    const { engineClock } = this.#store.parts
     const shards = this.#store.shards ?? (await this.#store.learnShards())
+    if (engineClock.isStale) await engineClock.compare(this.#store.map, this.id, this.#writer.options)
     const reads = this.#pending[0]?.change.reads
     if (reads === 'again' || (reads === 'once' && !this.#isKnown)) await this.#read()
     const former = this.#stored
-    const draft = new Draft(this, Math.floor(clock.wallTime()))
+    const draft = new Draft(this, Math.floor(engineClock.wallTime()))
     this.#plan(draft, taken)
     if (draft.head === undefined || (draft.head === former.head && draft.records.length === 0)) return true
     const { effects, head, bytes } = this.#store.seal(former, draft, draft.head, shards)

@@ -3,9 +3,10 @@
 import { ByteWriter, equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { Once } from '../../../call/once.ts'
 import type { CallOptions, Revision, Shards, TransactionEffect } from '../../../contract/contract.ts'
+import type { EngineClock } from '../../data/engine-clock.ts'
 import { differences } from '../../entity/state/difference.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { End } from './changes.ts'
@@ -28,7 +29,9 @@ const READING_MS: Millis = 60_000
 const CHECK_MS: Millis = 1000
 const PAGES = `troupe/workflow/page@${PLACEMENT}`
 
-export type StoreParts = Pick<MessageParts, 'driver' | 'codec' | 'clock' | 'scheduler' | 'random'>
+export interface StoreParts extends Pick<MessageParts, 'driver' | 'codec' | 'clock' | 'scheduler' | 'random'> {
+  readonly engineClock: EngineClock
+}
 
 /** The head of a run as it is stored. A run that does not exist has revision 0. */
 export interface StoredHead {
@@ -68,6 +71,13 @@ export class RunStore {
   /** The shards of the runs; undefined until `learnShards` has resolved. */
   get shards(): Shards | undefined {
     return this.#shards.get('')
+  }
+
+  /** The engine's time. It may have to ask the shard of this run or gate. */
+  async time(id: string, options: CallOptions): Promise<WallMillis> {
+    const { engineClock } = this.parts
+    if (engineClock.isStale) await engineClock.compare(this.map, id, options)
+    return engineClock.wallTime()
   }
 
   learnShards(): Promise<Shards> {

@@ -116,8 +116,8 @@ export class Gate {
 
   /** Counts an admission and returns 0, or returns how long the rate allows none. */
   async #pass(state: GateState, rate: RateLimitOptions): Promise<Millis> {
-    const { clock, driver } = this.#store.parts
-    const now = clock.wallTime()
+    const { driver } = this.#store.parts
+    const now = await this.#store.time(this.#name, {})
     // A time in the future is from a clock that was ahead.
     const window = new RateWindow(state.passed?.map((number, at) => (at % 2 === 0 ? Math.min(number, now) : number)))
     const wait = window.opensAt(now, rate.limit, rate.per) - now

@@ -2,7 +2,7 @@
 
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Clock, Millis } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
@@ -18,7 +18,7 @@ import type { Call, Work } from './call.ts'
 const FULL_PAUSE_MS: Millis = 500
 
 export interface AttemptPorts {
-  readonly parts: TransactionParts
+  readonly parts: TransactionParts & { readonly engineClock: Clock }
   readonly values: RunValues
   /** The name of the workflow with the nonce of the history. */
   readonly source: string
@@ -69,7 +69,7 @@ export class Attempt {
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
     const { parts } = this.#ports
-    const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.clock.wallTime()) }
+    const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.engineClock.wallTime()) }
     const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
@@ -149,7 +149,7 @@ export class Attempt {
     const pause = isLast ? 'reject' : await decide(this.#work.retry, error, this.number, parts)
     return pause === 'reject'
       ? { type: 'failed', value }
-      : { type: 'retry', value, until: parts.clock.wallTime() + pause }
+      : { type: 'retry', value, until: parts.engineClock.wallTime() + pause }
   }
 }
 

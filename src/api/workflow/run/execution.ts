@@ -426,7 +426,7 @@ export class Execution {
   }
 
   #now(): WallMillis {
-    return this.#host.parts.clock.wallTime()
+    return this.#host.parts.engineClock.wallTime()
   }
 }
 

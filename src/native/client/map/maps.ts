@@ -5,7 +5,7 @@ import { required } from '../../../base/assert.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { allEnded, inSteps } from '../../../call/steps.ts'
 import type {
   Absent,
@@ -55,7 +55,7 @@ import { askChangedKeys } from './changed-keys.ts'
 import { CLEAR } from './clear.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
-import { CONVEY, markMap, PEEK } from './marks.ts'
+import { CONVEY, DATED_PEEK, markMap, PEEK, type Peeked } from './marks.ts'
 import { RangedMaps } from './ranged.ts'
 import {
   DELETE,
@@ -164,8 +164,14 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     return this.#submit(new Operation(CONVEY, { map, key: keyIn(map, key), value, ...terms }), options)
   }
 
-  peek(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent> {
-    return this.#submit(new Operation(PEEK, { map, key: keyIn(map, key) }), options)
+  peek(map: string, key: string, options: CallOptions): Promise<Peeked> {
+    const verb = this.#router.sessions.level < STRICT_LEVEL ? PEEK : DATED_PEEK
+    return this.#submit(new Operation(verb, { map, key: keyIn(map, key) }), options)
+  }
+
+  async time(map: string, key: string, options: CallOptions): Promise<WallMillis | undefined> {
+    if (!this.#router.routes.isKnown) await this.#router.whenReady(options)
+    return this.#router.sessions.level < STRICT_LEVEL ? undefined : (await this.peek(map, key, options)).time
   }
 
   touch(

@@ -1,13 +1,15 @@
 /** The verbs by which a conversion moves keys, and the marking of a map in all its shards: see `MARK_COMMAND`. */
 
+import { ByteReader } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { KeyInterval } from '../../../base/key/key-interval.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { Absent, CallOptions, MapMark, StoredValue, Written } from '../../../contract/contract.ts'
 import { decodeCommandReply, encodeGet, encodeHead, encodeMaps } from '../../format/command/command.ts'
 import { encodePut } from '../../format/command/key.ts'
-import { MARK_COMMAND, PEEK_QUERY, writeMark } from '../../format/command/mark.ts'
+import { DATE_BYTES, DATED_PEEK_QUERY, MARK_COMMAND, PEEK_QUERY, writeMark } from '../../format/command/mark.ts'
 import { partsOf } from '../../format/sharding/ranges.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { ASK } from '../route/body.ts'
@@ -17,7 +19,9 @@ import type { Router } from '../route/router.ts'
 import { despiteMoves, type RangedMaps } from './ranged.ts'
 import { GET } from './record.ts'
 
-export const PEEK: Verb<StoredValue | Absent> = {
+export type Peeked = (StoredValue | Absent) & { readonly time?: WallMillis }
+
+export const PEEK: Verb<Peeked> = {
   operation: OPERATION.query,
   isWrite: false,
   encode(writer, operation): void {
@@ -25,6 +29,21 @@ export const PEEK: Verb<StoredValue | Absent> = {
     encodeGet(writer, operation)
   },
   decode: (bytes, operation) => GET.decode(bytes, operation),
+}
+
+export const DATED_PEEK: Verb<Peeked> = {
+  ...PEEK,
+  encode(writer, operation): void {
+    writer.u8(DATED_PEEK_QUERY)
+    encodeGet(writer, operation)
+  },
+  decode(bytes, operation): Peeked {
+    const found = GET.decode(bytes, operation)
+    const time = new ByteReader(bytes, bytes.length - DATE_BYTES).u53() / 1000
+    return found.value === undefined
+      ? { ...found, time }
+      : { ...found, value: found.value.subarray(0, -DATE_BYTES), time }
+  },
 }
 
 /** The `token` of the operation is the step of its conversion. */

@@ -17,6 +17,9 @@ export const MARK_COMMAND = { mark: 48, convey: 49, expectStep: 62 } as const
 
 /** A whole `get` query follows this kind. The shard answers it even if a mark bars the map. */
 export const PEEK_QUERY = 48
+/** The same from level 5 on. The answer ends with `[date u53]`: the time of the read by the shard's calendar. */
+export const DATED_PEEK_QUERY = 47
+export const DATE_BYTES = 8
 
 /**
  * The numbers with which the status `unsupported` says that a mark bars a map. Older clients know this status, and read

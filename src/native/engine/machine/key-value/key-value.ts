@@ -508,7 +508,7 @@ export class KeyValue {
       reply.u53(this.#revision)
       return true
     }
-    if (table.notesUses) table.use(record, this.#now())
+    if (table.notesUses) table.use(record, this.now())
     const hasTtl = ttl > 0 && wantsTtl
     reply.u8(hasTtl ? STATUS.expiring : STATUS.ok)
     reply.u53(table.revisionOf(record))
@@ -526,12 +526,12 @@ export class KeyValue {
     while (reader.remaining > 0) {
       readKey(reader, this.#key, this.#hash)
       const record = table?.find(this.#key) ?? NONE
-      if (record !== NONE) table?.use(record, this.#now())
+      if (record !== NONE) table?.use(record, this.now())
     }
     reply.u8(STATUS.ok)
     reply.u53(this.#revision)
     const intervals = asked.intervals.length > 0 ? asked.intervals : this.isMoving() ? this.owned() : undefined
-    answerUsage(reply, { map: name, table, intervals }, asked, this.#now())
+    answerUsage(reply, { map: name, table, intervals }, asked, this.now())
     return true
   }
 
@@ -692,12 +692,13 @@ export class KeyValue {
   #ttlOf(table: Memtable, record: RecordNumber): number | undefined {
     const end = table.endOf(record)
     if (end === NO_END) return 0
-    if (end > this.#now()) return ttlAt(end, this.#queryTime)
+    if (end > this.now()) return ttlAt(end, this.#queryTime)
     this.hiddenEnd = Math.max(this.hiddenEnd, end)
     return undefined
   }
 
-  #now(): LeaderMicros {
+  /** The time of the present query. */
+  now(): LeaderMicros {
     this.#queryTime = Math.max(this.#queryTime, this.#queryClock?.() ?? 0)
     this.#queryClock = undefined
     return this.#queryTime

@@ -14,9 +14,18 @@ import {
 } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
-import { BARRED, MARK_COMMAND, type NamedMark, PEEK_QUERY, readMarks, writeMark } from '../../../format/command/mark.ts'
+import {
+  BARRED,
+  DATED_PEEK_QUERY,
+  MARK_COMMAND,
+  type NamedMark,
+  PEEK_QUERY,
+  readMarks,
+  writeMark,
+} from '../../../format/command/mark.ts'
 import { Barred } from '../key-value/barred.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
+import { type CalendarState, dateOf } from '../table/calendar.ts'
 import { expectVersion, type FrozenTable, TABLE, type Table, type Task } from '../table/table.ts'
 import type { IntervalTable } from './intervals.ts'
 
@@ -28,6 +37,7 @@ const STEP_BYTES = 8
 export interface MarkPorts {
   readonly keyValue: KeyValue
   readonly intervals: IntervalTable
+  readonly calendar: CalendarState
   /** Whether a key of this map ends with a lease. */
   hasLeasedKeys(map: string): boolean
 }
@@ -68,10 +78,12 @@ export class MarkTable implements Table {
   }
 
   query(kind: number, reader: ByteReader, reply: ByteWriter): boolean {
-    if (kind !== PEEK_QUERY) return false
-    const { keyValue, intervals } = this.#ports
+    if (kind !== PEEK_QUERY && kind !== DATED_PEEK_QUERY) return false
+    const { keyValue, intervals, calendar } = this.#ports
     if (intervals.version > 0 && !intervals.answers(reader.bytes.subarray(reader.at))) throw new Barred(STATUS.moved, 0)
-    return reader.u8() === QUERY.get && this.#passing(() => keyValue.get(reader, reply))
+    if (reader.u8() !== QUERY.get || !this.#passing(() => keyValue.get(reader, reply))) return false
+    if (kind === DATED_PEEK_QUERY) reply.u53(dateOf(keyValue.now(), calendar))
+    return true
   }
 
   /** Whether a mark may refuse this command, so that nobody may acknowledge it before it has run. */

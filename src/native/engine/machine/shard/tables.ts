@@ -127,6 +127,7 @@ export class Tables implements LeaderView {
     this.marks = new MarkTable({
       keyValue,
       intervals: this.intervals,
+      calendar: this.calendar,
       hasLeasedKeys: (map) => this.leases.hasKeysOf(map),
     })
     this.all = [
