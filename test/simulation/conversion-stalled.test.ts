@@ -187,3 +187,38 @@ test('a cluster of level 4, which has no warrants, changes the kind of a map as 
   await scene.settled(troupe.cluster.convert(from, to, STOPPED))
   expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'm', kind: 'paxos', keys: 1 }])
 })
+
+test.each(PAIRS.filter((kinds) => !kinds.some((kind) => kind === 'paxos')))(
+  'a stalled conversion from %s to %s keeps the end of each key',
+  { tags: 'long' },
+  (...kinds) => {
+    expect.hasAssertions()
+    return atEachPoint(kinds, async ({ scene, troupe, from, to, tasks }) => {
+      await scene.settled(troupe.map(from).set('t/a', 1, { ttl: 1500 }))
+      const earliest = scene.now + 60_000
+      await scene.settled(troupe.map(from).set('t/b', 1, { ttl: 60_000 }))
+      const latest = scene.now + 60_000
+      const resume = await stall(scene, tasks, (tool) => tool.troupe.cluster.convert(from, to, STOPPED))
+      await scene.pass(2000)
+      expect((await resume?.()) ?? 'done').toBe('done')
+      const asked = scene.now
+      const [ended, kept] = await scene.settled(Promise.all(['t/a', 't/b'].map((key) => troupe.map(to).get(key))))
+      expect(ended, `after ${tasks} tasks`).toBeUndefined()
+      // Remaining times are whole milliseconds.
+      expect(asked + Number(kept?.ttl)).toBeLessThanOrEqual(latest + 1)
+      expect(scene.now + Number(kept?.ttl)).toBeGreaterThanOrEqual(earliest - 2)
+      return resume !== undefined
+    })
+  },
+)
+
+test('a cluster of level 4, whose reads tell no time, converts keys that expire', { tags: 'long' }, async () => {
+  const scene = await Scene.begin({ nodes: 1, level: 4 })
+  onTestFinished(() => scene.close())
+  const { troupe } = scene.application()
+  const [hash, eventual] = [defineMap<number>('m'), defineMap<number>('m', KINDS.eventual as MapOptions)]
+  await scene.settled(troupe.map(hash).set('a', 1, { ttl: 60_000 }))
+  await scene.settled(troupe.cluster.convert(hash, eventual, STOPPED))
+  await scene.settled(troupe.cluster.convert(eventual, hash, STOPPED))
+  expect((await scene.settled(troupe.map(hash).get('a')))?.ttl).toBeGreaterThan(55_000)
+})

@@ -1,7 +1,7 @@
 /** The facet of eventually consistent maps, which every node can read and write without the others. */
 
 import type { Dot } from '../../base/causality/dot.ts'
-import type { Millis } from '../../base/time.ts'
+import type { Millis, WallMillis } from '../../base/time.ts'
 import type { EventualItem } from '../model/eventual/item.ts'
 import type { EventualStep } from '../model/eventual/step.ts'
 import type { MapSize } from '../model/status.ts'
@@ -78,6 +78,8 @@ export interface EventualTimedWrite extends EventualWrite {
   readonly ttl: Millis
   /** Whether a present key keeps its time, so that `ttl` counts only for a new one. */
   readonly keepTtl: boolean
+  /** An earlier time, from which `ttl` counts. Only a driver whose reads tell their `time` gets it. */
+  readonly since?: WallMillis
 }
 
 /** The result of a read. */
@@ -88,6 +90,8 @@ export interface EventualFound {
   readonly seen: readonly Dot[]
   /** The remaining time of the key, if it expires. */
   readonly ttl?: Millis
+  /** The engine's time of the read, if `isDated` has asked for it. A driver may omit it. */
+  readonly time?: WallMillis
   readonly receipt: Receipt
 }
 
@@ -108,7 +112,7 @@ export interface EventualWritten {
  */
 export interface EventualMaps {
   /** Reads a key. */
-  read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound>
+  read(map: string, key: string, options: EventualReadOptions & { readonly isDated?: boolean }): Promise<EventualFound>
   /** Changes a key. A write that adds something ends the key's time to live. */
   write(map: string, key: string, write: EventualWrite, options: EventualOptions): Promise<EventualWritten>
   /**

@@ -188,8 +188,16 @@ export interface Maps {
   time?(map: string, key: string, options: CallOptions): Promise<WallMillis | undefined>
   /** Marks a map for all programs. Omit this method and the next two if the engine cannot convert maps. */
   mark?(map: string, mark: MapMark, options: CallOptions): Promise<void>
-  /** Writes a key of a map that is filling. Rejects with `FENCED` unless its mark has this step. */
-  convey?(map: string, key: string, value: Uint8Array, options: WriteOptions & Pick<MapMark, 'step'>): Promise<Written>
+  /**
+   * Writes a key of a map that is filling. Rejects with `FENCED` unless its mark has this step. If `peek` tells the time,
+   * `since` may name an earlier one, from which the `ttl` counts.
+   */
+  convey?(
+    map: string,
+    key: string,
+    value: Uint8Array,
+    options: WriteOptions & Pick<MapMark, 'step'> & { readonly since?: WallMillis },
+  ): Promise<Written>
   /** Reads a key, whichever mark its map has. `time` is the engine's time of the read, from which the `ttl` counts. */
   peek?(
     map: string,

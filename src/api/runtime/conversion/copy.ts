@@ -4,19 +4,17 @@ import { invalidArgument, shown } from '../../../base/argument.ts'
 import { isEqualSpan, spanOf } from '../../../base/binary/span.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { REGISTER_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis } from '../../../base/time.ts'
-import type { ScannedEntry } from '../../../contract/contract.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { Revision, ScannedEntry } from '../../../contract/contract.ts'
 import { checkKeyOf } from '../../data/key.ts'
 import { ENTITY_PREFIX, isSameMap, type MapIdentity, shortName } from '../../data/map/catalogue.ts'
 import { listMaps } from '../../data/map/listing.ts'
 import { decodeRecord } from '../../entity/state/record.ts'
-import { forEachEntry, type Side, type SidePorts, type Stored, sideOf, type Turn } from './side.ts'
+import { forEachEntry, type Side, type SidePorts, sideOf, type Turn } from './side.ts'
 
 /** The most passes that may still find keys to write. Normally the first one writes all. */
 const MOST_PASSES = 5
 const NAME_LIMIT = 128
-/** By how much the remaining times of a key and its copy may differ, because they are read at different moments. */
-const TTL_SLACK_MS: Millis = 5000
 
 /** How far a conversion has come. */
 export interface ConversionProgress {
@@ -99,15 +97,19 @@ export class Copy {
   /** Saves a read for the usual key, which the target does not have. */
   async #create(entry: ScannedEntry, turn: Turn): Promise<void> {
     try {
-      await this.target.write(entry, 0n, turn)
+      await this.#write(entry, 0n, turn)
     } catch (error) {
       if (!isTroupeError(error, 'CONFLICT')) throw error
-      await this.#settle(entry, turn)
+      await this.#settle(entry, turn, true)
     }
   }
 
-  /** Makes sure that the target has the key. Of two values, it gets the later one, and the other one is kept aside. */
-  async #settle(entry: ScannedEntry, turn: Turn): Promise<void> {
+  /**
+   * Makes sure that the target has the key. Of two values, it gets the later one, and the other one is kept aside.
+   *
+   * @param isFirst whether this run has yet to write the key, so that an equal value may have another end
+   */
+  async #settle(entry: ScannedEntry, turn: Turn, isFirst = false): Promise<void> {
     const found = await this.target.read(entry.key)
     if (found !== undefined) {
       // Only the revisions of strong maps follow the clock.
@@ -115,17 +117,32 @@ export class Copy {
       const lost = { map: replacedMapOf(this.#from), key: entry.key, value: (isLater ? found : entry).value }
       if (!isEqualSpan(spanOf(found.value), spanOf(entry.value)))
         await turn.commit(async () => [{ type: 'set', ...lost }])
-      else if (endsInTime(found, entry)) return
+      else if (!isFirst) return
       if (!isLater) return
-    } else if (entry.ttl !== undefined && (await this.source.read(entry.key)) === undefined) return
-    await this.target.write(entry, found?.revision ?? 0n, turn)
+    }
+    await this.#write(entry, found?.revision ?? 0n, turn)
+  }
+
+  async #write(entry: ScannedEntry, ifRevision: Revision, turn: Turn): Promise<void> {
+    const lifetime = entry.ttl === undefined ? {} : await this.#lifetime(entry.key)
+    if (lifetime === undefined) return
+    await this.target.write({ ...entry, ...lifetime }, ifRevision, turn)
     this.#hasWritten = true
   }
-}
 
-/** Whether a key of the target ends about when that of the source does. */
-function endsInTime({ ttl: found }: Stored, { ttl }: Stored): boolean {
-  return found === undefined || ttl === undefined ? found === ttl : Math.abs(found - ttl) <= TTL_SLACK_MS
+  /** Tells the end of a key so that no delay of its copy moves it. Undefined if the key has expired. */
+  async #lifetime(key: string): Promise<{ readonly ttl: Millis; readonly since?: WallMillis } | undefined> {
+    const { clock } = this.#ports.parts
+    const began = clock.now()
+    const { time: earliest } = await this.target.lifetime(key)
+    const { time, ttl } = await this.source.lifetime(key)
+    if (ttl === undefined) return undefined
+    if (time === undefined || earliest === undefined) return { ttl }
+    // The time of the source counts only as far as the target's can agree, because one of them may await a correction.
+    const since = Math.min(Math.max(time, earliest), earliest + clock.now() - began)
+    // A read rounds the remaining time up.
+    return { ttl: Math.max(1, ttl - 1), since }
+  }
 }
 
 function checkEntry(to: MapIdentity, { key, value, ttl }: ScannedEntry, codec: SidePorts['parts']['codec']): void {

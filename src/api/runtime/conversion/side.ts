@@ -2,6 +2,7 @@
 
 import { defined, invalidArgument, shown } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type {
   CallOptions,
@@ -19,7 +20,12 @@ import { hasCrdtValue, type KindEntry, mapOfKind } from '../../data/map/map-kind
 const [BATCH_KEYS, BATCH_BYTES] = [512, 4 * 2 ** 20]
 const ALL_KEYS = { from: '', until: '' }
 
-export type Stored = Pick<ScannedEntry, 'value' | 'revision' | 'ttl'>
+type Stored = Pick<ScannedEntry, 'value' | 'revision' | 'ttl'>
+
+interface Copied extends ScannedEntry {
+  /** The time from which the `ttl` counts. Default: that of the write. */
+  readonly since?: WallMillis
+}
 
 /** The right of one run to write. The engine refuses its writes once another run has taken over. */
 export interface Turn {
@@ -36,11 +42,13 @@ export interface Turn {
 export interface Side {
   scan(): AsyncIterable<ScannedEntry>
   read(key: string): Promise<Stored | undefined>
+  /** Reads the remaining time of a key, and the engine's time from level 5 on. Not for Paxos maps, which have neither. */
+  lifetime(key: string): Promise<{ readonly ttl?: Millis; readonly time?: WallMillis }>
   /**
    * Writes a key of the target. Unless the map is eventually consistent, it rejects with `CONFLICT` if the key has
    * another revision, or is present for `0n`.
    */
-  write(entry: ScannedEntry, ifRevision: Revision, turn: Turn): Promise<unknown>
+  write(entry: Copied, ifRevision: Revision, turn: Turn): Promise<unknown>
   /** Only a strong map bars calls. The others only delete the keys of `source` once they are `converted`. */
   mark(state: MapMark['state'], turn: Turn, source: Side): Promise<void>
 }
@@ -89,8 +97,9 @@ function strongSide({ parts: { driver }, call }: SidePorts, map: string): Side {
       const found = await peek(map, key, call)
       return found.value === undefined ? undefined : found
     },
-    write: ({ key, value, ttl }, ifRevision, { step }) =>
-      convey(map, key, value, { ...call, ...defined({ ttl }), ifRevision, step }),
+    lifetime: (key) => peek(map, key, call),
+    write: ({ key, value, ttl, since }, ifRevision, { step }) =>
+      convey(map, key, value, { ...call, ...defined({ ttl, since }), ifRevision, step }),
     mark: (state, { step }) => mark(map, { state, step }, call),
   }
 }
@@ -121,6 +130,7 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
       const found = await map.get(key, call)
       return found && stored(found)
     },
+    lifetime: (key) => parts.driver.eventualMaps.read(identity.name, key, { ...call, isNewest: true, isDated: true }),
     write: (entry, ifRevision, { warrant }) => write(ports, identity.name, entry, { ...call, warrant, ifRevision }),
     mark: async (state, { warrant, confirm }, source) => {
       if (state !== 'converted') return
@@ -138,7 +148,7 @@ function leaderlessSide(ports: SidePorts, identity: MapIdentity): Side {
 }
 
 /** A key with its new value, or without one for a deletion. */
-type Change = Pick<ScannedEntry, 'key'> & Partial<Stored>
+type Change = Pick<ScannedEntry, 'key'> & Partial<Copied>
 
 function writeRegister(
   { parts }: SidePorts,
@@ -153,7 +163,7 @@ function writeRegister(
 function writeEventual(
   { parts }: SidePorts,
   map: string,
-  { key, value, ttl }: Change,
+  { key, value, ttl, since }: Change,
   options: RegisterWriteOptions,
 ): Promise<unknown> {
   const { eventualMaps, name } = parts.driver
@@ -164,5 +174,5 @@ function writeEventual(
       'UNSUPPORTED',
       `the driver '${name}' cannot let the key ${shown(key)} expire: remove its \`ttl\``,
     )
-  return eventualMaps.writeTimed(map, key, { ...write, ttl, keepTtl: false }, options)
+  return eventualMaps.writeTimed(map, key, { ...write, ttl, keepTtl: false, ...defined({ since }) }, options)
 }

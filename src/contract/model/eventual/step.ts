@@ -4,7 +4,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
 import { type Dot, readDots, writeDots } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
 import { KEY_LIMIT_BYTES } from '../../../base/limit.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 
 /** One change of a key's value. `path` is a place in the value, and `''` the whole value. */
 export type EventualStep =
@@ -39,6 +39,8 @@ export interface Expiry {
   readonly ttl: Millis
   /** Whether a present key keeps its time, so that `ttl` counts only for a new one. */
   readonly keepTtl: boolean
+  /** An earlier time, from which `ttl` counts. */
+  readonly since?: WallMillis
 }
 
 /** Whether a step adds something to its key. The others only remove. */

@@ -49,7 +49,7 @@ type Place = Pick<Asked, 'map' | 'key'>
 
 const COMMON = { operation: OPERATION.eventual, isForAnyNode: true, encode: encodeValue } as const
 
-const READ: Verb<Pick<EventualFound, 'items' | 'seen' | 'ttl'> & Pick<Receipt, 'ageMs'>> = {
+const READ: Verb<Pick<EventualFound, 'items' | 'seen' | 'ttl' | 'time'> & Pick<Receipt, 'ageMs'>> = {
   ...COMMON,
   isWrite: false,
   decode(bytes) {
@@ -58,6 +58,14 @@ const READ: Verb<Pick<EventualFound, 'items' | 'seen' | 'ttl'> & Pick<Receipt, '
     return reader.remaining === 0 ? found : { ...found, ttl: reader.f64() }
   },
   measured: { kind: 'map', operation: 'get' },
+}
+
+const DATED_READ: typeof READ = {
+  ...READ,
+  decode(bytes, operation) {
+    const reader = new ByteReader(bytes)
+    return { time: reader.f64(), ...READ.decode(reader.raw(reader.remaining), operation) }
+  },
 }
 
 const SCAN: Verb<Page> = { ...COMMON, isWrite: false, decode: (bytes) => readPage(new ByteReader(bytes)) }
@@ -102,11 +110,22 @@ export class NativeEventualMaps implements EventualMaps {
     this.#times = new NodeTimes(router.clock)
   }
 
-  async read(map: string, key: string, options: EventualReadOptions): Promise<EventualFound> {
-    const request = { type: 'read', map, key, isNewest: options.isNewest } as const
-    const { items, seen, ageMs, ttl } = await this.#submit(READ, { map, key }, request, options)
+  async read(
+    map: string,
+    key: string,
+    options: EventualReadOptions & { readonly isDated?: boolean },
+  ): Promise<EventualFound> {
+    const isDated = options.isDated === true && this.#router.sessions.level >= STRICT_LEVEL
+    const request = { type: 'read', map, key, isNewest: options.isNewest, isDated } as const
+    const { items, seen, ageMs, ttl, time } = await this.#submit(
+      isDated ? DATED_READ : READ,
+      { map, key },
+      request,
+      options,
+    )
     const receipt = { ...this.#written, ageMs }
-    return ttl === undefined ? { items, seen, receipt } : { items, seen, receipt, ttl }
+    const found = ttl === undefined ? { items, seen, receipt } : { items, seen, receipt, ttl }
+    return time === undefined ? found : { ...found, time }
   }
 
   write(

@@ -55,7 +55,7 @@ import { askChangedKeys } from './changed-keys.ts'
 import { CLEAR } from './clear.ts'
 import { scanSlots, watchSlots } from './hash-ranges.ts'
 import { listMaps } from './list.ts'
-import { CONVEY, DATED_PEEK, markMap, PEEK, type Peeked } from './marks.ts'
+import { CONVEY, conveySince, DATED_PEEK, markMap, PEEK, type Peeked } from './marks.ts'
 import { RangedMaps } from './ranged.ts'
 import {
   DELETE,
@@ -159,9 +159,15 @@ export class NativeMaps implements Maps, Watches, Expiry, AtomicOperations {
     return markMap({ router: this.#router, ranged: this.#ranged }, map, mark, options)
   }
 
-  convey(map: string, key: string, value: Uint8Array, options: WriteOptions & Pick<MapMark, 'step'>): Promise<Written> {
+  convey(
+    map: string,
+    key: string,
+    value: Uint8Array,
+    options: WriteOptions & Pick<MapMark, 'step'> & { readonly since?: WallMillis },
+  ): Promise<Written> {
     const terms = { ifRevision: revisionNumber(options.ifRevision), lifetime: lifetimeOf(options), token: options.step }
-    return this.#submit(new Operation(CONVEY, { map, key: keyIn(map, key), value, ...terms }), options)
+    const verb = options.since === undefined ? CONVEY : conveySince(options.since)
+    return this.#submit(new Operation(verb, { map, key: keyIn(map, key), value, ...terms }), options)
   }
 
   peek(map: string, key: string, options: CallOptions): Promise<Peeked> {

@@ -63,6 +63,16 @@ export const CONVEY: Verb<Written> = {
   },
 }
 
+export function conveySince(since: WallMillis): Verb<Written> {
+  const encode: Verb<Written>['encode'] = (writer, operation) => {
+    encodeHead(writer, MARK_COMMAND.conveySince, operation)
+    encodePut(writer, operation)
+    writer.u53(operation.token)
+    writer.u53(Math.round(since * 1000))
+  }
+  return { ...CONVEY, encode }
+}
+
 const MARK: Verb<void> = {
   operation: OPERATION.command,
   isWrite: true,

@@ -52,6 +52,7 @@ const GROWING: ReadonlySet<number> = new Set([
   KEY_COMMAND.guard,
   KEY_COMMAND.fill,
   MARK_COMMAND.convey,
+  MARK_COMMAND.conveySince,
   COMMAND.emit,
   QUEUE_COMMAND.send,
   QUEUE_COMMAND.sendAll,

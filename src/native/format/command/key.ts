@@ -51,7 +51,7 @@ export function hasLifetime(kind: number): boolean {
 /** Whether a command, or a part of a transaction, begins with a condition, a map and a key. */
 export function isKeyed(kind: number): boolean {
   const isPlain = kind === COMMAND.set || kind === COMMAND.delete || kind === COMMAND.splice || kind === COMMAND.expect
-  return isPlain || hasLifetime(kind) || kind === MARK_COMMAND.convey
+  return isPlain || hasLifetime(kind) || kind === MARK_COMMAND.convey || kind === MARK_COMMAND.conveySince
 }
 
 /**

@@ -10,10 +10,11 @@ import { anonymousCommand } from './command.ts'
  * - `mark` has `[map text, state u8, step u53]` for each map. It replaces the marks whose steps are not higher.
  * - `convey` has the body of a `put`, followed by `[step u53]`. It writes a key of a map that is `filling` at this step.
  *   Otherwise its status is `fenced`.
+ * - `conveySince` is a `convey`, followed by `[date u53]`. The key's lifetime begins at this date. From level 5 on.
  * - `expectStep` `[map text, step u53]` fails its transaction with `fenced` unless the mark of the map has this step.
  *   From level 5 on.
  */
-export const MARK_COMMAND = { mark: 48, convey: 49, expectStep: 62 } as const
+export const MARK_COMMAND = { conveySince: 47, mark: 48, convey: 49, expectStep: 62 } as const
 
 /** A whole `get` query follows this kind. The shard answers it even if a mark bars the map. */
 export const PEEK_QUERY = 48

@@ -23,6 +23,8 @@ export type EventualCall =
       readonly map: string
       readonly key: string
       readonly isNewest: boolean
+      /** Whether the answer begins with the node's time, as an f64. From level 5 on, like the `since` of a write. */
+      readonly isDated?: boolean
       /**
        * If given, the node ignores `after`, and answers once it has compared its data with all members but these. Nodes of
        * version 0.2.0 ignore this field.
@@ -65,10 +67,11 @@ export function writeEventualRequest(writer: ByteWriter, request: EventualCall, 
     if (expiry === undefined) return
     writer.f64(expiry.ttl)
     writer.u8(expiry.keepTtl ? 1 : 0)
+    if (expiry.since !== undefined) writer.f64(expiry.since)
   } else if (request.type === 'read') {
     writer.text(request.map)
     writer.text(request.key)
-    writer.u8(request.isNewest ? 1 : 0)
+    writer.u8((request.isNewest ? 1 : 0) + (request.isDated === true ? 2 : 0))
     if (request.without === undefined) return
     writer.u32(request.without.length)
     for (const node of request.without) writer.text(node)
@@ -107,7 +110,8 @@ export function readEventualRequest(
   }
   if (type === 'timed') return { type: 'write', after, waitMs, until: reader.u53(), write: readTimedWrite(reader) }
   if (type === 'read') {
-    const read = { type, after, waitMs, map: reader.text(), key: reader.text(), isNewest: reader.u8() === 1 }
+    const [map, key, flags] = [reader.text(), reader.text(), reader.u8()]
+    const read = { type, after, waitMs, map, key, isNewest: (flags & 1) !== 0, isDated: (flags & 2) !== 0 }
     if (reader.remaining === 0) return read
     const without: string[] = []
     for (let left = reader.u32(); left > 0; left--) without.push(reader.text())
@@ -131,7 +135,11 @@ function readTimedWrite(reader: ByteReader): Write {
   const ttl = reader.f64()
   if (!(ttl >= 1 && (ttl <= TTL_LIMIT_MS || ttl === Number.POSITIVE_INFINITY)))
     throw malformed(`a write has the time to live ${ttl}`)
-  return { ...write, expiry: { ttl, keepTtl: reader.u8() === 1 } }
+  const keepTtl = reader.u8() === 1
+  if (reader.remaining === 0) return { ...write, expiry: { ttl, keepTtl } }
+  const since = reader.f64()
+  if (!(since >= 0)) throw malformed(`the time to live of a write begins at ${since}`)
+  return { ...write, expiry: { ttl, keepTtl, since } }
 }
 
 /** Whether a request lets a key expire. It then needs `OPERATION.eventualTimed`, and the level of version 0.3.0. */

@@ -339,6 +339,7 @@ export class EventualMaps {
       }
       const answer = new ByteWriter()
       if (request.type === 'read') {
+        if (request.isDated === true) answer.f64(this.#ports.clock.wallTime())
         answer.f64(Math.max(0, time.now - this.#currentAt))
         writeDots(answer, this.#replica.seen.covered)
         const { items, ttl } = withTtl(readItems(this.#replica, request.map, request.key, request.isNewest))

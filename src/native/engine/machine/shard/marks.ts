@@ -16,6 +16,7 @@ import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import {
   BARRED,
+  DATE_BYTES,
   DATED_PEEK_QUERY,
   MARK_COMMAND,
   type NamedMark,
@@ -62,6 +63,7 @@ export class MarkTable implements Table {
     const { kind, level } = task
     if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.mark) this.#mark(task)
     else if (level >= LOSSLESS_LEVEL && kind === MARK_COMMAND.convey) this.#convey(task)
+    else if (level >= STRICT_LEVEL && kind === MARK_COMMAND.conveySince) this.#conveySince(task)
     else answer(task.outcome, STATUS.unsupported)
   }
 
@@ -129,6 +131,13 @@ export class MarkTable implements Table {
         if (mark.state === 'frozen' && this.#ports.hasLeasedKeys(map)) answer(outcome, STATUS.conflict)
       }
     }
+  }
+
+  #conveySince(task: Task): void {
+    const end = task.end - DATE_BYTES
+    if (end < task.reader.at) throw malformed('a `conveySince` must end with its date')
+    const since = new ByteReader(task.reader.bytes, end, task.end).u53() + this.#ports.calendar.lead
+    this.#convey({ ...task, end, time: Math.min(since, task.time) })
   }
 
   #convey(task: Task): void {

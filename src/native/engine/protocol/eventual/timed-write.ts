@@ -51,7 +51,8 @@ export function timedDifferenceOf(write: Write, items: readonly EventualItem[], 
 /** @param end that of the key before the write; undefined if the key was absent */
 function nextEnd(expiry: Expiry | undefined, end: Stamp | undefined, now: Stamp): Stamp {
   if (expiry?.keepTtl === true && end !== undefined) return end
-  return expiry === undefined || expiry.ttl === Number.POSITIVE_INFINITY ? NEVER : now + stampAt(expiry.ttl)
+  if (expiry === undefined || expiry.ttl === Number.POSITIVE_INFINITY) return NEVER
+  return (expiry.since === undefined ? now : Math.min(now, stampAt(expiry.since))) + stampAt(expiry.ttl)
 }
 
 function deadlineOf(stamp: Stamp, covered: readonly Dot[], origin: Origin): EventualItem {
