@@ -4,7 +4,14 @@ import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { findNameProblems } from '../../src/api/data/map/namesakes.ts'
 import type { Convertible } from '../../src/api/runtime/conversion/convert.ts'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineEntity, defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/index.ts'
+import {
+  type CallOptions,
+  defineEntity,
+  defineMap,
+  type MapDefinition,
+  type MapOptions,
+  type Troupe,
+} from '../../src/index.ts'
 import type { LogEvent } from '../../src/telemetry/log/event.ts'
 import { Log } from '../../src/telemetry/log/log.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
@@ -446,4 +453,40 @@ test('entities with a new placement are refused until they are converted', async
   await expect(scene.settled(wallet.add(1))).rejects.toMatchObject({ code: 'CONVERTED' })
   await scene.settled(troupe.cluster.convert(before, after))
   expect(await scene.settled(wallet.add(1))).toBe(501)
+})
+
+test('scans and transactions wait up to their timeout while a conversion fills a hash map', async () => {
+  await fill(plain)
+  await interrupt(placed, 'copying')
+  const next = scene.application().troupe
+  const count = async (entries: AsyncIterable<unknown>): Promise<number> => {
+    let keys = 0
+    for await (const _ of entries) keys++
+    return keys
+  }
+  const write = (keys: readonly string[], options: CallOptions): Promise<void> =>
+    next.transaction((t) => {
+      for (const key of keys) t.set(placed, key, 1)
+    }, options)
+  const calls = (options: CallOptions): Promise<unknown[]> =>
+    Promise.all(
+      [
+        count(next.map(placed).scan(options)),
+        next.transaction(async (t) => (await t.scan(placed, { prefix: 't0/' })).length, options),
+        write(KEYS.slice(0, 1), options),
+        write(KEYS.slice(1, 9), options),
+      ].map((call) => call.catch((error) => error.code ?? error)),
+    )
+  const began = scene.now
+  expect(await scene.settled(calls({ timeout: 2000 }))).toEqual(Array(4).fill('TIMEOUT'))
+  expect(scene.now - began).toBeLessThan(2100)
+  const stop = new AbortController()
+  const [aborted, waiting] = [calls({ signal: stop.signal }), calls({})]
+  await scene.pass(1000)
+  stop.abort('stop')
+  expect(await scene.settled(aborted)).not.toContain('TIMEOUT')
+  await scene.settled(troupe.cluster.convert(plain, placed))
+  expect(await scene.settled(waiting)).toEqual([40, 10, undefined, undefined])
+  const found = await scene.settled(next.map(placed).getMany(KEYS))
+  expect(found.filter((entry) => entry?.value === 1)).toHaveLength(9)
 })

@@ -13,6 +13,7 @@ import { encodeValue } from '../route/body.ts'
 import { refusal } from '../route/failure.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router } from '../route/router.ts'
+import { whenFilled } from './filling.ts'
 import { localAnswer, maxAgeOf } from './record.ts'
 
 export const PAGE_ENTRIES = 1000
@@ -92,7 +93,7 @@ export async function* scan(router: Router, map: string, range: KeyRange, option
     async (asked) => {
       const query = { map, ...asked, reverse, limit, byteLimit: PAGE_BYTES }
       try {
-        const { entries, next } = await readPage(router, shard, query, options)
+        const { entries, next } = await whenFilled(router, options, (call) => readPage(router, shard, query, call))
         if (next === undefined) return { entries, rest: undefined }
         return { entries, rest: reverse ? { ...asked, until: next } : { ...asked, from: next } }
       } catch (error) {

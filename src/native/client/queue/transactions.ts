@@ -38,6 +38,7 @@ import { checkRangeLevel, withRangeParts } from '../commit/ranges.ts'
 import { Snapshots } from '../commit/reads.ts'
 import { Deadline } from '../commit/requests.ts'
 import { NativeTurn } from '../commit/turn.ts'
+import { whenFilled } from '../map/filling.ts'
 import { NativeMaps } from '../map/maps.ts'
 import { Operation } from '../route/operation.ts'
 import {
@@ -83,6 +84,10 @@ export class NativeTransactions implements Transactions {
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
+    return whenFilled(this.#router, options, (call) => this.#commitInOrder(place, effects, call))
+  }
+
+  #commitInOrder(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {
     // With a turn, the program's own writes may wait for this transaction.
     const changed = turnOf(effects) === undefined ? effects.filter(isChange).map(stored) : []
     const earlier = this.#router.afterWrites(changed, options)
