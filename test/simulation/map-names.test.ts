@@ -171,11 +171,12 @@ test('a command writes an eventually consistent map on a lone node that has no r
   const application = scene.application(lone)
   terminal.replaced = { map: application.troupe.map.bind(application.troupe), ...application.troupe.cluster }
   scene.split(lone)
-  await printed('map set carts a 1 --kind eventual')
+  expect(await scene.settled(terminal.run('map set carts a 1 --kind eventual'))).not.toBe(0)
+  await printed('map set carts a 1 --kind eventual --ttl never')
   expect(await printed('map get carts a --kind eventual')).toBe('1')
 })
 
-test('a command writes an empty map while the shard of the catalogue does not answer', { tags: 'long' }, async () => {
+test('a write needs --ttl while the shard of the catalogue does not answer', { tags: 'long' }, async () => {
   scene.close()
   scene = await Scene.begin({ nodes: 7, shards: 7 })
   troupe = scene.application().troupe
@@ -190,6 +191,12 @@ test('a command writes an empty map while the shard of the catalogue does not an
   terminal.replaced = { map: troupe.map.bind(troupe), ...troupe.cluster }
   for (const node of scene.cluster.nodes) if (lost.includes(node)) scene.cluster.crash(node)
   await scene.pass(3000)
-  expect(await scene.settled(terminal.run(`map set users ${key} 1`))).toBe(0)
+  for (const verb of ['set', 'get-and-set', 'set-many']) {
+    expect(await scene.settled(terminal.run(`map ${verb} users ${key} 1`))).not.toBe(0)
+    expect(terminal.errors.join()).toContain('cannot read the `ttl`')
+  }
+  expect(await scene.settled(troupe.map(defineMap('users')).get(`${key}`))).toBeUndefined()
+  expect(await scene.settled(terminal.run(`map set users ${key} 1 --ttl 1h`))).toBe(0)
   expect((await scene.settled(troupe.map(defineMap('users')).get(`${key}`)))?.value).toBe('1')
+  expect(await scene.settled(terminal.run(`map delete users ${key}`))).toBe(0)
 })

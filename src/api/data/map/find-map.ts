@@ -86,17 +86,28 @@ async function namesakesMeant(
 }
 
 /**
- * Adds the `ttl` and `limit` that programs give a map, so that a tool writes keys as they do. A write needs only the shard
- * of its key, so it goes without them if no replica of the catalogue answers.
+ * Adds the `ttl` and `limit` that programs give a map, so that a tool writes keys as they do.
+ *
+ * @param needsTtl whether the call depends on the map's `ttl`. Other calls go on if no replica of the catalogue answers:
+ *   the next write of a program enforces the `limit`.
  */
-export async function withLifetime(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<KnownMap> {
+export async function withLifetime(
+  opener: MapOpener,
+  map: MapIdentity,
+  options: CallOptions,
+  needsTtl: boolean,
+): Promise<KnownMap> {
+  if (map.kind === 'paxos') return map
   try {
     const patience = map.kind === 'eventual' ? PATIENCE_MS : LIST_PATIENCE_MS
-    const known = await definedMaps(opener, map.name, impatient(options, patience))
+    const known = await definedMaps(opener, map.name, needsTtl ? options : impatient(options, patience))
     return known.find((one) => isSameMap(one, map)) ?? map
   } catch (error) {
-    if (isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) return map
-    throw error
+    if (!isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) throw error
+    if (!needsTtl) return map
+    const remedy = "try again, or give each write a `ttl`, which may be 'never'"
+    const message = `cannot read the \`ttl\` of the map '${map.name}', because the shard that stores it does not answer: ${remedy}`
+    throw new TroupeError(error.code, message, { details: error.details, cause: error })
   }
 }
 

@@ -21,6 +21,8 @@ export interface NameOnLine {
   readonly name: string
   /** Whether the command writes keys, and so needs the `ttl` and `limit` of the map. */
   readonly isChanged: boolean
+  /** Whether the command must fail if the map's `ttl` is unknown. */
+  readonly needsTtl?: boolean
   /** Whether the command deletes all keys, and so needs the full name of a map with options. */
   readonly isCleared?: boolean
 }
@@ -30,7 +32,7 @@ export async function meantMap(
   client: Client,
   line: CommandLine,
   terminal: Terminal,
-  { name, isChanged, isCleared }: NameOnLine,
+  { name, isChanged, isCleared, needsTtl = false }: NameOnLine,
 ): Promise<KnownMap> {
   // The full name of a map in another namespace is no name that programs could define.
   if (name.includes('~')) return { name, kind: kindOf(line) ?? 'strong' }
@@ -41,7 +43,7 @@ export async function meantMap(
   const [map] = maps
   if (map !== undefined && maps.length === 1 && !needsFullName) {
     if (map.name === name && map.kind === 'strong' && !line.has('kind')) await noteNamesakes(client, terminal, name)
-    return isChanged ? withLifetime(client, map, options) : map
+    return isChanged ? withLifetime(client, map, options, needsTtl) : map
   }
   const [choices, plain] = [maps.map(mapWords).join(' or '), `${name}@${HASH_PLACEMENT}`]
   throw line.wrong(

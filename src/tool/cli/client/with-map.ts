@@ -35,7 +35,7 @@ export const EXPIRY_FLAGS: Flags = {
 /** A map of any kind. It refuses the calls and options that its kind does not have, with a coded error. */
 export type AnyMap = TroupeMap<unknown>
 
-type Access = 'read' | 'change' | 'clear'
+type Access = 'read' | 'change' | 'delete' | 'clear'
 
 /** Returns a note if the map has no keys at all. A command calls it when it has found nothing. */
 export type EmptyNote = () => Promise<string | undefined>
@@ -54,7 +54,9 @@ export function withHandle(access: Access, use: Use): Command['run'] {
 
 function running(access: Access, use: Use, open: (client: Client, map: KnownMap) => object): Command['run'] {
   return (line, terminal) => {
-    const given = { name: line.parameter(0), isChanged: access === 'change', isCleared: access === 'clear' }
+    const isChanged = access === 'change'
+    const needsTtl = isChanged && !line.has('ttl')
+    const given = { name: line.parameter(0), isChanged, needsTtl, isCleared: access === 'clear' }
     checkName('the name of a map', placeOf(given.name).name)
     return withClient(line, terminal, async (client) => {
       const map = await meantMap(client, line, terminal, given)

@@ -54,6 +54,7 @@ export const MAP_ROUTES: Routes = {
         services.troupe,
         await meantMap(services, call, 'read'),
         call.options,
+        true,
       )
       return { map: name, ...facts }
     },
@@ -135,10 +136,8 @@ export const MAP_ROUTES: Routes = {
     isAction: true,
     answer: async (services, call) => {
       const { query } = call
-      const { existed } = await mapOfKind(services.troupe, await meantMap(services, call, 'write')).delete(
-        query.key,
-        writeOptions(call),
-      )
+      const map = await meantMap(services, { ...call, needsTtl: false }, 'write')
+      const { existed } = await mapOfKind(services.troupe, map).delete(query.key, writeOptions(call))
       return { changed: existed ? 1 : 0 }
     },
   }),

@@ -132,9 +132,10 @@ function settler(services: Services, { query, header, options, may }: SettleCall
   const { troupe, nodes, namespace } = services
   const place = placeIn(namespace, 'queue', query.queue)
   const maps = new Map<string, ReturnType<MapFinder>>()
-  const findMap: MapFinder = (map, rights) => {
-    const found = maps.get(map) ?? meantMap(services, { query: { map }, options, may }, ...rights)
-    maps.set(map, found)
+  const findMap: MapFinder = (map, rights, needsTtl) => {
+    const asked = `${needsTtl} ${map}`
+    const found = maps.get(asked) ?? meantMap(services, { query: { map }, options, may, needsTtl }, ...rights)
+    maps.set(asked, found)
     return found
   }
   let topics: ReturnType<typeof troupe.cluster.topics> | undefined

@@ -15,7 +15,8 @@ export const TRANSACTION_ROUTES: Routes = {
     needs: needsOf,
     isAction: true,
     answer: (services, { body, header, options, may }) => {
-      const findMap: MapFinder = (map, rights) => meantMap(services, { query: { map }, options, may }, ...rights)
+      const findMap: MapFinder = (map, rights, needsTtl) =>
+        meantMap(services, { query: { map }, options, may, needsTtl }, ...rights)
       return runPlan(services.troupe, tracedPlan(body, header), findMap, options)
     },
   }),

@@ -79,7 +79,8 @@ export const VALUE_ROUTES: Routes = {
     answer: async (services, call) => {
       const { key, ifRevision } = call.query
       const options = { ...call.options, ...defined({ ifRevision }) }
-      return foundItem(key, await (await requestedMap(services, call, 'write', 'read')).getAndDelete(key, options))
+      const map = await requestedMap(services, { ...call, needsTtl: false }, 'write', 'read')
+      return foundItem(key, await map.getAndDelete(key, options))
     },
   }),
   'POST /api/values/get': route({
@@ -122,7 +123,10 @@ export const VALUE_ROUTES: Routes = {
     body: (json) => listOf('keys', members<'POST /api/values/delete'>('keys')(json).keys, MANY_KEYS_LIMIT),
     isAction: true,
     answer: async (services, call) => ({
-      changed: await (await requestedMap(services, call, 'write')).deleteMany(call.body, call.options),
+      changed: await (await requestedMap(services, { ...call, needsTtl: false }, 'write')).deleteMany(
+        call.body,
+        call.options,
+      ),
     }),
   }),
 }

@@ -13,10 +13,12 @@ import type { Services } from './services.ts'
 type MapServices = Pick<Services, 'troupe' | 'recentMaps'>
 
 interface MapCall {
-  readonly query: { readonly map: string; readonly kind?: MapKind | undefined }
+  readonly query: { readonly map: string; readonly kind?: MapKind | undefined; readonly ttl?: unknown }
   readonly options: CallOptions
   /** Whether the request deletes all keys, and so needs the full name of a map with options. */
   readonly isCleared?: boolean
+  /** Whether the request must fail if the map's `ttl` is unknown. Default: if it writes, and has no `ttl` of its own. */
+  readonly needsTtl?: boolean
   readonly may: (right: Right, kind: 'map', name: string) => boolean
 }
 
@@ -27,7 +29,7 @@ interface MapCall {
  */
 export async function meantMap(
   { troupe, recentMaps }: MapServices,
-  { query, options, may, isCleared }: MapCall,
+  { query, options, may, isCleared, needsTtl = query.ttl === undefined }: MapCall,
   ...rights: readonly Right[]
 ): Promise<KnownMap> {
   const { map: name, kind } = query
@@ -48,7 +50,7 @@ export async function meantMap(
       'FORBIDDEN',
       `'${name}' means '${map.name}', so the token needs --grant ${missing}:map:${map.name}`,
     )
-  return rights.includes('write') ? withLifetime(troupe, map, options) : map
+  return rights.includes('write') ? withLifetime(troupe, map, options, needsTtl) : map
 }
 
 /** Returns the library's handle of the map that a request means; see `handleOf`. */

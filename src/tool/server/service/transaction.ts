@@ -18,8 +18,8 @@ import { fromJson } from '../schema/json-value.ts'
 import { queueNamed, type TopicLister, topicNamed } from './dataset.ts'
 import { needsOf, type Plan } from './transaction-plan.ts'
 
-/** Finds the map that a name means, on which the transaction needs these rights. */
-export type MapFinder = (name: string, rights: readonly Right[]) => Promise<KnownMap>
+/** Finds the map that a name means, on which the transaction needs these rights, and perhaps the `ttl`. */
+export type MapFinder = (name: string, rights: readonly Right[], needsTtl: boolean) => Promise<KnownMap>
 
 /** The maps and topics of a plan by the names that it gives them. They are plain data, which a server can forward. */
 export interface Datasets {
@@ -63,9 +63,10 @@ export async function findDatasets(
   const maps = [...changes, ...plan.if, ...plan.get].map(({ map }) => map)
   const needs = needsOf(plan).filter(({ kind }) => kind === 'map')
   const rightsOn = (map: string): readonly Right[] => needs.filter(({ name }) => name === map).map(({ right }) => right)
+  const needsTtl = (name: string): boolean => plan.set.some(({ map, ttl }) => map === name && ttl === undefined)
   const topics = plan.publish.map(({ topic }) => topic)
   const datasets: Datasets = {
-    maps: await findAll(maps, async (name) => toolDefinition(await findMap(name, rightsOn(name)))),
+    maps: await findAll(maps, async (name) => toolDefinition(await findMap(name, rightsOn(name), needsTtl(name)))),
     topics: await findAll(topics, (name) => topicNamed(troupe, name, options)),
   }
   refuseRepeats(changes, datasets)

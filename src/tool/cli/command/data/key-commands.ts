@@ -89,7 +89,7 @@ const getAndDelete: Command = {
   flags: { ...IF_REVISION_FLAG, ...FLAGS },
   examples: [['troupe map get-and-delete codes ann', 'only one caller gets the value']],
   notes: ['If the key has no value, the exit code is 1, and with --json the revision is 0.', SHOWN_AS],
-  run: withHandle('change', async (map, line) => {
+  run: withHandle('delete', async (map, line) => {
     const key = line.parameter(1)
     const old = await map.getAndDelete(key, writeOptions(line))
     const result = valueResult(map.name, key, old)
@@ -144,7 +144,7 @@ const deleteMany: Command = {
   flags: FLAGS,
   examples: [['troupe map delete-many users ann bob', 'prints how many of them had a value']],
   notes: [EACH_ALONE],
-  run: withHandle('change', async (map, line, _, emptyNote) => {
+  run: withHandle('delete', async (map, line, _, emptyNote) => {
     const keys = await map.deleteMany(line.parameters(1), callOptions(line))
     return {
       json: { map: map.name, keys },

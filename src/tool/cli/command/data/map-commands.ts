@@ -100,7 +100,7 @@ const remove: Command = {
     ['troupe map delete users ann --if-revision 1700000000000000', 'only if it has not changed since'],
   ],
   notes: ['Deleting an absent key is no error. With --json, "existed" is false then.'],
-  run: withMap('change', deleteKey),
+  run: withMap('delete', deleteKey),
 }
 
 const clear: Command = {

@@ -38,8 +38,8 @@ means that the key is absent.`,
     const text = given === '-' ? await readInput(line, terminal) : given
     const plan = readPlan(parseJson(line, text, { what: 'the transaction' }))
     return withClient(line, terminal, async (client) => {
-      const findMap: MapFinder = (name, rights) =>
-        meantMap(client, line, terminal, { name, isChanged: rights.includes('write') })
+      const findMap: MapFinder = (name, rights, needsTtl) =>
+        meantMap(client, line, terminal, { name, isChanged: rights.includes('write'), needsTtl })
       const answer = await runPlan(client, plan, findMap, callOptions(line))
       const rows = answer.items.map(({ key, revision, value }, at) =>
         row(plan.get[at]?.map ?? '', key, revision, ...(value === undefined ? [] : [json(value)])),

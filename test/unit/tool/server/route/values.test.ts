@@ -149,3 +149,22 @@ test('while the cluster cannot list its maps, a request with a short name takes 
   await ask(`PUT /api/value${KEY}`, 1)
   expect(await ask(`GET /api/value${KEY}`)).toMatchObject({ value: 1 })
 })
+
+test('while the ttl of a map cannot be read, only the requests that depend on it fail', async () => {
+  const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const get = driver.maps.get.bind(driver.maps)
+  vi.spyOn(driver.maps, 'get').mockImplementation((map, ...rest) =>
+    map === 'troupe/catalogue' ? Promise.reject(new TroupeError('NO_QUORUM', 'no leader')) : get(map, ...rest),
+  )
+  await time.until(api.close())
+  api = await time.until(TestApi.open(time, { driver }))
+  await ask(`PUT /api/value${KEY}&ttl=5000`, 1)
+  const [unknown, item] = [failure('NO_QUORUM', 'cannot read the `ttl`'), { map: 'm', key: 'k', value: 2 }]
+  expect(await ask(`PUT /api/value${KEY}`, 2)).toMatchObject(unknown)
+  expect(await ask('POST /api/transaction', { set: [item] })).toMatchObject(unknown)
+  expect(await ask('GET /api/map?map=m')).toMatchObject(unknown)
+  expect(await ask(`GET /api/value${KEY}`)).toMatchObject({ value: 1 })
+  expect(await ask(`PUT /api/value${KEY}&ttl=never`, 2)).toHaveProperty('revision')
+  expect(await ask('POST /api/transaction', { set: [{ ...item, ttl: 5000 }] })).toMatchObject({ changed: 1 })
+  expect(await ask(`DELETE /api/value${KEY}`)).toEqual({ changed: 1 })
+})
