@@ -22,7 +22,6 @@ const LACKED: readonly Lack[] = [
   'flows.outcomes',
   'expiry.use',
   'delivery.begin',
-  'transactions.reserve',
 ]
 const isHere = Postgres.programs() !== undefined
 

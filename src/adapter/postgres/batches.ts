@@ -9,14 +9,23 @@ import { isRetryable } from '../../call/retry.ts'
 import { Backlog } from '../shared/backlog.ts'
 import type { Calls } from '../shared/calls.ts'
 import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
-import { late, unclear } from './failure.ts'
+import { heldKeys, late, unclear } from './failure.ts'
 
-const MOST_ITEMS = 1000
-const MOST_BYTES = 4 * 1024 * 1024
+export const BATCH_RULES: Pick<
+  BatchRules<unknown, unknown>,
+  'mostCalls' | 'mostBytes' | 'flush' | 'late' | 'unclear'
+> = {
+  mostCalls: 1000,
+  mostBytes: 4 * 1024 * 1024,
+  flush: 'microtask',
+  late,
+  unclear,
+}
 /** The pause after a statement that had no effect and may succeed later. */
 const PAUSE_MS: Millis = 100
 
-interface StatementRules<Item, Answer> extends Pick<BatchRules<Item, Answer>, 'concurrency' | 'bytesOf' | 'uniqueOf'> {
+export interface StatementRules<Item, Answer>
+  extends Pick<BatchRules<Item, Answer>, 'concurrency' | 'bytesOf' | 'uniqueOf'> {
   readonly isWrite: boolean
   /**
    * Sends items in one statement. The answers have the same order; an error in the place of an answer rejects that call
@@ -27,6 +36,10 @@ interface StatementRules<Item, Answer> extends Pick<BatchRules<Item, Answer>, 'c
     items: readonly Item[],
     signal: AbortSignal,
   ) => Promise<readonly (Answer | TroupeError)[]>
+  /** Called before each attempt. Returns true if the call stays out of the statement, and is settled elsewhere. */
+  readonly takeOver?: (name: string, call: BatchedCall<Item, Answer>) => boolean
+  /** Waits for the turns that have failed a statement. Without it, `takeOver` must take the calls that they hold. */
+  readonly afterTurns?: () => Promise<void>
 }
 
 /** Gathers calls for each of many names, such as those of maps. */
@@ -35,30 +48,26 @@ export class PostgresBatches<Item, Answer> extends Batcher<Item, Answer> {
     const backlog = rules.isWrite ? new Backlog('PostgreSQL') : undefined
     super(BACKGROUND_TIME, {
       ...rules,
-      mostCalls: MOST_ITEMS,
-      mostBytes: MOST_BYTES,
-      flush: 'microtask',
+      ...BATCH_RULES,
       send: (batch) => sendCalls(rules, batch.name, batch.openCalls(), calls.closing),
       admit: (bytes) => {
         calls.throwIfClosed()
         if (bytes > 0) backlog?.add(bytes)
       },
       ended: (bytes) => backlog?.remove(bytes),
-      late,
-      unclear,
     })
   }
 }
 
 /** Sends calls in one statement, and again as long as that has no effect and a caller waits. */
-async function sendCalls<Item, Answer>(
+export async function sendCalls<Item, Answer>(
   rules: StatementRules<Item, Answer>,
   name: string,
   all: readonly BatchedCall<Item, Answer>[],
   closing: AbortSignal,
 ): Promise<void> {
-  for (let calls = all; ; await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), closing)) {
-    calls = calls.filter(({ isOver }) => !isOver)
+  for (let calls = all; ; ) {
+    calls = calls.filter((call) => !call.isOver && rules.takeOver?.(name, call) !== true)
     if (calls.length === 0) return
     for (const call of calls) call.mayHaveHappened = rules.isWrite
     try {
@@ -75,6 +84,8 @@ async function sendCalls<Item, Answer>(
     } catch (error) {
       if (!closing.aborted && isRetryable(error)) {
         for (const call of calls) call.noteFailure(error, false)
+        if (heldKeys(error) !== undefined) await rules.afterTurns?.()
+        else await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), closing)
         continue
       }
       if (!closing.aborted && calls.length > 1 && isTroupeError(error, 'TOO_LARGE', 'MIGRATED', 'INTERNAL')) {

@@ -1,12 +1,12 @@
 /** Acknowledges a message together with everything that its handler has changed, in one transaction. */
 
-import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
 import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
 import type { Statement } from './database.ts'
-import { effectValues, parametersAfter, prepareEffects } from './effects.ts'
+import { effectsPassLine, effectValues, parametersAfter, prepareEffects } from './effects.ts'
+import { causeOf } from './failure.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { full, wholeOf } from './sending.ts'
@@ -14,6 +14,7 @@ import { type Lease, surely } from './settling.ts'
 import { topicRefusalOf } from './topic-rules.ts'
 
 const COMMIT: Statement = { text: `SELECT @.finish(${parametersAfter(6)})`, isWrite: true }
+const COMMIT_KEYS: Statement = { text: `${COMMIT.text} WHERE ${effectsPassLine(6)}`, isWrite: true }
 
 /** Stands for "for ever". A time plus this duration still fits a `bigint`. */
 const FOR_EVER_MS: Millis = 2 ** 52
@@ -29,7 +30,7 @@ export async function commit(
   effects: readonly Effect[],
   options: CallOptions,
 ): Promise<void> {
-  const { database, own, notifier } = parts
+  const { database, own, notifier, line } = parts
   const result = effects.find((effect) => effect.type === 'result')
   const arrived = effects.find((effect) => effect.type === 'arrive')
   if (arrived !== undefined) checkChildResult(arrived.value)
@@ -50,10 +51,13 @@ export async function commit(
   const refuse = (error: unknown): never => {
     throw refusalOf(error, `0.${id}`)
   }
+  const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
+  const send = (call: CallOptions): Promise<unknown> =>
+    changed.length === 0
+      ? database.query(call, COMMIT, values)
+      : line.pass(changed, call, (ticket, left) => database.query(left, COMMIT_KEYS, [...values, ticket]))
   if (client !== undefined) await database.runOn(client, COMMIT, values).catch(refuse)
-  else {
-    await surely(options, (call) => database.query(call, COMMIT, values).catch(refuse))
-  }
+  else await surely(options, (call) => send(call).catch(refuse))
   for (const topic of [...topics, topicOf('room', queue), ...prepared.topics]) {
     if (client === undefined) notifier.notify(topic)
     else await notifier.notifyWithin(client, topic)
@@ -67,8 +71,4 @@ export function refusalOf(error: unknown, id: string): unknown {
   if (code === 'TCONF') return wrongRevision(BigInt(detail), BigInt(message))
   if (code === 'TRANG') return changedRange(message)
   return code === 'TFULL' ? full(message) : topicRefusalOf(error)
-}
-
-function causeOf(error: unknown): { readonly code?: string; readonly message?: string; readonly detail?: string } {
-  return error instanceof TroupeError && error.cause instanceof Error ? error.cause : {}
 }

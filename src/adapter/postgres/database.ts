@@ -11,7 +11,7 @@ import type { CallOptions, Receipt } from '../../contract/contract.ts'
 import { Calls } from '../shared/calls.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { type StoredValues, TYPES } from './encoding.ts'
-import { failureOf, LATE, late, unconfirmed } from './failure.ts'
+import { failureOf, heldKeys, LATE, late, unconfirmed } from './failure.ts'
 import { confirmed, isCancelledWait } from './schema/confirmation.ts'
 import type { Servers } from './servers.ts'
 
@@ -40,7 +40,9 @@ interface DatabaseOptions {
 
 /** How long a statement may take until its connection is closed. */
 const ANSWER_MS: Millis = 10_000
-const RETRY: RetryPolicy = { firstMs: 20, longestMs: 1000, isTransient: isRetryable }
+/** A statement that has met a turn needs neither a new connection nor a plain repetition: its caller joins the line. */
+const isTransient = (error: unknown): boolean => isRetryable(error) && heldKeys(error) === undefined
+const RETRY: RetryPolicy = { firstMs: 20, longestMs: 1000, isTransient }
 
 /**
  * Replaces `@.` by a schema. The name gets quotes, because it may be a key word such as `user`. At the beginning of a
@@ -203,7 +205,7 @@ export class Database {
           else resolve(rows as Row[])
         },
         (error: unknown) => {
-          end(failureOf(error, { mayHaveHappened: false }).retryable)
+          end(isTransient(failureOf(error, { mayHaveHappened: false })))
           reject(error)
         },
       )

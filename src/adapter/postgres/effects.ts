@@ -2,6 +2,7 @@
 
 import type { Effect, OutgoingMessage, TransactionEffect } from '../../contract/contract.ts'
 import type { Values } from './database.ts'
+import { passesLine } from './line.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { noticesOf, placed, recordColumns } from './publishing.ts'
@@ -33,6 +34,11 @@ const NO_RECORDS: Values = Array(6).fill(null)
  */
 export function parametersAfter(own: number, skipped = 0): string {
   return Array.from({ length: own + EFFECT_VALUES }, (_, at) => `$${skipped + at + 1}`).join(', ')
+}
+
+/** Returns {@link passesLine} for a statement with so many parameters before the effects, and the ticket after them. */
+export function effectsPassLine(before: number): string {
+  return passesLine(before + EFFECT_VALUES + 1, before + 1)
 }
 
 /** Returns the arguments of the SQL function `take_effect`. */

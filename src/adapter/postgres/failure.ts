@@ -37,6 +37,7 @@ const KINDS: readonly Kind[] = [
   },
   { states: ['40001', '40P01', '55P03'], code: 'OVERLOADED', hint: 'try again' },
   { states: ['TWAIT'], code: 'OVERLOADED', hint: 'wait until `troupe migrate` has switched, or cancel it' },
+  { states: ['TTURN'], code: 'TIMEOUT', hint: 'try again, or allow more time' },
   { states: ['TMOVD'], code: 'MIGRATED', hint: 'start the program with that engine' },
   { states: ['TSTEP'], code: 'FENCED', hint: 'let that one finish' },
   { states: ['57014'], code: 'OVERLOADED', hint: 'raise `statement_timeout`' },
@@ -134,6 +135,21 @@ export function loginFailureOf(error: unknown): TroupeError {
   if (known === undefined && failure.code !== 'INTERNAL' && failure.code !== 'FORBIDDEN') return failure
   const { code, hint } = known ?? (failure.code === 'FORBIDDEN' ? NO_ENTRY : REFUSED_PARAMETER)
   return new TroupeError(code, `the connection to PostgreSQL has failed with '${message}': ${hint}`, { cause: error })
+}
+
+/** Returns what PostgreSQL has said about a failed statement. */
+export function causeOf(error: unknown): {
+  readonly code?: string
+  readonly message?: string
+  readonly detail?: string
+} {
+  return error instanceof TroupeError && error.cause instanceof Error ? error.cause : {}
+}
+
+/** If turns have failed a statement, returns the positions of their keys among those of the statement. */
+export function heldKeys(error: unknown): readonly number[] | undefined {
+  const { code, detail = '' } = causeOf(error)
+  return code === 'TTURN' ? detail.split(',').map(Number) : undefined
 }
 
 function kindOf(error: unknown, state: string): Kind | undefined {

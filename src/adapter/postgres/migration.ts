@@ -32,6 +32,7 @@ import { SCHEDULE_TABLES } from './schema/schedule-tables.ts'
 import { TOPIC_READING } from './schema/topic-reading.ts'
 import { TOPIC_RETENTION } from './schema/topic-retention.ts'
 import { TOPIC_TABLES } from './schema/topic-tables.ts'
+import { TURN_TABLES } from './schema/turn-tables.ts'
 
 const SHARED = `
 -- 'version' is the newest change of these tables, and 'least' the oldest driver that can still use them. 'codec' is the
@@ -75,7 +76,7 @@ export const VERSIONS: readonly string[] = [
     LOAD_OPERATIONS,
     QUEUE_LIMITS,
   ].join('\n'),
-  [RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES].join('\n'),
+  [RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES, TURN_TABLES].join('\n'),
 ]
 
 /**

@@ -4,6 +4,7 @@ import type { WatchStarts } from '../shared/watch-starts.ts'
 import type { PostgresCaches } from './caches.ts'
 import type { Database } from './database.ts'
 import type { PostgresDeputy } from './deputy.ts'
+import type { PostgresLine } from './line.ts'
 import type { PostgresNotifier } from './notifier.ts'
 import type { PostgresOutcomes } from './outcomes.ts'
 import type { OwnTransactions } from './own-transactions.ts'
@@ -19,5 +20,6 @@ export interface PostgresParts {
   readonly own: OwnTransactions
   readonly caches: PostgresCaches
   readonly outcomes: PostgresOutcomes
+  readonly line: PostgresLine
   readonly starts: WatchStarts
 }

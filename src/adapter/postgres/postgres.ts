@@ -13,6 +13,7 @@ import { deputyOf, type PostgresDeputy } from './deputy.ts'
 import { AS_ENCODED, asJson } from './encoding.ts'
 import { PostgresFlows } from './flows.ts'
 import { PostgresLeases } from './leases.ts'
+import { PostgresLine } from './line.ts'
 import { PostgresLocks } from './locks.ts'
 import { PostgresMaps } from './maps.ts'
 import { PostgresMessages } from './messages.ts'
@@ -140,24 +141,29 @@ interface DriverSettings {
   readonly connectMs: Millis
 }
 
+function partsOf(database: Database, deputy: PostgresDeputy, url: string): PostgresParts {
+  const notifier = new PostgresNotifier(database)
+  return {
+    database,
+    notifier,
+    deputy,
+    own: new OwnTransactions(),
+    defined: new DefinedQueues(database),
+    definedTopics: new DefinedTopics(database),
+    caches: new PostgresCaches(database, notifier),
+    outcomes: new PostgresOutcomes(database, url),
+    line: new PostgresLine(database),
+    starts: new WatchStarts(),
+  }
+}
+
 function driverOf(
   database: Database,
   deputy: PostgresDeputy,
   { url, codec, historyMs, confirmReads, connectMs }: DriverSettings,
 ): PostgresDriver {
-  const notifier = new PostgresNotifier(database)
-  const own = new OwnTransactions()
-  const parts: PostgresParts = {
-    database,
-    notifier,
-    deputy,
-    own,
-    defined: new DefinedQueues(database),
-    definedTopics: new DefinedTopics(database),
-    caches: new PostgresCaches(database, notifier),
-    outcomes: new PostgresOutcomes(database, url),
-    starts: new WatchStarts(),
-  }
+  const parts = partsOf(database, deputy, url)
+  const { notifier, own } = parts
   const writes = new PostgresWrites(parts)
   const atomics = new PostgresAtomics(parts, writes)
   const leases = new PostgresLeases(database, writes, deputy)

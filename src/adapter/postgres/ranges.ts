@@ -3,16 +3,16 @@
 import { rangeOfKey } from '../../base/key/key-ranges.ts'
 import type { Expectation, Fence, RangeExpectation, TransactionEffect } from '../../contract/contract.ts'
 import type { Statement, Values } from './database.ts'
-import { parametersAfter } from './effects.ts'
+import { effectsPassLine, parametersAfter } from './effects.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
 import { fenceValues } from './writes.ts'
 
 const CHECK = '@.expect_ranges($1, $2, $3, $4, $5, $6, $7, $8)'
 /** Takes the result of {@link rangeValues}. */
 export const CHECK_RANGES: Statement = { text: `SELECT ${CHECK}`, isWrite: false }
-/** Takes the result of {@link rangeValues}, and then the arguments of `transact`. Has no row if the fence is outdated. */
+/** Takes the result of {@link rangeValues}, the arguments of `transact` and a ticket. Has no row if the fence is outdated. */
 export const TRANSACT_WITH_RANGES: Statement = {
-  text: `SELECT @.transact(${parametersAfter(4, 8)}) AS revision WHERE ${CHECK}`,
+  text: `SELECT @.transact(${parametersAfter(4, 8)}) AS revision WHERE CASE WHEN ${effectsPassLine(12)} THEN ${CHECK} END`,
   isWrite: true,
 }
 

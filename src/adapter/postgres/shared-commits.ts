@@ -4,13 +4,15 @@ import type { Fence, RangeExpectation, TransactionEffect } from '../../contract/
 import type { Statement, Values } from './database.ts'
 import type { PreparedEffects } from './effects.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { passesLine } from './line.ts'
 import type { Recorded } from './outcomes.ts'
 import { columnsOf } from './sending.ts'
 import { keyColumns } from './writes.ts'
 
 /** Its first two arguments are the id of the statement, and {@link sharedValues} returns the others. */
 export const TRANSACT_ALL: Statement = {
-  text: `SELECT * FROM @.transact_all(${Array.from({ length: 24 }, (_, at) => `$${at + 1}`).join(', ')})`,
+  text: `SELECT * FROM @.transact_all(${Array.from({ length: 24 }, (_, at) => `$${at + 1}`).join(', ')})
+    WHERE ${passesLine(25, 6)}`,
   isWrite: true,
 }
 
@@ -20,6 +22,9 @@ export interface Commit extends Recorded {
   readonly fence: Fence | undefined
   /** Whether the commit needs a statement of its own. */
   isAlone: boolean
+  ticket: bigint | null
+  /** The error of the last attempt, if a turn holds a key that the commit changes. */
+  held?: unknown
 }
 
 /** The row of one commit. All cells are null if its fence is outdated. */
@@ -68,6 +73,8 @@ export function sharedValues(commits: readonly Commit[]): Values {
     numbersArray(all.flatMap(({ targets }, at) => targets.map(() => at + 1))),
     all.flatMap(({ targets }) => targets),
     ...columnsOf(all.flatMap(({ messages }) => messages)),
+    // A commit with a ticket shares no statement.
+    null,
   ]
 }
 

@@ -4,8 +4,8 @@ import { checkInteger } from '../../base/argument.ts'
 import { required } from '../../base/assert.ts'
 import { hashText } from '../../base/binary/hash.ts'
 import { TroupeError } from '../../base/error.ts'
-import { TRANSACTION_LIMIT } from '../../base/limit.ts'
-import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
+import { TRANSACTION_LIMIT, TURN_LIMIT_MS } from '../../base/limit.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
   Absent,
@@ -14,12 +14,14 @@ import type {
   KeyRange,
   Place,
   RangeExpectation,
+  Reserved,
   ScannedEntry,
   ScanOptions,
   Shards,
   StoredValue,
   TransactionEffect,
   Transactions,
+  Turn,
   Written,
 } from '../../contract/contract.ts'
 import { placedShards } from '../../contract/convention/placed-shards.ts'
@@ -28,7 +30,9 @@ import { REAL_TIME } from '../shared/time.ts'
 import { PostgresBatches } from './batches.ts'
 import { refusalOf } from './committing.ts'
 import type { Statement } from './database.ts'
-import { effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
+import { effectsPassLine, effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
+import { heldKeys } from './failure.ts'
+import { Ticket } from './line.ts'
 import { scan } from './maps.ts'
 import type { PostgresParts } from './parts.ts'
 import { CHECK_RANGES, onlyRanges, rangeValues, TRANSACT_WITH_RANGES } from './ranges.ts'
@@ -43,7 +47,10 @@ import {
 } from './shared-commits.ts'
 import { fenceValues, type PostgresWrites } from './writes.ts'
 
-const TRANSACT: Statement = { text: `SELECT @.transact(${parametersAfter(4)}) AS revision`, isWrite: true }
+const TRANSACT: Statement = {
+  text: `SELECT @.transact(${parametersAfter(4)}) AS revision WHERE ${effectsPassLine(4)}`,
+  isWrite: true,
+}
 /** About the bytes of an effect without its key and value. */
 const EFFECT_BYTES = 64
 /** The answer to a commit that has not happened, because an earlier one of its statement changes one of its keys. */
@@ -72,7 +79,11 @@ export class PostgresTransactions implements Transactions {
       concurrency: 1,
       isWrite: true,
       bytesOf: ({ effects }) => sizeOf(effects),
-      uniqueOf: ({ isAlone }) => (isAlone ? undefined : ''),
+      uniqueOf: ({ isAlone, ticket }) => (isAlone || ticket !== null ? undefined : ''),
+      takeOver: (_, call) => {
+        if (call.item.held !== undefined) call.reject(call.item.held)
+        return call.isOver
+      },
     })
   }
 
@@ -88,31 +99,54 @@ export class PostgresTransactions implements Transactions {
     return scan(this.#parts, map, range, options)
   }
 
+  async reserve(keys: readonly Reserved[], holdMs: Millis, options: CallOptions): Promise<Turn | undefined> {
+    const { database, own, line } = this.#parts
+    checkInteger('the number of keys', keys.length, 1, TRANSACTION_LIMIT)
+    checkInteger('holdMs', holdMs, 1, TURN_LIMIT_MS)
+    if (own.client !== undefined) return undefined
+    const earlier = keys.map((each) =>
+      each.until === undefined ? this.#writes.ended([each]) : this.#writes.allEnded(each.map),
+    )
+    return database.calls.run(options, async (signal) => {
+      await orAborted(Promise.all(earlier), signal)
+      return line.reserve(keys, holdMs, signal)
+    })
+  }
+
   async commit(
     place: Place,
     effects: readonly TransactionEffect[],
     options: CallOptions & { readonly fence?: Fence },
   ): Promise<Written> {
-    const { database, own, outcomes } = this.#parts
+    const { database, own, outcomes, line } = this.#parts
     checkInteger('the number of effects', effects.length, 1, TRANSACTION_LIMIT)
     own.refuse('`troupe.transaction`')
+    const turn = effects.map((effect) => effect.turn).find((each) => each instanceof Ticket)
     const ranges = effects.filter((effect) => effect.type === 'expectRange')
     const conditions = ranges.length > 0 && options.fence === undefined ? onlyRanges(effects) : undefined
-    if (conditions !== undefined) return this.#check(conditions, options)
+    if (conditions !== undefined) return this.#check(conditions, options).finally(() => turn?.release())
     const { clock } = REAL_TIME
     const end = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    const earlier = this.#writes.ended(effects.filter((effect) => effect.type === 'set' || effect.type === 'delete'))
+    const left = (): CallOptions => ({ ...options, timeout: Math.max(1, end - clock.now()) })
+    const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
+    // A turn has begun after the earlier writes of its keys, and the later ones wait for this commit.
+    const earlier = this.#writes.ended(changed.filter((each) => turn?.covers(each) !== true))
     const [prepared] = await database.calls.run(options, (signal) =>
       orAborted(Promise.all([prepareEffects(this.#parts, effects), earlier]), signal),
     )
     const map = place.map || (effects.find((effect) => 'map' in effect)?.map ?? '')
     const isAlone = needsOwnStatement(effects)
-    const commit: Commit = { effects: prepared, ranges, fence: options.fence, isAlone, sent: undefined }
-    try {
+    const commit: Commit = { effects: prepared, ranges, fence: options.fence, isAlone, sent: undefined, ticket: null }
+    const send = async (ticket: bigint | null): Promise<Written> => {
+      commit.ticket = ticket
+      commit.held = undefined
       for (; ; commit.isAlone = true) {
-        const answer = await this.#commits.add(map, commit, { ...options, timeout: Math.max(1, end - clock.now()) })
+        const answer = await this.#commits.add(map, commit, left())
         if (answer !== DEFERRED) return { revision: answer, receipt: database.receipt }
       }
+    }
+    try {
+      return await line.pass(changed, left(), send, turn)
     } catch (error) {
       throw outcomes.errorOf(error, commit)
     }
@@ -136,15 +170,21 @@ export class PostgresTransactions implements Transactions {
     // Deferred commits get positions too, of which `outcome` says that they have not happened.
     const id = outcomes.begin([...shared, ...commits.filter((commit) => !chosen.has(commit))])
     // A full queue or a long key fails the statement. The batch then sends each commit alone.
-    const verdicts = await database.attempt<Verdict>(TRANSACT_ALL, [...id, ...sharedValues(shared)], signal)
+    const verdicts = await database
+      .attempt<Verdict>(TRANSACT_ALL, [...id, ...sharedValues(shared)], signal)
+      .catch((error: unknown) => {
+        const owners = shared.flatMap((commit) => commit.effects.calls.map(() => commit))
+        for (const at of heldKeys(error) ?? []) required(owners[at], 'a held commit').held = error
+        throw error
+      })
     let at = 0
     return commits.map((commit) => (chosen.has(commit) ? this.#answerOf(commit, verdicts[at++]) : DEFERRED))
   }
 
   async #sendAlone(commit: Commit, signal: AbortSignal): Promise<bigint | TroupeError> {
     const { database, outcomes } = this.#parts
-    const { effects, ranges, fence } = commit
-    const values = [...outcomes.begin([commit]), ...fenceValues(fence), ...effectValues(effects)]
+    const { effects, ranges, fence, ticket } = commit
+    const values = [...outcomes.begin([commit]), ...fenceValues(fence), ...effectValues(effects), ticket]
     const [statement, all] =
       ranges.length === 0
         ? [TRANSACT, values]
@@ -153,6 +193,7 @@ export class PostgresTransactions implements Transactions {
       const [row] = await database.attempt<Pick<Verdict, 'revision'>>(statement, all, signal)
       return this.#answerOf(commit, row)
     } catch (error) {
+      if (heldKeys(error) !== undefined) commit.held = error
       const refusal = refusalOf(error, '')
       // A refusal is an answer, so the statement is not repeated.
       if (refusal !== error && refusal instanceof TroupeError) return refusal

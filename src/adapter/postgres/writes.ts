@@ -1,24 +1,31 @@
-/** Sends the writes of maps. Those of one process to one map take effect in the order of their calls. */
+/** Sends the writes of maps. Those of one process to one key take effect in the order of their calls. */
 
+import { required } from '../../base/assert.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Fence, Place, WriteOptions } from '../../contract/contract.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
 import { leaseEnded } from '../shared/errors.ts'
 import { WriteOrder } from '../shared/write-order.ts'
-import { PostgresBatches } from './batches.ts'
+import { PostgresBatches, type StatementRules } from './batches.ts'
 import type { Statement, Values } from './database.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
+import { heldKeys } from './failure.ts'
+import { HeldWrites, type Holdable } from './held-writes.ts'
+import { passesLine } from './line.ts'
 import { topicOf } from './notifier.ts'
 import type { Recorded } from './outcomes.ts'
 import type { PostgresParts } from './parts.ts'
 import { wholeOf } from './sending.ts'
 
 /** The statement for plain writes of distinct keys. It is faster than `APPLY`, and records no outcome. */
-const WRITE: Statement = { text: 'SELECT * FROM @.write($1, $2, $3, $4, $5, $6, $7)', isWrite: true }
+const WRITE: Statement = {
+  text: 'SELECT * FROM @.write($1, $2, $3, $4, $5, $6, $7) WHERE (SELECT @.pass_line($8, ARRAY[$1], NULL, $2))',
+  isWrite: true,
+}
 /** The statement for all operations. Like `WRITE`, it returns no rows if the fence is outdated. */
 const APPLY: Statement = {
-  text: 'SELECT * FROM @.apply($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)',
+  text: `SELECT * FROM @.apply($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14) WHERE ${passesLine(15, 1)}`,
   isWrite: true,
 }
 
@@ -44,7 +51,7 @@ export interface KeyCall extends Operation {
   readonly keepTtl: boolean | undefined
 }
 
-interface Write extends KeyCall, Recorded {
+interface Write extends KeyCall, Recorded, Holdable {
   readonly fence: Fence | undefined
 }
 
@@ -69,16 +76,19 @@ export class PostgresWrites {
 
   constructor(parts: PostgresParts) {
     this.#parts = parts
-    this.#batches = new PostgresBatches(parts.database.calls, {
+    const rules: StatementRules<Write, Applied> = {
       send: (map, writes, signal) => this.#send(map, writes, signal),
       concurrency: 1,
       isWrite: true,
       bytesOf: ({ key, value }) => key.length + (value?.length ?? 0),
-      uniqueOf: (write) => {
-        // A statement has one fence or lease for all of its keys.
-        if (write.fence !== undefined || write.lease !== undefined) return undefined
-        return isPlain(write) ? `=${write.key}` : ''
-      },
+      uniqueOf: (write) => (isAlone(write) ? undefined : ''),
+    }
+    // The held writes of a key share a statement, because each statement may have to wait for the whole line.
+    const held = new HeldWrites(parts, rules)
+    this.#batches = new PostgresBatches(parts.database.calls, {
+      ...rules,
+      uniqueOf: (write) => (isPlain(write) && !isAlone(write) ? `=${write.key}` : rules.uniqueOf?.(write)),
+      takeOver: (map, call) => held.takeOver(map, call),
     })
   }
 
@@ -88,7 +98,20 @@ export class PostgresWrites {
     own.refuse('a change of a map')
     const { ifRevision: condition, fence, ttl, keepTtl } = options
     const value = given && database.values.toStored(given)
-    const write: Write = { kind, key, value, lease, sum, condition, fence, ttl, keepTtl, sent: undefined }
+    const write: Write = {
+      kind,
+      key,
+      value,
+      lease,
+      sum,
+      condition,
+      fence,
+      ttl,
+      keepTtl,
+      sent: undefined,
+      isHeld: false,
+      ticket: undefined,
+    }
     let applied: Applied
     try {
       const answer = this.#batches.add(map, write, options)
@@ -114,11 +137,17 @@ export class PostgresWrites {
 
   async #send(map: string, writes: readonly Write[], signal: AbortSignal): Promise<(Applied | TroupeError)[]> {
     const { database, notifier, starts } = this.#parts
-    const fence = writes[0]?.fence
+    const { fence, ticket } = writes[0] ?? {}
     const [statement, values] = this.#statementOf(map, writes)
     await starts.wait(map)
-    const all = [...values, ...fenceValues(fence)]
-    const rows = await database.attempt<Applied & { readonly at: bigint }>(statement, all, signal)
+    const all = [...values, ...fenceValues(fence), ticket?.id ?? null]
+    const rows = await database
+      .attempt<Applied & { readonly at: bigint }>(statement, all, signal)
+      .catch((error: unknown) => {
+        for (const at of heldKeys(error) ?? []) required(writes[at], 'a held write').isHeld = true
+        throw error
+      })
+    if (ticket !== undefined) ticket.isOver = true
     if (rows.some(({ revision }) => revision !== null)) notifier.notify(topicOf('map', map))
     if (rows.length === 0) return writes.map(() => (fence === undefined ? leaseEnded() : fenced(fence)))
     const answers: Applied[] = []
@@ -127,7 +156,7 @@ export class PostgresWrites {
   }
 
   #statementOf(map: string, writes: readonly Write[]): readonly [Statement, Values] {
-    if (writes.every(isPlain)) {
+    if (writes.every(isPlain) && new Set(writes.map(({ key }) => key)).size === writes.length) {
       // An earlier attempt may have been a part of another statement, whose outcome says nothing about this one.
       for (const write of writes) write.sent = undefined
       return [WRITE, [map, ...plainColumns(writes), writes[0]?.lease ?? null]]
@@ -139,6 +168,11 @@ export class PostgresWrites {
 
 function nameOf(map: string, key: string): string {
   return `${map}\0${key}`
+}
+
+/** A statement has one fence or lease for all of its keys. */
+function isAlone({ fence, lease }: Write): boolean {
+  return fence !== undefined || lease !== undefined
 }
 
 function isPlain({ kind, ttl, keepTtl }: KeyCall): boolean {
