@@ -130,6 +130,30 @@ test.each([300, 4000])(
   },
 )
 
+test('a function that outlasts a turn holds up no write, and its timeout names the cause', LONG, async () => {
+  await begin()
+  const { troupe } = scene.application()
+  const counting = increments(['bob'])
+  const slow = troupe.transaction((t) => transfer(t, () => sleep(9000)), { timeout: 20_000 })
+  expect(await scene.settled(slow.catch((error: unknown) => error))).toMatchObject({
+    code: 'TIMEOUT',
+    outcome: 'failed',
+    message: expect.stringMatching(/took 9\d{3} ms.*8000 ms.*before the transaction/),
+  })
+  expect((await counting.stop()).slowestMs).toBeLessThan(1000)
+})
+
+test('a function that outlasts a turn commits once its keys are quiet', LONG, async () => {
+  await begin()
+  const { troupe } = scene.application()
+  const counting = increments(['bob'])
+  const slow = troupe.transaction((t) => transfer(t, () => sleep(9000)), { timeout: 20_000 })
+  await scene.pass(1000)
+  const { count } = await counting.stop()
+  await scene.settled(slow)
+  expect(await balance(troupe, 'bob')).toBe(count + 1)
+})
+
 test(
   'a function that writes a new key in each run commits in its second, while its own program increments',
   LONG,

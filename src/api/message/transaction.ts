@@ -5,9 +5,11 @@
 
 import { checkFunction } from '../../base/argument.ts'
 import { Backoff, type Pauses } from '../../base/backoff.ts'
-import { TroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { directoryName } from '../../base/key/ranged-name.ts'
 import { intervalOfTenant } from '../../base/key/tenant.ts'
+import { TURN_LIMIT_MS } from '../../base/limit.ts'
+import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, Place, Turn } from '../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, checkFence, FENCED_OPTIONS, type FencedCall } from '../data/call.ts'
@@ -120,6 +122,7 @@ async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<
   let snapshot: Snapshot | undefined
   let turn: Turn | undefined
   let conflict: unknown
+  let lostMs: Millis = 0
   try {
     for (let conflicts = 1; hasTime(); conflicts++) {
       const run = new TransactionRun(call, snapshot, turn, writeCount)
@@ -128,6 +131,7 @@ async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<
       } catch (error) {
         if (!run.hasConflict) throw error
         conflict = error
+        lostMs = run.durationMs
       }
       turn?.release()
       turn = undefined
@@ -141,10 +145,21 @@ async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<
       if (hasTime()) snapshot = await (turn === undefined ? run.readAgain() : run.readHeld())
     }
     throw outOfTime(conflict)
+  } catch (error) {
+    const isLate = !hasTime() && isTroupeError(error, 'TIMEOUT') && error.outcome === 'failed'
+    throw isLate && lostMs >= TURN_LIMIT_MS ? tooSlow(lostMs, conflict) : error
   } finally {
     turn?.release()
     local.leave()
   }
+}
+
+function tooSlow(durationMs: Millis, conflict: unknown): TroupeError {
+  return new TroupeError(
+    'TIMEOUT',
+    `troupe.transaction did not commit within its \`timeout\`: its function took ${Math.round(durationMs)} ms, and other writes of its keys wait for ${TURN_LIMIT_MS} ms at most. It changed nothing: do the slow work before the transaction, or let all writers of these keys take a lock`,
+    { cause: conflict },
+  )
 }
 
 function outOfTime(conflict: unknown): TroupeError {
