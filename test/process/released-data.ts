@@ -74,7 +74,10 @@ export async function expectDataOfSecond(troupe: Troupe): Promise<void> {
   const merge = crdt.object({ title: crdt.register<string>(), likes: crdt.counter(), tags: crdt.set<string>() })
   const post = await troupe.map(defineMap('posts', { consistency: 'eventual', merge })).get('first')
   expect(post?.value).toMatchObject({ title: 'Hello', likes: 21 })
+  await expectEntitiesAndFlow(troupe)
+}
 
+export async function expectEntitiesAndFlow(troupe: Troupe): Promise<void> {
   expect(await troupe.entity(basket, 'basket-3').items()).toEqual(['sku-3', 'sku-13', 'sku-23'])
   expect(await troupe.queue(basket.timers).stats()).toMatchObject({ delayed: 10 })
   expect(await troupe.entity(account, 'ann').balance()).toBe((250 * 251) / 2)

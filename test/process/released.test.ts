@@ -1,17 +1,19 @@
 /**
- * Data directories and backups of the released versions can be opened with all their data. They are in test/fixture,
- * without the zeros at the ends of files. Each version has also stored the data of the earlier ones.
+ * Data directories, backups and tables of the released versions can be opened with all their data. They are in
+ * test/fixture, without the zeros at the ends of files. Each version has also stored the data of the earlier ones.
  */
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
 import { gather } from '../../src/testing/conformance/case.ts'
 import { troupe as command, freePorts, root } from './os-process.ts'
-import { CODE, expectDataOfSecond, expectDataOfThird } from './released-data.ts'
+import { Postgres } from './postgres.ts'
+import { CODE, expectDataOfSecond, expectDataOfThird, expectEntitiesAndFlow } from './released-data.ts'
 
 interface Release {
   readonly version: string
@@ -164,3 +166,20 @@ test('a backup of version 0.3.0 is restored with all its data', async () => {
   await using troupe = await open({ connect: [listen], ...CODE })
   expect(await expectAll(troupe, THIRD)).toBe(450)
 })
+
+test.skipIf(Postgres.programs() === undefined)(
+  'the tables of version 0.3.0 in PostgreSQL open with all their data (skipped without it)',
+  async () => {
+    const release = { ...THIRD, writtenAt: '2026-12-31T23:30Z', later: [expectEntitiesAndFlow, expectDataOfThird] }
+    const server = await Postgres.start('search_path=public,pg_catalog')
+    onTestFinished(() => server.end())
+    const now = Date.now()
+    unpack(release, 'postgres.br')
+    // Set the server's clock to the time of the archive too.
+    await server.run(`CREATE FUNCTION public.clock_timestamp() RETURNS timestamptz LANGUAGE sql AS
+    $$ SELECT pg_catalog.clock_timestamp() + ${Date.now() - now} * interval '1 ms' $$`)
+    await server.runFile(readFileSync(join(directory, 'dump.sql'), 'utf8'))
+    await using troupe = await open({ driver: postgres(server.address), ...CODE })
+    expect(await expectAll(troupe as Troupe, release)).toBe(450)
+  },
+)
