@@ -8,6 +8,14 @@ const PAGE = 10_000
 /** After this time without `trim`, a map is no cache any more. */
 const IDLE_MS = 86_400_000
 
+/** The part of `trim_cache` that later versions keep. It is released, and must not change. */
+export const RETURN_IF_WITHIN_LIMITS: string = `PERFORM @.lock_map(in_map);
+  INSERT INTO @.caches (map, revision) VALUES (in_map, @.newest(in_map))
+    ON CONFLICT (map) DO UPDATE SET trimmed_at = excluded.trimmed_at;
+  IF NOT @.catch_up(in_map) THEN RETURN NULL; END IF;
+  SELECT * INTO cache FROM @.caches WHERE map = in_map;
+  IF (cache.keys > most_keys OR cache.bytes > most_bytes) IS NOT TRUE THEN RETURN 0; END IF;`
+
 /**
  * A map is a cache from its first `trim` on. That function follows the table `changes` as a watch does, so writes do
  * no work for caches. All these functions run under the lock of the map.
@@ -111,12 +119,7 @@ DECLARE
   excess bytea[];
   gone bigint;
 BEGIN
-  PERFORM @.lock_map(in_map);
-  INSERT INTO @.caches (map, revision) VALUES (in_map, @.newest(in_map))
-    ON CONFLICT (map) DO UPDATE SET trimmed_at = excluded.trimmed_at;
-  IF NOT @.catch_up(in_map) THEN RETURN NULL; END IF;
-  SELECT * INTO cache FROM @.caches WHERE map = in_map;
-  IF (cache.keys > most_keys OR cache.bytes > most_bytes) IS NOT TRUE THEN RETURN 0; END IF;
+  ${RETURN_IF_WITHIN_LIMITS}
   excess := ARRAY(
     SELECT key FROM (
       SELECT key, row_number() OVER oldest - 1 AS older_keys, sum(bytes) OVER oldest - bytes AS older_bytes

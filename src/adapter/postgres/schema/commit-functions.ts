@@ -2,6 +2,15 @@
 
 import { PLANS } from './plans.ts'
 
+/** The signature of `transact_all`, which later versions keep. */
+export const TRANSACT_ALL_HEAD: string = `FUNCTION @.transact_all(
+  in_sent_at bigint, in_id bigint, fences bytea[], tokens bigint[],
+  key_owners bigint[], maps text[], kinds text[], map_keys bytea[], map_values bytea[], conditions bigint[],
+  map_ttls bigint[], keeps bigint[],
+  message_owners bigint[], targets text[], keys bytea[], payloads bytea[], headers text[], priorities bigint[],
+  delays bigint[], dues bigint[], ttls bigint[], ids bytea[], modes text[], windows bigint[]
+) RETURNS TABLE (revision bigint, expected bigint, present bigint) LANGUAGE plpgsql ${PLANS}`
+
 export const COMMIT_FUNCTIONS: string = `
 -- Locks deduplication ids, and then the messages that have them, such as the timers of entities. It takes messages in the
 -- order of their numbers, as settlements do, so that neither waits for the other in a circle.
@@ -21,13 +30,7 @@ END $$;
 -- change a key twice. The owners are the numbers of the transactions to which keys and messages belong.
 -- Returns a row for each transaction: its revision, or a condition that has failed, or nothing for an outdated fence.
 -- A full queue fails the whole statement.
-CREATE FUNCTION @.transact_all(
-  in_sent_at bigint, in_id bigint, fences bytea[], tokens bigint[],
-  key_owners bigint[], maps text[], kinds text[], map_keys bytea[], map_values bytea[], conditions bigint[],
-  map_ttls bigint[], keeps bigint[],
-  message_owners bigint[], targets text[], keys bytea[], payloads bytea[], headers text[], priorities bigint[],
-  delays bigint[], dues bigint[], ttls bigint[], ids bytea[], modes text[], windows bigint[]
-) RETURNS TABLE (revision bigint, expected bigint, present bigint) LANGUAGE plpgsql ${PLANS} AS $$
+CREATE ${TRANSACT_ALL_HEAD} AS $$
 #variable_conflict use_column
 DECLARE
   is_refused boolean[] := array_fill(false, ARRAY[cardinality(fences)]);

@@ -12,6 +12,71 @@ const EFFECTS = `maps text[], kinds text[], map_keys bytea[], map_values bytea[]
   dues bigint[], ttls bigint[], ids bytea[], modes text[], windows bigint[], is_staged boolean, ${RECORDS}`
 const EFFECT_NAMES = EFFECTS.replaceAll(/ (\w+\[\]|boolean)/g, '')
 
+/** The parts of `apply` that later versions keep. They are released, and must not change. */
+export const APPLY: Readonly<Record<'head' | 'begin' | 'readAndIncrement' | 'throttleAndWrite' | 'store', string>> = {
+  head: `FUNCTION @.apply(
+  maps text[], kinds text[], keys bytea[], in_values bytea[], conditions bigint[], ttls bigint[], keeps bigint[],
+  amounts bigint[], lows bigint[], highs bigint[], in_sent_at bigint, in_id bigint, in_fence bytea, in_token bigint
+) RETURNS TABLE (at bigint, revision bigint, present bigint, value bytea, ttl float8, number bigint)
+LANGUAGE plpgsql ${PLANS} AS $$
+#variable_conflict use_column
+DECLARE
+  is_json boolean := (SELECT codec = 'json' FROM @.about);
+  micros bigint;
+  moment bigint;
+  first bigint;
+  each record;
+  -- The key of the previous call, as that call has left it.
+  held @.entries%ROWTYPE;
+  written bytea;
+  is_change boolean;`,
+  begin: `done bigint[]; done_maps text[]; done_keys bytea[]; done_values bytea[]; revisions bigint[]; ends bigint[];
+BEGIN
+  IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN; END IF;
+  PERFORM @.lock_maps(maps);
+  micros := extract(epoch FROM clock_timestamp()) * 1000000;
+  moment := (micros + 500) / 1000;
+  first := @.draw(cardinality(keys));`,
+  readAndIncrement: `FOR each IN SELECT * FROM unnest(maps, kinds, keys, in_values, conditions, ttls, keeps, amounts, lows, highs)
+    WITH ORDINALITY g(map, kind, key, value, condition, ttl, keeps, amount, low, high, at)
+    ORDER BY g.map COLLATE "C", g.key, g.at
+  LOOP
+    IF held.key IS DISTINCT FROM each.key OR held.map <> each.map THEN
+      SELECT * INTO held FROM @.entries e
+        WHERE e.map = each.map AND e.key = each.key AND (e.expires_at IS NULL OR e.expires_at > moment);
+      held.map := each.map;
+      held.key := each.key;
+    END IF;
+    at := each.at; revision := NULL; present := held.revision; ttl := held.expires_at - moment; number := NULL;
+    value := CASE WHEN each.kind = 'swap' THEN held.value END;
+    IF each.kind = 'increment' THEN
+      number := CASE WHEN present IS NULL THEN 0 ELSE @.counter_of(held.value, is_json) END;
+      is_change := number + each.amount BETWEEN each.low AND each.high;
+      written := @.counter_bytes(number + each.amount, is_json);`,
+  throttleAndWrite: `is_change := number <= each.high;
+      written := @.counter_bytes(micros + number, is_json);
+      -- The key must not expire before its debt has ended, although the clock of keys is rounded.
+      each.ttl := number / 1000 + 2;
+    ELSE
+      written := CASE WHEN each.kind = 'touch' THEN held.value ELSE each.value END;
+      is_change := each.kind <> 'expect' AND (written IS NOT NULL OR present IS NOT NULL);
+    END IF;`,
+  store: `IF is_change AND (each.condition IS NULL OR each.condition = coalesce(present, 0)) THEN
+      revision := first + at - 1;
+      IF each.keeps IS NULL OR present IS NULL THEN held.expires_at := moment + each.ttl; END IF;
+      held.value := written;
+      held.revision := CASE WHEN written IS NOT NULL THEN revision END;
+      done := done || at; done_maps := done_maps || each.map; done_keys := done_keys || each.key;
+      done_values := done_values || written; revisions := revisions || revision; ends := ends || held.expires_at;
+    END IF;
+    RETURN NEXT;
+  END LOOP;
+  IF done IS NULL THEN RETURN; END IF;
+  PERFORM @.store(done_maps, done_keys, done_values, revisions, ends, moment);
+  IF in_id IS NOT NULL THEN PERFORM @.note_outcome(in_sent_at, in_id, done); END IF;
+END $$;`,
+}
+
 /**
  * A statement takes the locks of all its maps before it reads a key or the clock, and holds them until it is committed.
  * That is two-phase locking, so transactions are strictly serializable. Absent keys are locked with their map.
@@ -79,69 +144,13 @@ BEGIN
 END $$;
 
 -- Executes calls, those of each key in their order. 'Operation' and 'Applied' in writes.ts describe arguments and rows.
-CREATE FUNCTION @.apply(
-  maps text[], kinds text[], keys bytea[], in_values bytea[], conditions bigint[], ttls bigint[], keeps bigint[],
-  amounts bigint[], lows bigint[], highs bigint[], in_sent_at bigint, in_id bigint, in_fence bytea, in_token bigint
-) RETURNS TABLE (at bigint, revision bigint, present bigint, value bytea, ttl float8, number bigint)
-LANGUAGE plpgsql ${PLANS} AS $$
-#variable_conflict use_column
-DECLARE
-  is_json boolean := (SELECT codec = 'json' FROM @.about);
-  micros bigint;
-  moment bigint;
-  first bigint;
-  each record;
-  -- The key of the previous call, as that call has left it.
-  held @.entries%ROWTYPE;
-  written bytea;
-  is_change boolean;
-  done bigint[]; done_maps text[]; done_keys bytea[]; done_values bytea[]; revisions bigint[]; ends bigint[];
-BEGIN
-  IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN; END IF;
-  PERFORM @.lock_maps(maps);
-  micros := extract(epoch FROM clock_timestamp()) * 1000000;
-  moment := (micros + 500) / 1000;
-  first := @.draw(cardinality(keys));
-  FOR each IN SELECT * FROM unnest(maps, kinds, keys, in_values, conditions, ttls, keeps, amounts, lows, highs)
-    WITH ORDINALITY g(map, kind, key, value, condition, ttl, keeps, amount, low, high, at)
-    ORDER BY g.map COLLATE "C", g.key, g.at
-  LOOP
-    IF held.key IS DISTINCT FROM each.key OR held.map <> each.map THEN
-      SELECT * INTO held FROM @.entries e
-        WHERE e.map = each.map AND e.key = each.key AND (e.expires_at IS NULL OR e.expires_at > moment);
-      held.map := each.map;
-      held.key := each.key;
-    END IF;
-    at := each.at; revision := NULL; present := held.revision; ttl := held.expires_at - moment; number := NULL;
-    value := CASE WHEN each.kind = 'swap' THEN held.value END;
-    IF each.kind = 'increment' THEN
-      number := CASE WHEN present IS NULL THEN 0 ELSE @.counter_of(held.value, is_json) END;
-      is_change := number + each.amount BETWEEN each.low AND each.high;
-      written := @.counter_bytes(number + each.amount, is_json);
+CREATE ${APPLY.head}
+  ${APPLY.begin}
+  ${APPLY.readAndIncrement}
     ELSIF each.kind = 'throttle' THEN
       number := greatest(0, CASE WHEN present IS NOT NULL THEN @.counter_of(held.value, is_json) END - micros) + each.amount;
-      is_change := number <= each.high;
-      written := @.counter_bytes(micros + number, is_json);
-      -- The key must not expire before its debt has ended, although the clock of keys is rounded.
-      each.ttl := number / 1000 + 2;
-    ELSE
-      written := CASE WHEN each.kind = 'touch' THEN held.value ELSE each.value END;
-      is_change := each.kind <> 'expect' AND (written IS NOT NULL OR present IS NOT NULL);
-    END IF;
-    IF is_change AND (each.condition IS NULL OR each.condition = coalesce(present, 0)) THEN
-      revision := first + at - 1;
-      IF each.keeps IS NULL OR present IS NULL THEN held.expires_at := moment + each.ttl; END IF;
-      held.value := written;
-      held.revision := CASE WHEN written IS NOT NULL THEN revision END;
-      done := done || at; done_maps := done_maps || each.map; done_keys := done_keys || each.key;
-      done_values := done_values || written; revisions := revisions || revision; ends := ends || held.expires_at;
-    END IF;
-    RETURN NEXT;
-  END LOOP;
-  IF done IS NULL THEN RETURN; END IF;
-  PERFORM @.store(done_maps, done_keys, done_values, revisions, ends, moment);
-  IF in_id IS NOT NULL THEN PERFORM @.note_outcome(in_sent_at, in_id, done); END IF;
-END $$;
+      ${APPLY.throttleAndWrite}
+    ${APPLY.store}
 
 -- Changes maps, sends messages and publishes records. If one of this is refused, an error undoes everything. Returns the
 -- revision of the last change of a key.
