@@ -113,3 +113,39 @@ test('a timer that computes for 45 s in its last attempt does not become a dead 
   expect(await scene.settled(troupe.queue(report.timers).stats())).toMatchObject({ dead: 0 })
   scene.close()
 })
+
+test('quick calls with slow commits do not wait for the slow handler that delays a handover', async () => {
+  const scene = await Scene.begin({ nodes: 1 })
+  const { cluster } = scene
+  const computer = new Computer(cluster.queue, 'far')
+  const ports = { clock: computer, scheduler: computer }
+  const counter = defineEntity('counter', {
+    state: () => 0,
+    handlers: {
+      add: (self) => ++self.state,
+      wait: () => new Promise<void>((resolve) => void computer.at(computer.now() + 30_000, resolve)),
+    },
+  })
+  const open = () =>
+    createTroupe({
+      driver: cluster.connect(computer, cluster.nodes),
+      ...ports,
+      random: cluster.fork(),
+      entities: [counter],
+    })
+  const old = open()
+  await scene.settled(old.entity(counter, 'quick').add())
+  computer.lagMs = 400
+  const waiting = old.entity(counter, 'slow').with(PATIENT).wait()
+  await scene.pass(2000)
+  const quick = open().entity(counter, 'quick').with(PATIENT)
+  await scene.settled(quick.add())
+  const drained = old.drain(PATIENT)
+  for (let count = 3; count < 20; count++) {
+    const began = scene.now
+    expect(await scene.settled(quick.add())).toBe(count)
+    expect(scene.now - began).toBeLessThan(10_000)
+  }
+  await scene.settled(Promise.all([waiting, drained]))
+  scene.close()
+})

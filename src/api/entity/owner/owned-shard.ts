@@ -132,7 +132,7 @@ export class OwnedShard implements EntityShard {
     const isTooSoon = begun < this.#failedAt + (isUrgent ? QUIET_MS : OPEN_MS)
     if (this.#look(this.#slow, begun) || (isTooSoon && !this.isIdle)) return false
     this.#state = 'leaving'
-    while (!this.isIdle && this.isHeld && clock.now() < begun + QUIET_MS) {
+    while (!this.isIdle && this.isHeld && clock.now() < begun + (this.#onlyCommits ? COMMIT_MS : QUIET_MS)) {
       await pause(this.parts, LEAVE_STEP_MS)
       this.#look(this.#slow, clock.now())
     }
@@ -144,6 +144,12 @@ export class OwnedShard implements EntityShard {
     this.#state = 'open'
     this.#failedAt = clock.now()
     return true
+  }
+
+  /** Whether all handlers have ended, and some wait for their commits. New calls would wait as long for theirs. */
+  get #onlyCommits(): boolean {
+    const { runs = [] } = this.residents
+    return runs.length > 0 && runs.every(({ isOver }) => isOver)
   }
 
   /** Returns whether a run is slow. */
@@ -172,8 +178,10 @@ export class OwnedShard implements EntityShard {
   }
 }
 
-/** How long a shard takes no calls before a handover, at most. A run that takes longer is slow. */
+/** How long a shard waits for its handlers before a handover, at most. A handler that takes longer is slow. */
 const QUIET_MS: Millis = 500
+/** The same for a run whose handler has ended, because a distant program needs longer for each commit. */
+const COMMIT_MS: Millis = 2000
 /** How long a handover stays urgent after the last demand for it. */
 const URGENT_MS: Millis = 2000
 
@@ -200,8 +208,8 @@ class SlowRuns {
   look(runs: readonly EntityRun[], now: Millis): boolean {
     this.#seen = new Map(runs.map((run) => [run, this.#seen.get(run) ?? now]))
     this.#ids = new Set()
-    for (const [{ id, handler }, since] of this.#seen) {
-      if (now - since < QUIET_MS) continue
+    for (const [{ id, handler, isOver }, since] of this.#seen) {
+      if (now - since < (isOver ? COMMIT_MS : QUIET_MS)) continue
       this.#ids.add(id)
       if (this.#urgency !== undefined && since > this.#urgency.since) this.#urgency.handlers.add(handler)
     }

@@ -100,6 +100,11 @@ export class EntityRun implements EntitySelf<unknown> {
     this.#state = new RunState(before, parts.codec)
   }
 
+  /** Whether the handler has ended. Its commit may still be under way. */
+  get isOver(): boolean {
+    return this.#isOver
+  }
+
   /** The entities that wait for this run, with its own entity as the last one. An ended run waits for nothing. */
   get callers(): readonly string[] {
     return this.#isOver ? [] : [...this.request.callers, this.#before.name]

@@ -72,8 +72,10 @@ function host(name: string, log: Log): Program {
   let release = 0
   return {
     name,
-    async run(_, context) {
+    async run(first, context) {
       log.working.add(name)
+      // The founding of the cluster is no part of a call's time.
+      await attempt(first.cluster.maps({ timeout: log.timeout }))
       for (;;) {
         if (log.deploying === name) log.deploying = undefined
         const troupe = await new Release(log, context, release).serve(name)
