@@ -24,6 +24,8 @@ const MEBIBYTE = 1024 * 1024
 const FIRST_PART = 1 / 4
 /** The part of a disk that the files of an empty node may take, without the reserve. The reserve may take as much again. */
 const EMPTY_PART = 3 / 16
+/** The part of a small disk that a node reserves once it has run for a few seconds. */
+const BASE_PART = 1 / 8
 /** How many bytes the program writes at once. */
 const BURST_BYTES = 16_000
 /** Writes count as refused for good after this many refused bursts, each a second after the other. */
@@ -103,6 +105,10 @@ class SpaceRun {
         // The nodes get a moment to adapt their reserves.
         await this.#until(sleep, () => this.#cluster.nodes.every((node) => this.#cluster.isRunning(node)))
         await sleep(3000)
+        // A fault may have taken that moment from a new node, whose first reserve lasts only for a few starts.
+        await this.#until(sleep, () =>
+          this.#crowded.every((node) => this.#reserveOf(node) >= BASE_PART * this.#diskBytes),
+        )
         for (const node of this.#crowded) this.#cluster.storageOf(node).crowd()
         isCrowded = true
       }
@@ -148,9 +154,8 @@ class SpaceRun {
     const isRemoved = async (): Promise<boolean> => (await attempt(stock.remove())).outcome === 'ok'
     if (!(await this.#until(sleep, isRemoved))) return 'the items cannot be deleted'
     const isLarge = (node: NodeId): boolean => {
-      const storage = cluster.storageOf(node)
-      const reserve = storage.bytesOf((name) => RESERVE_NAME.test(name))
-      return Math.max(storage.bytes - reserve, reserve) > EMPTY_PART * this.#diskBytes
+      const reserve = this.#reserveOf(node)
+      return Math.max(cluster.storageOf(node).bytes - reserve, reserve) > EMPTY_PART * this.#diskBytes
     }
     if (!(await this.#until(sleep, () => !cluster.nodes.some(isLarge), SHRINK_MS))) {
       const files = (node: NodeId): string => `${node} has ${cluster.storageOf(node).sizes}`
@@ -159,6 +164,10 @@ class SpaceRun {
     for (const node of this.#crowded) cluster.storageOf(node).repair()
     const isAccepted = async (): Promise<boolean> => (await this.#burst(stock)).every((code) => code === undefined)
     return (await this.#until(sleep, isAccepted)) ? undefined : 'writes fail although the disks have room'
+  }
+
+  #reserveOf(node: NodeId): number {
+    return this.#cluster.storageOf(node).bytesOf((name) => RESERVE_NAME.test(name))
   }
 
   /** Asks each second, and returns whether the answer was yes in time. */
