@@ -440,6 +440,6 @@ export const MESSAGES = [
     find: '&& !isThere(window.id)',
     replace: '',
     seeds: 60,
-    differ: true,
+    options: ['--workload', 'lifetime'],
   },
 ]

@@ -177,9 +177,8 @@ function ownsUntil(life: Life, { kind, windowMs, clocksLie, lagMs }: NamePromise
   const isKnown = send.outcome === 'ok' && !(send.isDuplicate && kind !== 'debounce')
   if (!isKnown || (windowMs > 0 && clocksLie)) return Number.NEGATIVE_INFINITY
   const windowEnd = windowMs === 0 ? Number.POSITIVE_INFINITY : send.invokedAt + windowMs * TOLERANCE - lagMs
-  if (windowMs > 0 && kind === 'drop') return windowEnd
-  if (mayHaveDied(life)) return Number.NEGATIVE_INFINITY
-  return Math.min(windowEnd, lastAlive(deliveries))
+  const alive = mayHaveDied(life) ? Number.NEGATIVE_INFINITY : lastAlive(deliveries)
+  return windowMs > 0 && kind === 'drop' ? Math.max(windowEnd, alive) : Math.min(windowEnd, alive)
 }
 
 /** When a consumer last settled the message successfully. Until then the message certainly existed. */
