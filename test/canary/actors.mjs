@@ -117,7 +117,7 @@ export const ACTORS = [
   {
     name: 'close a shard until its slow handlers have ended',
     file: 'api/entity/owner/owned-shard.js',
-    find: '&& clock.now() < begun + QUIET_MS',
+    find: '&& clock.now() < begun + (this.#onlyCommits ? COMMIT_MS : QUIET_MS)',
     replace: '',
     seeds: 40,
     options: ['--workload', 'deploy'],
