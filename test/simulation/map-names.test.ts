@@ -200,3 +200,20 @@ test('a write needs --ttl while the shard of the catalogue does not answer', { t
   expect((await scene.settled(troupe.map(defineMap('users')).get(`${key}`)))?.value).toBe('1')
   expect(await scene.settled(terminal.run(`map delete users ${key}`))).toBe(0)
 })
+
+test('a key keeps its end when a command settles its conflict', async () => {
+  const map = troupe.map(defineMap('online', { consistency: 'eventual', merge: 'keep-both', ttl: 60_000 }))
+  for (const room of [1, 2]) await scene.settled(map.set('ann', room))
+  await scene.pass(3000)
+  expect(await printed('settle online ann 3')).toBe('replaced 2 values')
+  expect((await scene.settled(map.get('ann')))?.ttl).toBeCloseTo(57_000, -3)
+})
+
+test.each([
+  'map set shop~users a 1',
+  'import map shop~users',
+  'transaction {"set":[{"map":"shop~users","key":"a","value":1}]}',
+])('`troupe %s` refuses the map of another namespace, whose ttl it does not know', async (line) => {
+  terminal.stdin = '{"key":"b","value":2}\n'
+  expect(await refusal(line)).toContain('1 to 128 characters')
+})

@@ -151,11 +151,23 @@ export async function settleConflict(opener: MapOpener, resolution: Resolution, 
     if ((resolution.context ?? conflict.context) !== conflict.context)
       throw new TroupeError('CONFLICT', `the values of the key '${key}' have changed: look at them again`)
     const path = pathIn(conflict, resolution.path)
-    if (path === '') await map.set(key, value, { ...options, context: conflict.context })
-    else await registerMap(opener, name, path).change(key, (register) => register.set(value), options)
+    const write = { ...options, ...(await keptEnd(opener, resolution, options)) }
+    if (path === '') await map.set(key, value, { ...write, context: conflict.context })
+    else await registerMap(opener, name, path).change(key, (register) => register.set(value), write)
     return conflict.values.filter((one) => one.path === path).length
   }
   return 0
+}
+
+/** Returns the options with which a write keeps the end of its key. Only a scan tells that of a `crdt` value. */
+async function keptEnd(
+  opener: MapOpener,
+  { map: name, key }: Resolution,
+  options: CallOptions,
+): Promise<ExpiryOptions> {
+  for await (const entry of mapOfKind(opener, { name, kind: 'eventual' }).scan({ ...options, from: key, limit: 1 }))
+    if (entry.key === key) return entry.ttl === undefined ? {} : { ttl: entry.ttl, keepTtl: true }
+  throw new TroupeError('CONFLICT', `the key '${key}' has just expired or was deleted: look at it again`)
 }
 
 function pathIn({ key, values }: MapConflict<unknown>, given: string | undefined): string {
