@@ -99,3 +99,23 @@ test.each([HOURS, -HOURS])('the cron of an entity keeps its pace in a program th
   await scene.pass(120_000)
   expect(rings).toBe(2)
 })
+
+test('the cron of an entity skips the times that the cluster jumps over', async () => {
+  scene.close()
+  scene = await Scene.begin({ nodes: 1, shards: 1 })
+  let rings = 0
+  const alarm = defineEntity('alarm', {
+    state: () => ({}),
+    handlers: { set: (self) => self.setTimer('ring', { cron: '* * * * *' }), ring: () => void rings++ },
+  })
+  const { troupe } = program(HOURS, { entities: [alarm] })
+  await scene.settled(troupe.entity(alarm, 'a').set())
+  for (const node of scene.cluster.nodes) scene.cluster.stepClock(node, HOURS)
+  // The cluster follows its clocks after ten minutes. The program compares its own shortly before.
+  await scene.pass(590_000)
+  await scene.settled(troupe.entity(alarm, 'a').set())
+  rings = 0
+  await scene.pass(120_000)
+  expect(rings).toBeGreaterThanOrEqual(2)
+  expect(rings).toBeLessThanOrEqual(4)
+})

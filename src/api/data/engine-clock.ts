@@ -47,6 +47,12 @@ export class EngineClock implements Clock {
     return now - this.#last.at > VALID_MS || Math.abs(this.#clock.wallTime() - now - this.#last.own) > TOLERANCE_MS
   }
 
+  /** Notes that the engine has reached this date. If it seems to lie ahead, the engine's calendar has jumped. */
+  reached(date: WallMillis): void {
+    if (this.#last !== undefined && date > this.wallTime() + TOLERANCE_MS)
+      this.#last = { ...this.#last, at: Number.NEGATIVE_INFINITY }
+  }
+
   /** Asks the shard of a key that the caller needs anyway. Asks once more after a slow answer, as in an election. */
   async compare(map: string, key: string, options: CallOptions): Promise<void> {
     for (let left = 2; left > 0; left--) {

@@ -224,11 +224,11 @@ export class Instance implements Before {
   /** Runs a handler, and commits its changes. Resolves with the error if that fails. */
   async #serve(request: Request): Promise<Failure | undefined> {
     const { clock, engineClock, handlers } = this.#shard.parts
-    const { name, map } = this.#shard.definition
+    const { name } = this.#shard.definition
     let run: EntityRun | undefined
     let began: Millis | undefined
     try {
-      if (engineClock.isStale) await this.#throughOutage(request, () => engineClock.compare(map, this.id, {}))
+      if (engineClock.isStale || request.due !== undefined) await this.#checkClock(request)
       const stored = this.#stored ?? (await this.#loaded(request))
       if (stored === undefined || !this.#shard.takes(request)) {
         request.moved()
@@ -277,6 +277,17 @@ export class Instance implements Before {
       this.#emitting = undefined
       if (this.#unread !== undefined) this.forget()
     }
+  }
+
+  /** With a time from before a jump of the calendar, a cron would fire for each time in between. */
+  async #checkClock(request: Request): Promise<void> {
+    const { engineClock } = this.#shard.parts
+    if (request.due !== undefined) {
+      const stored = this.#stored ?? (await this.#loaded(request))
+      engineClock.reached(stored?.record.timers.get(request.due.timer)?.at ?? 0)
+    }
+    if (engineClock.isStale)
+      await this.#throughOutage(request, () => engineClock.compare(this.#shard.definition.map, this.id, {}))
   }
 
   /** Removes the record that a deletion has left, or waits once more if runs may still repeat their steps. */
