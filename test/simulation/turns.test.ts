@@ -232,3 +232,19 @@ test('transactions still commit on a cluster whose nodes know no turns', LONG, a
   await scene.settled(Promise.all(programs.map((troupe) => troupe.transaction((t) => transfer(t)))))
   expect(await balance(scene.application().troupe, 'bob')).toBe(3)
 })
+
+test('a function that writes another of the keys that it reads in each run commits in its third', LONG, async () => {
+  await begin({ shards: 1 })
+  const keys = [...'abcdefghijkl']
+  const counting = increments(['next'])
+  let runs = 0
+  const chosen = scene.application().troupe.transaction(async (t) => {
+    runs++
+    const [next = 0] = await Promise.all(['next', ...keys].map((key) => t.get(accounts, key)))
+    await sleep(200)
+    t.set(accounts, keys[next % keys.length] ?? '', next)
+  })
+  await scene.settled(chosen)
+  await counting.stop()
+  expect(runs).toBeLessThanOrEqual(3)
+})

@@ -88,12 +88,17 @@ export class EngineTurns {
     }
   }
 
-  /** The keys may depend on the values, so those of earlier runs stay. */
+  /**
+   * The keys may depend on the values, so those of earlier runs stay. A run that writes a key which its turn only shares
+   * loses this turn. The next run may choose yet another key, so its turn shares none.
+   */
   #add({ wanted, durationMs }: TransactionRun): void {
     const all = new Map(wanted)
     for (const [name, earlier] of this.#wanted) {
       if (all.has(name) ? earlier.isWritten : all.size < TRANSACTION_LIMIT) all.set(name, earlier)
     }
+    if ([...wanted].some(([name, { isWritten }]) => isWritten && this.#wanted.get(name)?.isWritten === false))
+      for (const [name, one] of all) all.set(name, { ...one, isWritten: true })
     this.#wanted = all
     this.#longestMs = Math.max(this.#longestMs, durationMs)
   }
