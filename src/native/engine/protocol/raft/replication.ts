@@ -6,7 +6,7 @@ import type { LogIndex } from '../core.ts'
 import type { Leadership } from './leadership.ts'
 import type { AppendReply, HeartbeatReply } from './message.ts'
 import type { Progress } from './progress.ts'
-import { committedIndex } from './quorum.ts'
+import { committedIndex, isVoter } from './quorum.ts'
 import type { Replica } from './replica.ts'
 import { postpones } from './spares.ts'
 
@@ -136,8 +136,17 @@ function checkSnapshot(replica: Replica, peer: Progress): void {
   else if (replica.now - peer.snapshotSentAt > replica.timing.electionTimeoutMs) peer.snapshotFailed()
 }
 
+/**
+ * Whether an entry that is not committed takes a peer's vote. The peer must not have it before the voters: they may still
+ * need this vote, which it refuses to their shorter logs, and it would not campaign itself (Raft thesis §4.2.2).
+ */
+function losesVote({ commit, configurations }: Replica, { node }: Progress): boolean {
+  const { index, configuration } = configurations.present
+  return commit < index && !isVoter(configuration, node) && isVoter(configurations.at(index - 1).configuration, node)
+}
+
 function replicate(replica: Replica, peer: Progress): void {
-  if (peer.state === 'snapshot' || (peer.state === 'probe' && peer.probing)) return
+  if (peer.state === 'snapshot' || (peer.state === 'probe' && peer.probing) || losesVote(replica, peer)) return
   if (peer.next <= replica.log.snapshotIndex) {
     askForSnapshot(replica, peer)
   } else if (peer.state === 'probe') {
