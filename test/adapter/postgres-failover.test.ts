@@ -128,6 +128,21 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     expect(warned.mock.calls).toEqual([[expect.stringContaining('leads to a standby'), expect.anything()]])
   })
 
+  test('a write that reaches a standby is repeated until the address leads to the primary', async () => {
+    await connect()
+    await until(async () => (await pair.standby.run(`SELECT to_regclass('test_${tests}.about')`)) !== '')
+    vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    const line = await WeakLine.to(pair.standby.address)
+    ends.push(() => line.close())
+    const map = (await connect(`postgres://test@${new URL(line.address).host}/postgres`)).map(notes)
+    const refusals = () => pair.standby.run('SELECT sum(xact_rollback) FROM pg_stat_database')
+    const before = await refusals()
+    const write = map.set('a', 'note', PATIENT).catch((error) => error)
+    await until(async () => (await refusals()) !== before)
+    line.leadTo(pair.primary.address)
+    expect(await write).toEqual(expect.objectContaining({ revision: expect.any(BigInt) }))
+  })
+
   test('if no host of an address is the primary, the error says why for each', async () => {
     const [closed] = await freePorts(1)
     const driver = postgres(`postgres://test@/postgres?host=127.0.0.1,127.0.0.1&port=${closed},${pair.standby.port}`)

@@ -154,7 +154,10 @@ export function heldKeys(error: unknown): readonly number[] | undefined {
 
 function kindOf(error: unknown, state: string): Kind | undefined {
   // Each error of PostgreSQL itself names the routine that has raised it.
-  if (state === 'XX000' && (error as { readonly routine?: string }).routine === undefined) return OF_PROXY
+  const { routine } = error as { readonly routine?: string }
+  if (state === 'XX000' && routine === undefined) return OF_PROXY
+  // A standby refuses to read an unlogged table, before it sees that the statement writes.
+  if (state === '0A000' && routine === 'get_relation_info') return kindOf(error, '25006')
   return KINDS.find(({ states }) => states.some((begin) => state.startsWith(begin)))
 }
 
