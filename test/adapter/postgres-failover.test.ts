@@ -143,6 +143,15 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     expect(await write).toEqual(expect.objectContaining({ revision: expect.any(BigInt) }))
   })
 
+  test('a transaction on a standby does not wait for a turn', async () => {
+    await connect()
+    await until(async () => (await pair.standby.run(`SELECT to_regclass('test_${tests}.about')`)) !== '')
+    const driver = postgres(pair.standby.address, { schema: `test_${tests}` })
+    ends.push(() => driver.close())
+    const keys = [{ map: 'notes', key: 'a', isWritten: false }]
+    expect(await driver.transactions.reserve?.(keys, 1000, PATIENT)).toBeUndefined()
+  })
+
   test('if no host of an address is the primary, the error says why for each', async () => {
     const [closed] = await freePorts(1)
     const driver = postgres(`postgres://test@/postgres?host=127.0.0.1,127.0.0.1&port=${closed},${pair.standby.port}`)

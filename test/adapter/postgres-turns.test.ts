@@ -170,6 +170,19 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     expect(await write).toMatchObject({ value: 1 })
   })
 
+  test('the transaction of a user who may only read runs again without a turn', async () => {
+    const { map } = await connect()
+    await server.run(`CREATE ROLE reader LOGIN; GRANT USAGE ON SCHEMA ${schema} TO reader;
+      GRANT SELECT ON ALL TABLES IN SCHEMA ${schema} TO reader`)
+    await using reader = await open({ driver: postgres(server.address.replace('test@', 'reader@'), { schema }) })
+    const found = await reader.transaction(async ({ scan }) => {
+      const entries = await scan(accounts)
+      if (entries.length === 0) await map.set('bob', 1, PATIENT)
+      return entries
+    }, PATIENT)
+    expect(found).toMatchObject([{ key: 'bob' }])
+  })
+
   test('a transaction of the application commits during a turn on a whole map', async () => {
     const { driver, troupe, reserve } = await connect()
     await reserve({ ...BOB, key: '', until: '' })

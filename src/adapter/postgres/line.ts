@@ -3,10 +3,12 @@
  * no connection, and need no notifications.
  */
 
+import { isTroupeError } from '../../base/error.ts'
 import { rangeOfKey, rangesOverlap } from '../../base/key/key-ranges.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { timeLeft } from '../../call/deadlines.ts'
 import { pause } from '../../call/pause.ts'
+import { isRetryable } from '../../call/retry.ts'
 import type { CallOptions, Place, Reserved, Turn } from '../../contract/contract.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { PostgresBatches } from './batches.ts'
@@ -76,9 +78,14 @@ export class PostgresLine {
     })
   }
 
-  /** Waits for a turn. */
-  reserve(keys: readonly Reserved[], holdMs: Millis, signal: AbortSignal): Promise<Ticket> {
-    return this.#wait(keys, holdMs, signal)
+  /** Waits for a turn. Resolves with undefined if this program cannot join the line now. */
+  async reserve(keys: readonly Reserved[], holdMs: Millis, signal: AbortSignal): Promise<Ticket | undefined> {
+    try {
+      return await this.#wait(keys, holdMs, signal)
+    } catch (error) {
+      if (signal.aborted || !(isReadOnly(error) || isRetryable(error))) throw error
+      return undefined
+    }
   }
 
   /** Waits for the turns that are now in the line for these keys. A write with the ticket then passes the later ones. */
@@ -122,7 +129,10 @@ export class PostgresLine {
     const question = { id: ticket.id, term: holdMs ?? WRITE_MS }
     const ask = (): Promise<number> => this.#questions.add('', question, { signal, timeout: Number.POSITIVE_INFINITY })
     try {
-      await this.#database.run(JOIN, [ticket.id, holdMs !== undefined, ...columns], signal)
+      const values = [ticket.id, holdMs !== undefined, ...columns]
+      // A write needs its ticket, and a transaction can do without.
+      if (holdMs === undefined) await this.#database.run(JOIN, values, signal)
+      else await this.#database.attempt(JOIN, values, signal)
       const began = REAL_TIME.clock.now()
       const first = await ask()
       for (let ahead = first; ahead > 0; ahead = await ask()) {
@@ -133,8 +143,13 @@ export class PostgresLine {
       }
       return ticket
     } catch (error) {
-      ticket.release()
+      if (!isReadOnly(error)) ticket.release()
       throw error
     }
   }
+}
+
+/** Whether the user may only read, or the server is a standby. */
+function isReadOnly(error: unknown): boolean {
+  return isTroupeError(error, 'FORBIDDEN', 'NO_QUORUM')
 }
