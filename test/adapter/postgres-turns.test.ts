@@ -183,6 +183,23 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     expect(found).toMatchObject([{ key: 'bob' }])
   })
 
+  test.each(['get', 'scan'])('a commit comes after the held write of a key that `%s` has read', async (how) => {
+    const { troupe, map, reserve } = await connect()
+    const turn = await reserve(BOB)
+    const write = map.set('bob', 7, PATIENT)
+    let hasRun = false
+    const copy = troupe.transaction(async ({ get, scan, set }) => {
+      const bob = how === 'get' ? await get(accounts, 'bob') : (await scan(accounts, { prefix: 'b' }))[0]?.value
+      set(accounts, 'ann', bob ?? 0)
+      hasRun = true
+    }, PATIENT)
+    await until(() => hasRun)
+    await untilInLine(2)
+    turn.release()
+    await Promise.all([write, copy])
+    expect(await map.get('ann')).toMatchObject({ value: 7 })
+  })
+
   test('a transaction of the application commits during a turn on a whole map', async () => {
     const { driver, troupe, reserve } = await connect()
     await reserve({ ...BOB, key: '', until: '' })

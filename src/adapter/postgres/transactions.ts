@@ -129,8 +129,7 @@ export class PostgresTransactions implements Transactions {
     const end = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
     const left = (): CallOptions => ({ ...options, timeout: Math.max(1, end - clock.now()) })
     const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
-    // A turn has begun after the earlier writes of its keys, and the later ones wait for this commit.
-    const earlier = this.#writes.ended(changed.filter((each) => turn?.covers(each) !== true))
+    const earlier = this.#earlierWrites(effects, turn)
     const [prepared] = await database.calls.run(options, (signal) =>
       orAborted(Promise.all([prepareEffects(this.#parts, effects), earlier]), signal),
     )
@@ -150,6 +149,20 @@ export class PostgresTransactions implements Transactions {
     } catch (error) {
       throw outcomes.errorOf(error, commit)
     }
+  }
+
+  /**
+   * Waits for this program's writes to the keys and scanned maps of a commit, except those of its turn: the turn has begun
+   * after their earlier writes, and the later ones wait for this commit.
+   */
+  #earlierWrites(effects: readonly TransactionEffect[], turn: Ticket | undefined): Promise<unknown> {
+    const keys = effects.filter((each) => each.type === 'set' || each.type === 'delete' || each.type === 'expect')
+    const scanned = new Set(effects.filter((each) => each.type === 'expectRange').map(({ map }) => map))
+    for (const { map, until } of turn?.keys ?? []) if (until !== undefined) scanned.delete(map)
+    return Promise.all([
+      this.#writes.ended(keys.filter((each) => turn?.covers(each) !== true)),
+      ...Array.from(scanned, (map) => this.#writes.allEnded(map)),
+    ])
   }
 
   /** Commits a transaction that has only read. It changes no key, so it has no revision of its own. */
