@@ -200,6 +200,24 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     expect(await map.get('ann')).toMatchObject({ value: 7 })
   })
 
+  test("a handler's commit comes after the held writes of its key", async () => {
+    const { troupe, map, reserve } = await connect()
+    const [fence, turn] = [await troupe.lock('writer', { ttl: 600_000 }), await reserve(BOB)]
+    // Each write with a fence needs a statement of its own.
+    const writes = Array.from({ length: 20 }, () => map.set('bob', 1, { ...PATIENT, fence }))
+    let hasRun = false
+    troupe.queue(jobs).work(({ value }, { set }) => {
+      set(accounts, 'bob', value)
+      hasRun = true
+    })
+    await troupe.queue(jobs).send(2, PATIENT)
+    await until(() => hasRun)
+    turn.release()
+    await Promise.all(writes)
+    await until(async () => (await server.run(`SELECT count(*) FROM ${schema}.messages`)) === '0')
+    expect(await map.get('bob')).toMatchObject({ value: 2 })
+  })
+
   test('a transaction of the application commits during a turn on a whole map', async () => {
     const { driver, troupe, reserve } = await connect()
     await reserve({ ...BOB, key: '', until: '' })

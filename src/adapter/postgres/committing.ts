@@ -1,6 +1,7 @@
 /** Acknowledges a message together with everything that its handler has changed, in one transaction. */
 
 import type { Millis } from '../../base/time.ts'
+import { orAborted } from '../../call/pause.ts'
 import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
 import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
@@ -12,6 +13,7 @@ import type { PostgresParts } from './parts.ts'
 import { full, wholeOf } from './sending.ts'
 import { type Lease, surely } from './settling.ts'
 import { topicRefusalOf } from './topic-rules.ts'
+import type { PostgresWrites } from './writes.ts'
 
 const COMMIT: Statement = { text: `SELECT @.finish(${parametersAfter(6)})`, isWrite: true }
 const COMMIT_KEYS: Statement = { text: `${COMMIT.text} WHERE ${effectsPassLine(6)}`, isWrite: true }
@@ -19,18 +21,22 @@ const COMMIT_KEYS: Statement = { text: `${COMMIT.text} WHERE ${effectsPassLine(6
 /** Stands for "for ever". A time plus this duration still fits a `bigint`. */
 const FOR_EVER_MS: Millis = 2 ** 52
 
+export interface CommitParts extends PostgresParts {
+  readonly writes: PostgresWrites
+}
+
 /** A message that is about to be acknowledged. */
 export interface Committed extends Lease {
   readonly queue: string
 }
 
 export async function commit(
-  parts: PostgresParts,
+  parts: CommitParts,
   { queue, id, token }: Committed,
   effects: readonly Effect[],
   options: CallOptions,
 ): Promise<void> {
-  const { database, own, notifier, line } = parts
+  const { database, own, notifier, line, writes } = parts
   const result = effects.find((effect) => effect.type === 'result')
   const arrived = effects.find((effect) => effect.type === 'arrive')
   if (arrived !== undefined) checkChildResult(arrived.value)
@@ -52,10 +58,14 @@ export async function commit(
     throw refusalOf(error, `0.${id}`)
   }
   const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
+  const earlier = writes.ended(changed)
+  const sendKeys = (ticket: bigint | null, left: CallOptions): Promise<unknown> =>
+    database.calls.run(left, async (signal) => {
+      await orAborted(earlier, signal)
+      return database.run(COMMIT_KEYS, [...values, ticket], signal)
+    })
   const send = (call: CallOptions): Promise<unknown> =>
-    changed.length === 0
-      ? database.query(call, COMMIT, values)
-      : line.pass(changed, call, (ticket, left) => database.query(left, COMMIT_KEYS, [...values, ticket]))
+    changed.length === 0 ? database.query(call, COMMIT, values) : line.pass(changed, call, sendKeys)
   if (client !== undefined) await database.runOn(client, COMMIT, values).catch(refuse)
   else await surely(options, (call) => send(call).catch(refuse))
   for (const topic of [...topics, topicOf('room', queue), ...prepared.topics]) {

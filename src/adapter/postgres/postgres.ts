@@ -169,7 +169,7 @@ function driverOf(
   const leases = new PostgresLeases(database, writes, deputy)
   const locks = new PostgresLocks(parts, leases)
   let isCleaning = false
-  const queues = new PostgresQueues(parts)
+  const queues = new PostgresQueues({ ...parts, writes })
   const messages = new PostgresMessages(parts)
   const peers = new PostgresPeers(parts)
   const schedules = new PostgresSchedules(parts)

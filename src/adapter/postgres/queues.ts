@@ -22,11 +22,10 @@ import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
 import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import type { Wakeup } from '../shared/wakeup.ts'
-import { commit } from './committing.ts'
+import { type CommitParts, commit } from './committing.ts'
 import type { Statement } from './database.ts'
 import { newId, numbersArray, type StoredValues, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
-import type { PostgresParts } from './parts.ts'
 import { Sending } from './sending.ts'
 import { type Change, type Lease, Settling } from './settling.ts'
 
@@ -67,13 +66,13 @@ interface PostgresMessage extends HeldMessage {
 }
 
 export class PostgresQueues implements Queues {
-  readonly #parts: PostgresParts
+  readonly #parts: CommitParts
   readonly #sending: Sending
   readonly #settling: Settling
   /** After the end of a consumer, its queue has no trace of it. */
   readonly #consumers = new Consumers({ awaitsFeeding: true })
 
-  constructor(parts: PostgresParts) {
+  constructor(parts: CommitParts) {
     this.#parts = parts
     this.#sending = new Sending(parts)
     this.#settling = new Settling(parts)
@@ -97,14 +96,14 @@ export class PostgresQueues implements Queues {
 
 class PostgresConsumer implements Settler<PostgresMessage> {
   readonly supports = ['postpone', 'progress', 'commit'] as const
-  readonly #parts: PostgresParts
+  readonly #parts: CommitParts
   readonly #settling: Settling
   readonly #queue: NamedQueue
   readonly #name: string
   readonly #id = newId()
   readonly #held = new Map<bigint, PostgresMessage>()
 
-  constructor(parts: PostgresParts, settling: Settling, queue: NamedQueue, name: string) {
+  constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, name: string) {
     this.#parts = parts
     this.#settling = settling
     this.#queue = queue
