@@ -51,6 +51,14 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     return { driver, troupe, map: troupe.map(accounts), reserve }
   }
 
+  async function begin(): Promise<Client> {
+    const client = new Client({ connectionString: address })
+    await client.connect()
+    ends.push(() => client.end())
+    await client.query('BEGIN')
+    return client
+  }
+
   async function untilInLine(count: number): Promise<void> {
     await until(async () => (await server.run(`SELECT count(DISTINCT id) FROM ${schema}.tickets`)) === `${count}`)
   }
@@ -218,13 +226,17 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     expect(await map.get('bob')).toMatchObject({ value: 2 })
   })
 
+  test('`clear` is refused in a transaction of the application, whose rollback could not undo it', async () => {
+    const { driver, map } = await connect()
+    await map.set('bob', 1, PATIENT)
+    await expect(driver.within(await begin(), () => map.clear())).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+    expect(await map.get('bob')).toMatchObject({ value: 1 })
+  })
+
   test('a transaction of the application commits during a turn on a whole map', async () => {
     const { driver, troupe, reserve } = await connect()
     await reserve({ ...BOB, key: '', until: '' })
-    const client = new Client({ connectionString: address })
-    await client.connect()
-    ends.push(() => client.end())
-    await client.query('BEGIN')
+    const client = await begin()
     await driver.within(client, () => troupe.queue(jobs).send(1))
     await client.query('COMMIT')
     expect(await troupe.queue(jobs).stats()).toMatchObject({ waiting: 1 })

@@ -80,7 +80,8 @@ export class PostgresMaps implements Maps {
   }
 
   async clear(map: string, options: CallOptions): Promise<number> {
-    const { database } = this.#parts
+    const { database, own } = this.#parts
+    own.refuse('a change of a map')
     const [answer] = await database.calls.run(options, async (signal) => {
       await orAborted(this.#writes.allEnded(map), signal)
       return database.run<{ count: bigint }>(CLEAR, [map], signal)
