@@ -118,8 +118,9 @@ export class PostgresLine {
 
   /** @param holdMs undefined for a write */
   async #wait(keys: readonly Reserved[], holdMs: Millis | undefined, signal: AbortSignal): Promise<Ticket> {
-    // Ignore a failure to leave, because the ticket lapses.
-    const ticket = new Ticket(keys, (id) => void this.#questions.add('', { id, term: 0 }, {}).catch(() => {}))
+    // Ignore a failure to leave, because the ticket lapses. Questions have other batches, because a blocked commit
+    // keeps its ticket locked.
+    const ticket = new Ticket(keys, (id) => void this.#questions.add('leave', { id, term: 0 }, {}).catch(() => {}))
     const columns = [
       keys.map(({ map }) => map),
       bytesArray(keys.map(({ key }) => bytesOf(key))),
