@@ -255,6 +255,19 @@ host all test,"app.project" 127.0.0.1/32 trust`,
     await (await connect(addressOf(user))).map(notes).set('a', 'note', { ttl: 60_000 })
   })
 
+  test('the statements of 0.3.0 keep their rights when another user upgrades the tables', async () => {
+    await server.runFile(`CREATE ROLE keeper; CREATE SCHEMA ${schema} AUTHORIZATION keeper; SET ROLE keeper;
+      ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
+      ${VERSIONS.slice(0, 3).join('').replaceAll('@.', `${schema}.`)};
+      UPDATE ${schema}.about SET version = 3, codec = 'troupe';
+      ${postgresSetup({ user, schema }).split('END $setup$;')[1]}
+      ${postgresSetup({ user: 'keeper', schema })}`)
+    const write = `SELECT at FROM ${schema}.write('notes', '{a}', '{b}', '{NULL}', NULL, NULL, NULL)`
+    expect(await server.run(`SET ROLE "${user}"; ${write}`)).toBe('1')
+    expect(await server.run(`SET ROLE "${user}"; SELECT ${schema}.clear('notes', NULL)`)).toBe('1')
+    expect(await server.run(`SELECT has_table_privilege('iam', '${schema}.guards', 'SELECT')`)).toBe('f')
+  })
+
   test('a user who owns the schema needs no other right', async () => {
     await server.run(`CREATE SCHEMA ${schema} AUTHORIZATION "${user}"`)
     const map = (await connect(addressOf(user))).map(notes)

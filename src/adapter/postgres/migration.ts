@@ -14,6 +14,7 @@ import { DEATH_NOTICES } from './schema/death-notices.ts'
 import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
 import { GUARD_TABLES } from './schema/guard-tables.ts'
+import { KEPT_RIGHTS } from './schema/kept-rights.ts'
 import { LOAD_OPERATIONS } from './schema/load-operations.ts'
 import { LOCK_TABLES } from './schema/lock-tables.ts'
 import { LOCK_WAITING } from './schema/lock-waiting.ts'
@@ -76,7 +77,7 @@ export const VERSIONS: readonly string[] = [
     LOAD_OPERATIONS,
     QUEUE_LIMITS,
   ].join('\n'),
-  [RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES, TURN_TABLES].join('\n'),
+  [RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES, TURN_TABLES, KEPT_RIGHTS].join('\n'),
 ]
 
 /**
