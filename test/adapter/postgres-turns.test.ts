@@ -233,6 +233,33 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     expect(await map.get('bob')).toMatchObject({ value: 1 })
   })
 
+  test('each kind of write keeps its place behind a held one', async () => {
+    const { map, reserve } = await connect()
+    const turn = await reserve(BOB)
+    const add = () => map.increment('bob', 1, PATIENT)
+    const writes = [
+      () => map.set('bob', 10, PATIENT),
+      () => map.delete('bob', PATIENT),
+      () => map.setMany([['bob', 20]], PATIENT),
+      () => map.update('bob', (value = 0) => 2 * value, PATIENT),
+      () => map.clear(PATIENT),
+    ].map(async (write) => (await Promise.all([write(), add()]))[1].value)
+    await untilInLine(2)
+    turn.release()
+    expect(await Promise.all(writes)).toEqual([11, 1, 21, 43, 1])
+  })
+
+  test('the held writes of a program that closes fail', async () => {
+    const [{ reserve }, { troupe, map }] = [await connect(), await connect()]
+    await reserve(BOB)
+    const write = () => map.increment('bob', 1, PATIENT).catch(({ code }) => code)
+    const first = write()
+    await untilInLine(2)
+    const second = write()
+    await troupe.close()
+    expect([await first, await second]).toEqual(['CLOSED', 'CLOSED'])
+  })
+
   test('a transaction of the application commits during a turn on a whole map', async () => {
     const { driver, troupe, reserve } = await connect()
     await reserve({ ...BOB, key: '', until: '' })
