@@ -1,5 +1,6 @@
 /** Provides maps in PostgreSQL: each entry is a row. */
 
+import type { WallMillis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
   Absent,
@@ -26,6 +27,7 @@ import type { PostgresWrites } from './writes.ts'
 /** The answer about a read that would also accept an older value: the server always has the newest one. */
 const CONCURRENT_READS = 4
 
+const TIME: Statement = { text: 'SELECT @.clock()::float8 AS time', isWrite: false, isUnlogged: true }
 const CLEAR: Statement = { text: 'SELECT @.clear($1, NULL) AS count', isWrite: true }
 const LIST: Statement = {
   text: `SELECT map AS name, count(*)::float8 AS keys FROM @.entries
@@ -92,6 +94,11 @@ export class PostgresMaps implements Maps {
 
   scan(map: string, range: KeyRange, options: ScanOptions): AsyncGenerator<ScannedEntry> {
     return scan(this.#parts, map, range, options)
+  }
+
+  async time(_map: string, _key: string, options: CallOptions): Promise<WallMillis | undefined> {
+    const [row] = await this.#parts.database.query<{ time: WallMillis }>(options, TIME, [])
+    return row?.time
   }
 
   list(options: CallOptions & { readonly enough?: number }): Promise<readonly MapSize[]> {
