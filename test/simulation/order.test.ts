@@ -70,7 +70,7 @@ test.each([{}, { keepRules: true }, { maxAttempts: 7 }])(
     const queue = scene.application().troupe.queue(defineQueue<number>('calls', options))
     const limited = scene.application().troupe.queue(defineQueue<number>('calls', { concurrency: 1 }))
     for (const one of [queue, limited]) await scene.settled(one.send(0).then(({ id }) => one.remove(id)))
-    const [keys, numbers] = [[...'abcdefgh'], Array.from({ length: 100 }, (_, at) => at)]
+    const [keys, numbers] = ['abcdefgh'.split(''), Array.from({ length: 100 }, (_, at) => at)]
     const sends: Promise<unknown>[] = []
     for (const number of numbers) {
       sends.push(...keys.map((key) => queue.send(number, { key })))

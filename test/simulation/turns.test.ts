@@ -235,7 +235,7 @@ test('transactions still commit on a cluster whose nodes know no turns', LONG, a
 
 test('a function that writes another of the keys that it reads in each run commits in its third', LONG, async () => {
   await begin({ shards: 1 })
-  const keys = [...'abcdefghijkl']
+  const keys = 'abcdefghijkl'.split('')
   const counting = increments(['next'])
   let runs = 0
   const chosen = scene.application().troupe.transaction(async (t) => {
