@@ -78,6 +78,14 @@ export const COMMIT = [
     options: ['--workload', 'turns', '--nodes', '1', '--shards', '1', '--faults', ''],
   },
   {
+    name: 'prepare the shards of a commit one after the other',
+    file: 'native/client/commit/attempt.js',
+    find: 'if (!this.waits) return Promise.all(shards',
+    replace: 'if (false) return Promise.all(shards',
+    seeds: 9,
+    options: ['--workload', 'turns', '--nodes', '1', '--shards', '20', '--faults', '', '--seconds', '2'],
+  },
+  {
     name: 'let the turn of a dead program hold its keys for good',
     file: 'native/engine/machine/intent/reservations.js',
     find: 'isGranted(claim) && claim.until <= now',

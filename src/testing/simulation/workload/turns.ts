@@ -27,6 +27,9 @@ const TASKS = defineQueue<number>('turns-tasks', { lease: 5000, maxAttempts: 100
 const KEYS = ['a', 'b', 'c', 'd']
 const LINES = KEYS.flatMap((key) => [`queue ${key}`, `topic ${key}`])
 
+/** Enough keys for one in each of many shards. */
+const SPREAD = Array.from({ length: 100 }, (_, at) => `spread-${at}`)
+
 const RIVALS = 3
 const SLOW_MS: Millis = 400
 const INCREMENT_EVERY_MS: Millis = 80
@@ -87,6 +90,7 @@ function rival(name: string, plan: { readonly pauseMs: Millis; readonly isSlow: 
       }
       if (log.hasFaults) await sleep(SETTLE_MS)
       await caller.change(workMs, true)
+      await caller.survey()
       done.abort()
       await worker.ended
       log.working.delete(name)
@@ -124,6 +128,14 @@ class Caller {
       return 2 * (one + 1)
     }
     return this.#transact(change, isCalm)
+  }
+
+  /** Reads a counter and keys of all shards after the faults. A distant program cannot ask these shards in turn. */
+  survey(): Promise<void> {
+    return this.#transact(async ({ get }) => {
+      const [value = 0] = await Promise.all(['n', ...SPREAD].map((key) => get(HASHED, key)))
+      return 2 * value + 1
+    }, true)
   }
 
   async handle(handler: HandlerContext): Promise<void> {
