@@ -134,9 +134,9 @@ export const MAPS = [
   {
     name: 'clear a range-sharded map again while it has keys',
     file: 'native/client/map/ranged.js',
-    find: 'for (const part of parts) { const hasMoved = (await this.#revision(part, options).catch(ignoreMoved)) === undefined;',
+    find: 'return clearRanges(router, map, options, (round) => despiteMoves(router, options, round));',
     replace:
-      'for (const part of parts) { for (let round = 0; round < 9 && (await this.page(map, part, { ...options, reverse: false, limit: 1 }))?.entries.length > 0; round++) await clear(part.shard); const hasMoved = (await this.#revision(part, options).catch(ignoreMoved)) === undefined;',
+      'let count = 0; for (let left = 9, last = 1; left > 0 && last > 0; left--) count += last = await clearRanges(router, map, options, (round) => despiteMoves(router, options, round)); return count;',
     seeds: 8,
     options: ['--workload', 'maps', '--nodes', '3', '--faults', 'pause', '--seconds', '20'],
   },

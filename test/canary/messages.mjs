@@ -375,8 +375,8 @@ export const MESSAGES = [
     file: 'native/engine/cluster/leader/outbox-relay.js',
     find: 'batch.executed[at] = status === REPLY.answered && (bytes[0] === STATUS.ok || bytes[0] === STATUS.duplicate);',
     replace: 'batch.executed[at] = true;',
-    seeds: 6,
-    options: ['--workload', 'transaction'],
+    seeds: 20,
+    options: ['--workload', 'transaction', '--nodes', '3', '--shards', '3', '--faults', 'crash,partition'],
   },
   {
     name: 'go on one record later than was committed',
