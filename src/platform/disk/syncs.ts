@@ -8,20 +8,24 @@ import { DiskThreads } from './disk-thread.ts'
 /** The thread in which syncs wait. `'engine'` means the calling thread. */
 export type SyncPlace = 'engine' | 'thread' | 'adaptive'
 
-/** The length from which on a wait for the disk counts as slow: the engine's peers notice it. */
-const SLOW_MS = 50
-/**
- * How long other threads do the waiting after a slow wait, as a multiple of its length, so the engine loses at most
- * 1/20 of its time.
- */
-const SLOW_FOR = 20
+/** The length from which on a wait for the disk counts as slow: it costs more than a switch between threads. */
+const SLOW_MS = 0.5
+/** The disk is slow once it has had so many more slow waits than quick ones. A fast disk has single slow ones, too. */
+const SLOW_WAITS = 8
+/** One wait of this length is enough, because the engine's peers notice it. */
+const STALL_MS = 50
+/** How long other threads wait for a slow disk before the calling thread tries it again: at least, and in waits. */
+const [RETRY_MS, RETRY_WAITS] = [500, 20]
 /** The most bytes for whose sync the calling thread waits, however fast the disk was. */
 const LITTLE_BYTES = 1024 * 1024
 
 /** Decides whether the calling thread waits for a sync, by how long its last waits took. */
 export class Syncs {
+  /** For how many milliseconds the calling thread has waited so far. */
+  waitedMs = 0
   readonly #place: SyncPlace
   readonly #threads: DiskPool | DiskThreads
+  #slowWaits = 0
   #slowUntil = 0
 
   /**
@@ -47,7 +51,11 @@ export class Syncs {
       return action()
     } finally {
       const ended = performance.now()
-      if (ended - begun > SLOW_MS) this.#slowUntil = ended + SLOW_FOR * (ended - begun)
+      const length = ended - begun
+      this.waitedMs += length
+      this.#slowWaits = Math.max(0, Math.min(SLOW_WAITS, this.#slowWaits + (length > SLOW_MS ? 1 : -1)))
+      if (this.#slowWaits === SLOW_WAITS || length > STALL_MS)
+        this.#slowUntil = ended + Math.max(RETRY_MS, RETRY_WAITS * length)
     }
   }
 
