@@ -204,6 +204,11 @@ export class DirectoryDisk implements Disk {
     allocate({ path: this.#path(name), bytes, zeros, dueBytes, isGivenUp }).then(() => ended(), ended)
   }
 
+  /** For how many milliseconds this thread has waited for syncs so far. */
+  get waitedMs(): number {
+    return this.#syncs.waitedMs
+  }
+
   crc32(bytes: Uint8Array, seed?: number): number {
     return checksumOf(bytes, seed)
   }

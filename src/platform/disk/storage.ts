@@ -78,6 +78,8 @@ export interface Storage {
    * suspended.
    */
   onLost(listener: (error: TroupeError) => void): void
+  /** For how many milliseconds this thread has waited for syncs so far. */
+  waitedMs(): number
   close(): Promise<void>
 }
 
@@ -125,6 +127,7 @@ function memoryStorage({ cluster, node }: StorageSettings): Storage {
     reserve: undefined,
     charter: { read: () => undefined, replace: (_, done) => done(undefined) },
     onLost: () => {},
+    waitedMs: () => 0,
     close: async () => log.close(),
   }
 }
@@ -175,7 +178,7 @@ async function diskStorage(
       log.close(() => disk.close(resolve))
     })
   const onLost: Storage['onLost'] = (listener) => disk.onLost(listener)
-  return { identity, log, snapshots, pieces, cold, reserve, charter, close, onLost }
+  return { identity, log, snapshots, pieces, cold, reserve, charter, close, onLost, waitedMs: () => disk.waitedMs }
 }
 
 function logOptionsOf(

@@ -71,6 +71,11 @@ function describeRecovery({ at, user, host, members, lastIndexes }: RecoveryReco
   )
 }
 
+const REPORTS_OF_LOAD = {
+  spread: report('info', 'cluster', 'WORK_SPREAD', 'the node that led all shards is busy, so all nodes lead some now'),
+  gathered: report('info', 'cluster', 'WORK_GATHERED', 'the load has fallen, so one node leads all shards again'),
+}
+
 function reportOf(event: NodeEvent, self: string): LogReport {
   switch (event.type) {
     case 'raft':
@@ -111,6 +116,9 @@ function reportOf(event: NodeEvent, self: string): LogReport {
     case 'clock-drift':
     case 'clock-back':
       return reportOfClock(event)
+    case 'spread':
+    case 'gathered':
+      return REPORTS_OF_LOAD[event.type]
     case 'failed':
     case 'damaged':
     case 'piece-repaired':

@@ -3,6 +3,7 @@
  * runs nothing else.
  */
 
+import { performance } from 'node:perf_hooks'
 import { nextTick } from 'node:process'
 import { clearInterval, setInterval } from 'node:timers'
 import { BroadcastChannel, type MessagePort } from 'node:worker_threads'
@@ -174,6 +175,7 @@ export class InlineEngine implements Engine {
       scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
+      workedMs: () => performance.eventLoopUtilization().active - storage.waitedMs(),
       unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,

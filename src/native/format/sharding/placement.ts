@@ -9,8 +9,10 @@ export interface Placed {
   readonly group: GroupId
   /** The nodes of the group, in order of preference. The first ones stay when nodes join. */
   readonly replicas: readonly NodeId[]
-  /** The node whose replica should lead the group. */
+  /** The node whose replica should lead the group, while the work is spread. */
   readonly leader: NodeId
+  /** Whether an operator has chosen the leader, which then also leads while the work is gathered. Needs level 5. */
+  readonly isChosen?: boolean
 }
 
 const FULL_REPLICAS = 3

@@ -31,6 +31,8 @@ export interface ShardMap {
 const [VERSION, HAS_RANGES, HAS_ZONES] = [1, 2, 4]
 const MOST_SHARDS = 65_536
 const MOST_REPLICAS = 16
+/** The bit in the position of a group's leader that stands for `isChosen`. */
+const CHOSEN = 0x80
 const NODE_ID_BYTES = 64
 
 /** How many shards a new cluster has, and how many groups own them. By default, each shard has a group of its own. */
@@ -84,11 +86,11 @@ export function encodeShardMap(map: ShardMap): Uint8Array {
   writer.u8(VERSION | (map.ranges === undefined ? 0 : HAS_RANGES) | (map.firstZones === undefined ? 0 : HAS_ZONES))
   writer.u53(map.epoch)
   writer.u32(map.groups.length)
-  for (const { group, replicas, leader } of map.groups) {
+  for (const { group, replicas, leader, isChosen } of map.groups) {
     writer.u32(group)
     writer.u8(replicas.length)
     for (const node of replicas) writer.text(node)
-    writer.u8(replicas.indexOf(leader))
+    writer.u8(replicas.indexOf(leader) | (isChosen === true ? CHOSEN : 0))
   }
   writer.u32(map.shards.length)
   for (const group of map.shards) writer.u32(group)
@@ -198,9 +200,10 @@ function decodePlaced(reader: ByteReader): Placed {
       throw malformed('a group has an invalid replica, a duplicate one or too many')
     replicas.push(node)
   }
-  const leader = replicas[reader.u8()]
+  const position = reader.u8()
+  const leader = replicas[position & ~CHOSEN]
   if (leader === undefined) throw malformed('the leader of a group is not one of its replicas')
-  return { group, replicas, leader }
+  return { group, replicas, leader, ...(position >= CHOSEN && { isChosen: true }) }
 }
 
 function boundedCount(reader: ByteReader, things: string): number {

@@ -37,6 +37,8 @@ export const FRAME = {
   clock: 29,
   /** Answers `clock`: the time in the question (f64), then the monotonic time of the node that answers (f64). */
   clockReply: 30,
+  /** The sender's load (level 5): `[busy f64, rate f64, capacity f64]`; see `cluster/node/contact/spreading.ts`. */
+  load: 31,
   /** The sender stops, and dials the receiver when it starts again. Versions that do not know the frame ignore it. */
   farewell: 40,
 } as const

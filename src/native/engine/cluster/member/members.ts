@@ -7,7 +7,7 @@ import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
-import { CORRECTED_LEVEL, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
 import { ownerOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../format/sharding/zones.ts'
@@ -207,7 +207,9 @@ export class Members {
     const { self, isAlive, leaderOf, leaders } = this.#ports
     const node = 'node' in change ? change.node : undefined
     for (const name of [node, change.to]) this.#checkMember(name)
-    const next = withLeaders(shardMap, change, { isAlive, leaderOf })
+    const moved = withLeaders(shardMap, change, { isAlive, leaderOf })
+    const isChoice = 'shard' in change && this.#ports.groups.level >= STRICT_LEVEL
+    const next = isChoice ? withChoice(shardMap, moved, change.shard) : moved
     if (next !== undefined) proposeShardMap(meta, next)
     const left = shardMap.groups.filter(({ group }) => {
       if (!('shard' in change)) return leaderOf(group) === node
@@ -472,10 +474,19 @@ function withLeaders(
     if (next === undefined) throw noSuccessor(shardMap, placed, change)
     count(before, -1)
     count(next, 1)
-    groups[at] = { ...placed, leader: next }
+    groups[at] = { group, replicas, leader: next }
     isChanged = true
   }
   return isChanged ? { ...shardMap, epoch: shardMap.epoch + 1, groups } : undefined
+}
+
+/** Returns the next shard map, which notes that an operator has chosen a shard's leader; undefined if nothing changes. */
+function withChoice(shardMap: ShardMap, moved: ShardMap | undefined, shard: number): ShardMap | undefined {
+  const { groups } = moved ?? shardMap
+  const owner = groupOf(shardMap, shard)
+  if (groups.some(({ group, isChosen }) => group === owner && isChosen)) return moved
+  const marked = groups.map((placed) => (placed.group === owner ? { ...placed, isChosen: true } : placed))
+  return { ...shardMap, epoch: shardMap.epoch + 1, groups: marked }
 }
 
 function groupOf(shardMap: ShardMap, shard: number): number {

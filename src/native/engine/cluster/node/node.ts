@@ -18,6 +18,7 @@ import { Members } from '../member/members.ts'
 import type { MemberRequest } from '../member/request.ts'
 import { Comparisons } from '../snapshot/comparison.ts'
 import { Announcer } from './contact/announcer.ts'
+import { Gathering } from './contact/gathering.ts'
 import { Health } from './contact/health.ts'
 import { Leaders } from './contact/leaders.ts'
 import { OwnRequests } from './contact/own-requests.ts'
@@ -188,7 +189,8 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   )
   const introductions = new Introductions(context, { charter, transport, groups })
   const readiness = new Readiness(transport)
-  const leaders = new Leaders(groups, { liveness, readiness }, settings.node)
+  const gathering = new Gathering(context, { groups, transport })
+  const leaders = new Leaders(groups, { liveness, readiness, gathering }, settings.node)
   const requests = new OwnRequests(context, transport, leaders)
   const core = { charter, transport, liveness, majority, groups, introductions, readiness, leaders, requests }
 
@@ -198,15 +200,15 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const leaderless = new Leaderless(context, { ...core, storage })
   const health = new Health(context, core)
   const recovery = new NodeRecovery(context, { ...core, leaderless })
-  const announcer = new Announcer(context, { ...core, leaderless })
+  const announcer = new Announcer(context, { ...core, gathering, leaderless })
   const replicas = new Replicas(context, { ...core, disk, announcer })
   const members = new Members({ ...settings, ...ports, ...core, copies })
   const inspection = new Inspection(context, core)
-  const router = new NodeRouter(context, { ...core, settings, disk, leaderless, members, inspection })
+  const router = new NodeRouter(context, { ...core, settings, gathering, disk, leaderless, members, inspection })
 
   // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.
   context.add([transport, introductions, readiness, health, router, storage, comparisons])
-  context.add([recovery, announcer, members, leaderless, replicas])
+  context.add([recovery, gathering, announcer, members, leaderless, replicas])
 
   return { ...core, storage, leaderless, recovery, members, inspection, router }
 }

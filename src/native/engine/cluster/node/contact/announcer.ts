@@ -14,6 +14,7 @@ import type { Term } from '../../../protocol/core.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
+import type { Gathering } from './gathering.ts'
 import type { Leaders, Led } from './leaders.ts'
 import type { Readiness } from './readiness.ts'
 import type { Transport } from './transport.ts'
@@ -22,6 +23,7 @@ interface AnnouncerParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
+  readonly gathering: Gathering
   readonly leaders: Leaders
   readonly leaderless: { keepsData(): boolean }
 }
@@ -76,7 +78,7 @@ export class Announcer implements NodePart {
   /** Reports this node's readiness, and moves leaderships. Returns true if this must be done again soon. */
   rebalance(reviewed?: readonly Group[]): boolean {
     const { host, settings, ports } = this.#context
-    const { groups, readiness, leaders, leaderless } = this.#parts
+    const { groups, readiness, gathering, leaders, leaderless } = this.#parts
     const isDiskWell = !host.hasStalled(settings.timing.electionTimeoutMs)
     this.#hasArrived ||= groups.shardMap !== undefined && !groups.hasNew
     readiness.report({
@@ -87,7 +89,7 @@ export class Announcer implements NodePart {
       meta: groups.meta,
       shardMap: groups.shardMap,
     })
-    return leaders.review(ports.clock.now(), isDiskWell, reviewed)
+    return leaders.review(ports.clock.now(), isDiskWell, gathering.choose() ? undefined : reviewed)
   }
 
   #send(led: readonly Led[], to: Iterable<NodeId>): void {

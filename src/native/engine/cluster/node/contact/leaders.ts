@@ -9,6 +9,7 @@ import type { PeerProgress } from '../../../protocol/raft/raft.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { NodeContext } from '../shared/context.ts'
+import type { Gathering } from './gathering.ts'
 import type { NodeLiveness } from './liveness.ts'
 import type { Readiness } from './readiness.ts'
 
@@ -28,14 +29,18 @@ const DRAIN_STEP_MS: Millis = 10
 /** How long a group whose leadership did not move waits before it pauses its deliveries again. */
 const PAUSE_AGAIN_MS: Millis = 10_000
 
+/** A voter that lacks fewer bytes of entries gets them in one round trip. */
+const NEAR_BYTES = 256 * 1024
+
 /** A group that a node has announced to lead. */
 export interface Led {
   readonly group: GroupId
   readonly term: Term
 }
 
-/** The peers as this node sees them: whether they are alive, and whether they are ready. */
+/** The peers as this node sees them: whether they are alive, whether they are ready, and which should lead. */
 interface Peers {
+  readonly gathering: Pick<Gathering, 'hub' | 'preferred'>
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
 }
@@ -44,6 +49,7 @@ export class Leaders {
   readonly #groups: Groups
   readonly #liveness: NodeLiveness
   readonly #readiness: Readiness
+  readonly #gathering: Peers['gathering']
   readonly #self: NodeId
   readonly #hints = new Map<GroupId, NodeId>()
   /** The latest terms for which a leader has announced itself. */
@@ -62,7 +68,8 @@ export class Leaders {
   /** Whether this node is about to stop, so that only `handOver` moves its leaderships. */
   isDraining = false
 
-  constructor(groups: Groups, { liveness, readiness }: Peers, self: NodeId) {
+  constructor(groups: Groups, { liveness, readiness, gathering }: Peers, self: NodeId) {
+    this.#gathering = gathering
     this.#groups = groups
     this.#liveness = liveness
     this.#readiness = readiness
@@ -155,7 +162,7 @@ export class Leaders {
   }
 
   /**
-   * Moves leaderships to the preferred replicas, which spreads the work evenly: at once in a new group, otherwise once
+   * Moves leaderships to the preferred replicas: at once in a new group, otherwise once
    * the preferred replica has been ready for 5 s. Groups that this node cannot serve move to a replica that can.
    * Returns true if another review is needed soon.
    *
@@ -168,7 +175,7 @@ export class Leaders {
     for (const node of this.#readySince.keys()) if (!ready.includes(node)) this.#readySince.delete(node)
     for (const node of ready) if (!this.#readySince.has(node)) this.#readySince.set(node, now)
     for (const group of isDiskWell ? reviewed : this.#groups.all.values()) {
-      const preferred = this.#groups.placed(group.id)?.leader
+      const preferred = this.#gathering.preferred(group.id)
       if (!group.isLeader) this.#forget(group)
       else if (isDiskWell && group.isLoaded) isUnsettled = this.#returnLeadership(group, preferred, now) || isUnsettled
       else isUnsettled = this.#stepAside(group) || isUnsettled
@@ -266,13 +273,18 @@ export class Leaders {
 
   /**
    * Chooses the connected node that leads next: a ready one first, then one that was not asked last, then the longest
-   * log.
+   * log. Groups that are gathered stay together.
    */
   #successorOf(group: Group): NodeId | undefined {
     const asked = this.#asked.get(group.id)
     const rank = (node: NodeId): number => (this.#readiness.isReady(node) ? 2 : 0) + (node === asked ? 0 : 1)
     const peers = votersOf(group).filter(({ node }) => this.#liveness.isConnected(node))
-    return peers.sort((one, other) => rank(other.node) - rank(one.node) || other.match - one.match)[0]?.node
+    const { hub } = this.#gathering
+    const order = (one: PeerProgress, other: PeerProgress): number => {
+      if (hub === undefined || !isNear(one, group) || !isNear(other, group)) return other.match - one.match
+      return one.node === hub || (other.node !== hub && one.node < other.node) ? -1 : 1
+    }
+    return peers.sort((one, other) => rank(other.node) - rank(one.node) || order(one, other))[0]?.node
   }
 
   #transfer(group: Group, to: NodeId): void {
@@ -285,6 +297,10 @@ export class Leaders {
 /** Whether a voter has all committed entries, apart from those that a busy leader has not sent it yet. */
 function keepsUp({ state, match, next }: PeerProgress, commit: LogIndex): boolean {
   return match >= commit || (state === 'replicate' && match === next - 1)
+}
+
+function isNear({ state, match }: PeerProgress, { core }: Group): boolean {
+  return state === 'replicate' && core.bytes(match, core.last.index) < NEAR_BYTES
 }
 
 /** The replicas that can take over a group from this node: those with a vote. */

@@ -3,7 +3,7 @@
 import type { TroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Random } from '../../../../../base/random.ts'
-import type { TimePorts } from '../../../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../../../base/time.ts'
 import type { NodeQuestion } from '../../../../../telemetry/node/facts.ts'
 import type { LogDevice, SnapshotStore } from '../../../host/log-device.ts'
 import type { PieceStores } from '../../../host/piece-files.ts'
@@ -32,6 +32,11 @@ export interface NodePorts extends TimePorts {
   readonly charter: CharterStore
   /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
   readonly unanswered?: (() => readonly string[]) | undefined
+  /**
+   * For how long the engine's thread has worked so far, without its waits for input and for the disk. Default: the node
+   * does not know its load, so the leaders stay spread.
+   */
+  readonly workedMs?: (() => Millis) | undefined
   /** Default: no limit. */
   readonly memory?: MemoryBudget
   /** Answers questions about the node and its process. Default: all questions are refused. */
@@ -71,6 +76,8 @@ export type NodeEvent =
   /** This node refuses writes that add data, until its disk has so many more free bytes. */
   | { readonly type: 'disk-full'; readonly lackingBytes: number }
   | { readonly type: 'disk-back' }
+  /** This node has decided that all nodes lead shards, or that one leads all of them. */
+  | { readonly type: 'spread' | 'gathered' }
   | { readonly type: 'founded'; readonly members: readonly string[] }
   /** This node has no cluster, and asks the cluster of a node to take it in. */
   | { readonly type: 'joining'; readonly node: NodeId }

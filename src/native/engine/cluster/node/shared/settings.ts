@@ -41,6 +41,8 @@ export interface NodeSettings {
    * simulation sets it. Default: 2 MiB.
    */
   readonly windowBytes?: number | undefined
+  /** How long the only leader is busy before the work spreads. Only the simulation sets it. Default: 10 s. */
+  readonly busyMs?: Millis | undefined
   /** How long a member may stay away before the others take over its replicas. Default: any time. */
   readonly takeOverAfterMs?: Millis | undefined
   /** Whether a member that returns with an empty directory is replaced without an operator. Default: false. */

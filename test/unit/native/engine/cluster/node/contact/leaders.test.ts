@@ -7,6 +7,7 @@ import { READY, Readiness } from '../../../../../../../src/native/engine/cluster
 import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
 
 const [SELF, PREFERRED, THIRD] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId]
+const gathering = { hub: undefined, preferred: () => PREFERRED }
 
 /** A leader's replica of a group with one peer, which has a vote or only follows the log. */
 function groupWith(voters: readonly NodeId[]) {
@@ -32,7 +33,7 @@ function groupWith(voters: readonly NodeId[]) {
   const liveness = { isConnected: () => true, isInContact: () => true } as unknown as NodeLiveness
   const readiness = new Readiness({ sendFrame: () => true })
   readiness.trusted(PREFERRED, true)
-  const leaders = new Leaders(groups, { liveness, readiness }, SELF)
+  const leaders = new Leaders(groups, { gathering, liveness, readiness }, SELF)
   const passMinute = (from: number): void => {
     for (let now = from; now < from + 60_000; now += 1000) leaders.review(now, true)
   }
@@ -59,7 +60,11 @@ test('a leader does not hand its group over to a replica without a vote', () => 
 test('after its connection to the leader of a group was cut for a while, a node knows the leader again', () => {
   const groups = { get: () => undefined } as unknown as Groups
   const liveness = { isInContact: () => false } as unknown as NodeLiveness
-  const leaders = new Leaders(groups, { liveness, readiness: new Readiness({ sendFrame: () => true }) }, SELF)
+  const leaders = new Leaders(
+    groups,
+    { gathering, liveness, readiness: new Readiness({ sendFrame: () => true }) },
+    SELF,
+  )
   const [group, led] = [7 as GroupId, [{ group: 7 as GroupId, term: 3 }]]
   expect(leaders.announced(PREFERRED, led)).toBe(true)
   expect(leaders.announced(PREFERRED, led)).toBe(false)
@@ -73,7 +78,11 @@ test('after its connection to the leader of a group was cut for a while, a node 
 test('if a late answer of another replica names no leader, a node does not forget the leader that has announced itself', () => {
   const groups = { get: () => undefined } as unknown as Groups
   const liveness = { isInContact: () => true } as unknown as NodeLiveness
-  const leaders = new Leaders(groups, { liveness, readiness: new Readiness({ sendFrame: () => true }) }, SELF)
+  const leaders = new Leaders(
+    groups,
+    { gathering, liveness, readiness: new Readiness({ sendFrame: () => true }) },
+    SELF,
+  )
   const group = 7 as GroupId
   leaders.announced(PREFERRED, [{ group, term: 3 }])
   leaders.hinted(group, THIRD, '')

@@ -1,0 +1,120 @@
+/**
+ * Chooses the node that should lead each group. While one engine can carry the load, that is the same node for all
+ * groups, the *hub*. The nodes tell each other their load, and the leader of the meta group decides (decision 93).
+ */
+
+import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
+import type { GroupId, NodeId } from '../../../../../base/identity.ts'
+import type { Millis } from '../../../../../base/time.ts'
+import { STRICT_LEVEL } from '../../../../format/command/level.ts'
+import { homesOf } from '../../../../format/sharding/ranges.ts'
+import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
+import { FRAME } from '../../../../format/wire/request.ts'
+import type { Groups } from '../../group/groups.ts'
+import type { NodeContext, NodePart } from '../shared/context.ts'
+import { type Load, Spreading } from './spreading.ts'
+import type { Transport } from './transport.ts'
+
+/** The shortest time over which a node measures its load. */
+const SAMPLE_MS: Millis = 900
+
+/** What follows from a shard map. */
+interface Layout {
+  readonly shardMap?: ShardMap | undefined
+  /** The nodes that the map lets lead, the one with most groups first. An operator has taken the work from all others. */
+  readonly leaders: readonly NodeId[]
+  readonly homes: ReadonlyMap<GroupId, NodeId>
+}
+
+export class Gathering implements NodePart {
+  readonly frames: readonly number[] = [FRAME.load]
+  /** The bytes of all requests that the leaders of this node have taken. */
+  servedBytes = 0
+  /** The node that should lead all groups; undefined while the shard map names their leaders. */
+  hub: NodeId | undefined
+  readonly #context: NodeContext
+  readonly #groups: Groups
+  readonly #transport: Transport
+  readonly #spreading: Spreading
+  readonly #loads = new Map<NodeId, Load>()
+  #sample: { readonly at: Millis; readonly workedMs: Millis; readonly servedBytes: number }
+  #layout: Layout = { leaders: [], homes: new Map() }
+  /** The last known leader of the meta group. It stays the hub during an election. */
+  #decider: NodeId | undefined
+
+  constructor(context: NodeContext, parts: { readonly groups: Groups; readonly transport: Transport }) {
+    const { ports, settings } = context
+    this.#context = context
+    this.#groups = parts.groups
+    this.#transport = parts.transport
+    this.#spreading = new Spreading(settings.busyMs)
+    this.#sample = { at: ports.clock.now(), workedMs: ports.workedMs?.() ?? 0, servedBytes: 0 }
+  }
+
+  /** Returns the node that should lead a group. The choice of an operator comes before the hub. */
+  preferred(id: GroupId): NodeId | undefined {
+    const placed = this.#groups.placed(id)
+    const { hub } = this
+    const isFree = placed?.isChosen !== true && !this.#layout.homes.has(id)
+    return hub !== undefined && isFree && placed?.replicas.includes(hub) === true ? hub : placed?.leader
+  }
+
+  received(from: NodeId, frame: Uint8Array): void {
+    const reader = new ByteReader(frame, 1)
+    this.#loads.set(from, { busy: reader.f64(), rate: reader.f64() })
+    if (from === this.#groups.meta?.leader) this.#spreading.follow(reader.f64())
+  }
+
+  disconnected(node: NodeId): void {
+    this.#loads.delete(node)
+  }
+
+  contactLost(node: NodeId): void {
+    this.#loads.delete(node)
+  }
+
+  /** Measures the load, and chooses the hub. Returns whether that has changed. */
+  choose(): boolean {
+    const { shardMap, meta, level, members } = this.#groups
+    const { self, workedMs } = this.#context.ports
+    if (shardMap !== this.#layout.shardMap) this.#layout = layoutOf(shardMap)
+    const { leaders } = this.#layout
+    const isEverywhere = (shardMap?.groups[0]?.replicas.length ?? 0) >= members.length
+    const mayGather = workedMs !== undefined && level >= STRICT_LEVEL && isEverywhere && leaders.length > 1
+    if (mayGather) this.#measure(workedMs())
+    this.#decider = meta?.leader ?? this.#decider
+    const near = leaders.filter((node) => node === self || this.#transport.liveness.isInContact(node))
+    const former = this.hub
+    const hub = near.find((node) => node === this.#decider) ?? near[0]
+    this.hub = mayGather && !this.#spreading.isSpread ? hub : undefined
+    return this.hub !== former
+  }
+
+  #measure(workedMs: Millis): void {
+    const { clock, observe } = this.#context.ports
+    const [before, at] = [this.#sample, clock.now()]
+    const elapsedMs = at - before.at
+    if (elapsedMs < SAMPLE_MS) return
+    this.#sample = { at, workedMs, servedBytes: this.servedBytes }
+    const busy = (workedMs - before.workedMs) / elapsedMs
+    const rate = (1000 * (this.servedBytes - before.servedBytes)) / elapsedMs
+    const spreading = this.#spreading
+    if (
+      this.#groups.meta?.isLeader === true &&
+      spreading.review([{ busy, rate }, ...this.#loads.values()], elapsedMs, at)
+    )
+      observe({ type: spreading.isSpread ? 'spread' : 'gathered' })
+    const writer = new ByteWriter(32)
+    writer.u8(FRAME.load)
+    for (const number of [busy, rate, spreading.capacity]) writer.f64(number)
+    const frame = writer.take()
+    for (const peer of this.#transport.peers) this.#transport.sendFrame(peer, frame)
+  }
+}
+
+function layoutOf(shardMap: ShardMap | undefined): Layout {
+  const counts = new Map<NodeId, number>()
+  for (const { leader } of shardMap?.groups ?? []) counts.set(leader, (counts.get(leader) ?? 0) + 1)
+  const leaders = [...counts].sort(([, one], [, other]) => other - one).map(([node]) => node)
+  return { shardMap, leaders, homes: homesOf(shardMap?.ranges) }
+}
