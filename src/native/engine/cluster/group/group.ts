@@ -49,6 +49,8 @@ export interface GroupPorts extends TimePorts {
   /** The level that the members have agreed on. */
   level(): Level
   send(to: NodeId, group: GroupId, message: RaftMessage): void
+  /** Called for the first linearizable read of a turn. The node calls `takeReads` at the end of the turn. */
+  reading(group: Group): void
   /** Called when the role, the term or the leader of the group has changed. */
   leadershipChanged(group: Group): void
   /** Sends a snapshot to a peer that needs entries which the log no longer has. */
@@ -313,8 +315,24 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     this.readCount++
     if (operation === OPERATION.keepAlive) readLeases(bytes)
     if (this.#execution.isRestoring) source.reply(id, REPLY.refused, LOADING)
-    else if (this.#reads.add({ source, id, operation, shard, bytes })) this.#touch()
-    else source.reply(id, REPLY.refused, OVERLOADED_READS)
+    else if (!this.#reads.add({ source, id, operation, shard, bytes }))
+      source.reply(id, REPLY.refused, OVERLOADED_READS)
+    else if (this.#reads.gathered === 1) this.#ports.reading(this)
+  }
+
+  /** Returns the number under which the reads of this turn wait for their read index. */
+  takeReads(): number {
+    this.needsReview = true
+    this.#reads.take(++this.#requests)
+    return this.#requests
+  }
+
+  /** Answers the reads with this number as soon as the entries up to `index` are applied. */
+  readable(id: number, index: LogIndex): void {
+    if (this.#isStopped) return
+    this.#reads.indexed(id, index)
+    this.#answerReads()
+    if (this.#reads.isWaiting) this.#touch()
   }
 
   /**
@@ -382,8 +400,6 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       // The first leader after a restart needs its whole log to tell the time.
       if (!(shard.time.isStale && this.isLeader && !this.#isActive())) this.#propose(shard)
     }
-    const id = ++this.#requests
-    if (this.#reads.take(id)) this.core.submit({ type: 'read', id }, now)
   }
 
   send(to: NodeId, message: RaftMessage): void {
@@ -417,8 +433,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
         this.#refused(output)
         break
       case 'readable':
-        this.#reads.indexed(output.id, output.index)
-        this.#answerReads()
+        this.readable(output.id, output.index)
         break
       case 'commit':
         this.#execution.commit(output.index)

@@ -52,15 +52,15 @@ export class Reads {
     return this.#waiting.length > 0
   }
 
-  /**
-   * Submits the reads of this turn of the event loop under `number`. Returns false if there are none, so that no read
-   * index is needed.
-   */
-  take(number: number): boolean {
-    if (this.#gathering.length === 0) return false
+  /** The number of reads in this turn of the event loop. */
+  get gathered(): number {
+    return this.#gathering.length
+  }
+
+  /** Submits the reads of this turn of the event loop under `number`. */
+  take(number: number): void {
     this.#submitted.set(number, this.#gathering)
     this.#gathering = []
-    return true
   }
 
   /** Notes that the reads with this number see every acknowledged write once `index` is applied. */

@@ -22,6 +22,7 @@ import { Gathering } from './contact/gathering.ts'
 import { Health } from './contact/health.ts'
 import { Leaders } from './contact/leaders.ts'
 import { OwnRequests } from './contact/own-requests.ts'
+import { ReadRounds } from './contact/read-rounds.ts'
 import { Readiness } from './contact/readiness.ts'
 import { Transport } from './contact/transport.ts'
 import { StoredCharter } from './join/charter.ts'
@@ -107,7 +108,7 @@ export class ClusterNode {
     this.#context.stop()
   }
 
-  /** Sends the output of a turn of the event loop. Each of the last three steps may give the next one more to send. */
+  /** Sends the output of a turn of the event loop. Each of the last four steps may give the next one more to send. */
   #flush(): void {
     const context = this.#context
     if (context.isTopologyStale) {
@@ -115,6 +116,7 @@ export class ClusterNode {
       for (const part of context.parts) part.topologyChanged?.()
     }
     this.#parts.storage.disk.glance()
+    this.#parts.rounds.flush()
     this.#parts.leaderless.flush()
     this.#parts.router.flush()
     this.#parts.transport.flush()
@@ -138,6 +140,7 @@ export class ClusterNode {
       commonLevel: (lost) => this.#parts.introductions.commonLevel(lost),
       zones: () => this.#parts.introductions.zones,
       decided: (shardMap, level, members) => this.#parts.introductions.decided(shardMap, level, members),
+      reading: (group) => this.#parts.rounds.add(group),
       leadershipChanged: ({ id }) => this.#groupChanged(id),
       applied: (group) => this.#applied(group),
       observe: (event) => this.#observe(event),
@@ -198,6 +201,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const { disk } = storage
   const comparisons = new Comparisons({ ...ports, ...core }, settings.compaction?.compareMs)
   const leaderless = new Leaderless(context, { ...core, storage })
+  const rounds = new ReadRounds(context, core)
   const health = new Health(context, core)
   const recovery = new NodeRecovery(context, { ...core, leaderless })
   const announcer = new Announcer(context, { ...core, gathering, leaderless })
@@ -208,7 +212,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
 
   // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.
   context.add([transport, introductions, readiness, health, router, storage, comparisons])
-  context.add([recovery, gathering, announcer, members, leaderless, replicas])
+  context.add([recovery, gathering, announcer, members, leaderless, rounds, replicas])
 
-  return { ...core, storage, leaderless, recovery, members, inspection, router }
+  return { ...core, storage, leaderless, recovery, members, inspection, rounds, router }
 }

@@ -146,8 +146,6 @@ function beginReads(replica: Replica, leadership: Leadership): void {
   }
   reads.open(commit)
   if (replica.usesLeases) lease.begin(reads.newest, now)
-  // A lease needs few rounds, and counts only the promises of some voters.
-  leadership.areSparesDue ||= replica.usesLeases
   answerReads(replica, leadership)
 }
 

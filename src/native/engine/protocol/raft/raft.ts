@@ -130,6 +130,22 @@ export class Raft implements Core<RaftMessage, RaftRequest, RaftOutput, RaftWrit
     return mayLead(this.#replica, node, term)
   }
 
+  /**
+   * The index at which reads that have arrived by now are linearizable, once a majority of the voters confirms that it
+   * still `follows`. This leader is one of them. Undefined if only the request `read` can tell.
+   */
+  get readIndex(): LogIndex | undefined {
+    const { leadership, commit, configuration, usesLeases, self } = this.#replica
+    if (leadership === undefined || commit < leadership.noopIndex || usesLeases) return undefined
+    return configuration.outgoing.length === 0 && configuration.incoming.includes(self) ? commit : undefined
+  }
+
+  /** Whether this replica follows that leader in that term, and so has voted in no later one. */
+  follows(leader: NodeId, term: Term): boolean {
+    const replica = this.#replica
+    return replica.term === term && replica.leader === leader && replica.recovery === undefined
+  }
+
   /** Whether the leadership is being transferred. Proposals are refused until that ends. */
   get isTransferring(): boolean {
     return this.#replica.leadership?.transfer !== undefined

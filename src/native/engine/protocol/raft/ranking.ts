@@ -5,8 +5,6 @@ import type { Millis } from '../../../../base/time.ts'
 
 /** The longest time for which a leader holds back messages to a spare. A call waits for it if a faster peer stalls. */
 export const SPARE_MS: Millis = 10
-/** Reads change no ranks for this time after a write. A node with a slow disk can still confirm reads first. */
-const WRITES_DECIDE_MS: Millis = 1000
 
 export class Ranking {
   /** Whether the peers stored the last committed entry before this node's own disk did. */
@@ -14,7 +12,6 @@ export class Ranking {
   readonly #ranks = new Map<NodeId, number>()
   #best: NodeId | undefined
   #promotions = 0
-  #storedAt: Millis = -Infinity
   /** When a leader of this node last had news for its peers, and when before that. */
   #newsAt: Millis = -Infinity
   #earlierNewsAt: Millis = -Infinity
@@ -25,16 +22,10 @@ export class Ranking {
   }
 
   /** Notes that a node was among the first to store an entry. */
-  stored(node: NodeId, now: Millis): void {
-    this.#storedAt = now
-    this.#promote(node)
-  }
-
-  /** Notes that a node was among the first to confirm a round of reads. */
-  confirmed(node: NodeId, now: Millis): void {
-    if (now - this.#storedAt <= WRITES_DECIDE_MS) return
-    this.isOwnDiskSlow = false
-    this.#promote(node)
+  stored(node: NodeId): void {
+    if (node === this.#best) return
+    this.#best = node
+    this.#ranks.set(node, ++this.#promotions)
   }
 
   /** Notes that a leader of this node has news for its peers. Returns whether the node had other news just before. */
@@ -44,11 +35,5 @@ export class Ranking {
       this.#newsAt = now
     }
     return now - this.#earlierNewsAt < SPARE_MS
-  }
-
-  #promote(node: NodeId): void {
-    if (node === this.#best) return
-    this.#best = node
-    this.#ranks.set(node, ++this.#promotions)
   }
 }

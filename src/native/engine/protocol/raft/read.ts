@@ -44,11 +44,6 @@ export class LeaderReads {
     return this.#rounds.length > 0
   }
 
-  /** Whether a round up to this one waits. */
-  awaits(round: number): boolean {
-    return round >= (this.#rounds[0]?.round ?? Infinity)
-  }
-
   /** Adds a read to those of this turn of the event loop. Returns false when too many reads wait. */
   add(read: PendingRead): boolean {
     if (this.#count >= PENDING_READS) return false

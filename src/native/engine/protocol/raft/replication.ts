@@ -25,11 +25,9 @@ export function replicateToPeers(replica: Replica, leadership: Leadership): void
   for (const peer of leadership.peers) {
     if (!peer.connected) continue
     const lacksRound = reads.isWaiting && peer.asked < reads.newest
-    const hasNews = lacksRound || peer.next <= replica.log.lastIndex
-    if (!hasNews || !postpones(replica, leadership, peer)) {
+    if (lacksRound || peer.next > replica.log.lastIndex || !postpones(replica, leadership, peer))
       replicate(replica, peer)
-      peer.heartbeatDue ||= lacksRound
-    }
+    peer.heartbeatDue ||= lacksRound
     if (peer.emptyAppendDue) sendEmptyAppend(replica, peer)
     if (peer.heartbeatDue) sendHeartbeat(replica, leadership, peer)
   }
@@ -43,7 +41,7 @@ export function onAppendReply(replica: Replica, leadership: Leadership, from: No
   peer.commit = reply.commit
   if (reply.accepted) {
     if (peer.accept(reply.match, replica.now) && reply.match > replica.commit) {
-      replica.ranking?.stored(from, replica.now)
+      replica.ranking?.stored(from)
       commitByCounting(replica, leadership)
     }
     // After a snapshot, the peer needs an append to know what is committed, even if no entry follows.
@@ -66,7 +64,6 @@ export function onHeartbeatReply(replica: Replica, leadership: Leadership, from:
   if (peer === undefined) return
   const state = peer.state
   peer.commit = reply.commit
-  if (leadership.reads.awaits(reply.round)) replica.ranking?.confirmed(from, replica.now)
   peer.round = Math.max(peer.round, reply.round)
   if (reply.refusesPromise !== true) peer.promised = Math.max(peer.promised, reply.round)
   if (hasStalled(replica, peer)) {

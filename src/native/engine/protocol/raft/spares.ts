@@ -1,5 +1,5 @@
 /**
- * A busy leader sends entries and rounds of reads at once only to the fastest voters that it needs for a majority. The
+ * A busy leader sends entries at once only to the fastest voters that it needs for a majority. The
  * other voters are *spares*: they get the news of all groups together, a moment later (docs/decisions/0086).
  */
 
