@@ -11,10 +11,18 @@ test('the deputy of a program with a node, of a guest and of a client renews whi
   const dataDir = mkdtempSync(join(tmpdir(), 'troupe-deputy-'))
   const listen = `127.0.0.1:${(await freePorts(1))[0]}`
   const secret = 'a secret that only this test knows'
-  const entities = [defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })]
+  // Each program has its own entity. With the same one, the guest would count as a hot reload, and the first program
+  // would resign, perhaps before it has asked for a lock.
+  const entitiesOf = (name: string) => [
+    defineEntity(name, { state: () => 0, handlers: { add: (self) => ++self.state } }),
+  ]
   const ready = vi.spyOn(ThreadDeputy.prototype, 'ready')
-  const node = { dataDir, listen, shards: 1, secret, entities }
-  const troupes = [await open(node), await open(node), await open({ connect: [listen], secret, entities })]
+  const node = { dataDir, listen, shards: 1, secret }
+  const troupes = [
+    await open({ ...node, entities: entitiesOf('host') }),
+    await open({ ...node, entities: entitiesOf('guest') }),
+    await open({ connect: [listen], secret, entities: entitiesOf('client') }),
+  ]
   // Each driver starts its deputy before it asks for the lock of a shard.
   await until(async () => new Set(ready.mock.contexts).size === troupes.length)
   const deputies = [...new Set(ready.mock.contexts as ThreadDeputy[])]
