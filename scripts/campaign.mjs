@@ -32,6 +32,8 @@ const POSTGRES_SETUPS = ['single', 'hosts', 'moving', 'pooler']
  * @type {Record<OptionName, (value: string) => string>}
  */
 const READERS = {
+  durability: (mode) =>
+    ['disk', 'os'].includes(mode) ? mode : refuse(`--durability must be disk or os, got '${mode}'`),
   engine: (names) => among('engine', ENGINES, names),
   from: (commits) => commits.split(',').map(built).join(delimiter),
   history: (file) => resolve(file),

@@ -24,7 +24,7 @@
  *
  * @typedef {TestCampaign | ScriptCampaign} Campaign
  * @typedef {keyof typeof CAMPAIGNS} CampaignName
- * @typedef {'engine' | 'from' | 'history' | 'jaeger' | 'jobs' | 'minutes' | 'postgres' | 'seconds'} OptionName
+ * @typedef {'durability' | 'engine' | 'from' | 'history' | 'jaeger' | 'jobs' | 'minutes' | 'postgres' | 'seconds'} OptionName
  */
 
 /** The commits of the versions 0.1.0, 0.2.0 and 0.3.0. */
@@ -35,6 +35,7 @@ const RELEASES = '6d8b3b8,378361d,1fb6402'
  * @type {Record<OptionName, { value: string, means: string, default?: string, isRequired?: boolean }>}
  */
 export const OPTIONS = {
+  durability: { value: 'MODE', means: 'the durability of the nodes. With `os`, the campaign must fail' },
   engine: { value: 'NAME,…', means: 'runs only on these engines' },
   from: {
     value: 'COMMIT,…',
@@ -68,7 +69,7 @@ const FAULTS = {
   'clock-steps': fault('clock-steps', 'leases and messages expire on time while a clock jumps'),
   'torn-write': fault('torn-write', 'a node starts wherever its last write was torn'),
   'flipped-bit': fault('flipped-bit', 'a follower repairs a damaged log from its peers'),
-  'power-cut': fault('power-cut', 'a node keeps every confirmed write through 20 power cuts'),
+  'unsynced-writes': fault('unsynced-writes', 'a node keeps every confirmed write if its disk drops unsynced ones'),
   'full-disk': fault('full-disk', 'a node with a full disk refuses writes, and resumes when it has room'),
   'broken-disk': fault('broken-disk', 'a leader whose disk fails stops at once', { isOnlyCampaign: false }),
   'slow-disk': fault('slow-disk', 'a slow disk of a leader slows writes only for seconds'),
@@ -90,6 +91,12 @@ const REAL_NODES = {
     size: { counts: 'messages', default: 2_000_000 },
     options: ['minutes'],
     isOnlyCampaign: true,
+  },
+  'power-cut': {
+    checks: 'one and three nodes lose no acknowledged write in power cuts; needs root and loop devices',
+    files: ['test/process/power/cuts.test.ts'],
+    size: { counts: 'cuts', default: 10 },
+    options: ['durability'],
   },
   mishaps: {
     checks: 'no write is lost to suspensions, copied directories or cut log files',

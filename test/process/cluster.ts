@@ -21,6 +21,8 @@ export interface ClusterOptions {
   readonly environmentOf?: (name: string) => Readonly<Record<string, string>>
   /** The file that a node runs at its next start. Default: the `troupe` command of this version. */
   readonly programOf?: (name: string) => string
+  /** The directory in which the cluster creates its own. Default: the one for temporary files. */
+  readonly parent?: string
   readonly client?: OpenOptions
   /** Whether `board` can cut the connections between nodes. */
   readonly hasBoard?: boolean
@@ -41,7 +43,7 @@ export class ProcessCluster {
     this.addresses = [...addresses]
     this.#options = options
     this.#board = board
-    this.directory = mkdtempSync(join(tmpdir(), 'troupe-cluster-'))
+    this.directory = mkdtempSync(join(options.parent ?? tmpdir(), 'troupe-cluster-'))
   }
 
   /** Starts the nodes, and waits until every group has a leader. */

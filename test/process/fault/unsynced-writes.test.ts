@@ -7,8 +7,8 @@ import { Faults } from './faults.ts'
 const CUTS = 20
 
 scenario(
-  'power-cut',
-  'a single node starts by itself after each of 20 power cuts, and has every confirmed write (five runs make 100 cuts)',
+  'unsynced-writes',
+  'a single node starts by itself after each of 20 imitated power cuts, and has every confirmed write (five runs make 100 cuts)',
   async (stage) => {
     const faults = new Faults(stage)
     faults.set('n1', { isMortal: true })
