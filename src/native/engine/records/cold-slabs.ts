@@ -463,9 +463,14 @@ export class ColdSlabs {
   }
 }
 
-/** Returns where the row of a slab begins. The rows of slabs and of large values alternate. */
+/** Numbers slabs and large values in turn. */
+function numberOf(address: Address): number {
+  return isLarge(address) ? 2 * ~address + 1 : 2 * (address >>> SLOT_BITS)
+}
+
+/** Returns where the row of a slab begins. */
 function rowOf(address: Address): number {
-  return ROW_WORDS * (isLarge(address) ? 2 * ~address + 1 : 2 * (address >>> SLOT_BITS))
+  return ROW_WORDS * numberOf(address)
 }
 
 /** The address of the slab in a row that has no large value. */
@@ -586,7 +591,11 @@ export interface SavedSlab extends BlockShape, UsedSlots {
 /** Collects the addresses of values by their slabs. */
 export class SlotCollector {
   readonly #slotsOf: (address: Address) => number
-  readonly #bits = new Map<Address, Uint8Array>()
+  readonly #slabs: { readonly address: Address; readonly start: number; readonly end: number }[] = []
+  /** The bits of all slabs. An array for each slab would cost several cache misses for each value. */
+  #bits: Uint8Array = NO_BYTES
+  /** By `numberOf` a slab, where its bits begin; 0 if it has none. */
+  readonly #starts: number[] = []
 
   /** @param slotsOf returns how many slots the slab of a value has */
   constructor(slotsOf: (address: Address) => number) {
@@ -594,26 +603,43 @@ export class SlotCollector {
   }
 
   add(address: Address): void {
+    const number = numberOf(address)
+    while (this.#starts.length <= number) this.#starts.push(0)
+    const start = this.#starts[number] || this.#addSlab(address)
     const slot = slotOf(address)
-    const first = (address | 0) - slot
-    let bits = this.#bits.get(first)
-    if (bits === undefined) {
-      bits = new Uint8Array(bitsBytesOf(this.#slotsOf(address)))
-      this.#bits.set(first, bits)
-    }
-    setBit(bits, slot)
+    const at = start + (slot >> 3)
+    this.#bits[at] = (this.#bits[at] ?? 0) | (1 << (slot & 7))
+  }
+
+  #addSlab(value: Address): number {
+    const start = this.#slabs.at(-1)?.end ?? 1
+    const end = start + bitsBytesOf(this.#slotsOf(value))
+    this.#bits = withRoom(this.#bits, end)
+    this.#slabs.push({ address: (value | 0) - slotOf(value), start, end })
+    this.#starts[numberOf(value)] = start
+    return start
   }
 
   /** Returns the slabs in the order in which an arena loads them. */
   sorted(): readonly UsedSlots[] {
     const rankOf = ({ address }: UsedSlots): number => (isLarge(address) ? ~address : address)
-    return Array.from(this.#bits, ([address, bits]) => ({ address, bits })).sort((a, b) => rankOf(a) - rankOf(b))
+    return this.#slabs
+      .map(({ address, start, end }) => ({ address, bits: this.#bits.subarray(start, end) }))
+      .sort((a, b) => rankOf(a) - rankOf(b))
   }
 }
 
 /** The size of so many bits. */
 export function bitsBytesOf(count: number): number {
   return (count + 7) >> 3
+}
+
+/** Returns these bits, or a longer copy of them if they have fewer bytes. */
+export function withRoom(bits: Uint8Array, bytes: number): Uint8Array {
+  if (bytes <= bits.length) return bits
+  const longer = new Uint8Array(2 * bytes)
+  longer.set(bits)
+  return longer
 }
 
 export function hasBit(bits: Uint8Array, at: number): boolean {

@@ -53,6 +53,20 @@ export function packRecord(
   words[at + FIELD.lengths] = (keyLength & KEY_LOW_MASK) | ((valueLength - ABSENT) << KEY_LOW_BITS)
 }
 
+/** The size of the key and the value of a packed record; {@link ABSENT} if it has no value, or is newer than `revision`. */
+export function packedLength(words: Int32Array, at: number, revision: number): number {
+  const high = words[at + FIELD.high] ?? 0
+  const lengths = words[at + FIELD.lengths] ?? 0
+  const valueLength = (lengths >>> KEY_LOW_BITS) + ABSENT
+  const own = (high & REVISION_MASK) * WORD + ((words[at + FIELD.low] ?? 0) >>> 0)
+  if (valueLength === ABSENT || own > revision) return ABSENT
+  return (((high >>> KEY_SHIFT) << KEY_LOW_BITS) | (lengths & KEY_LOW_MASK)) + valueLength
+}
+
+export function packedAddress(words: Int32Array, at: number): Address {
+  return words[at + FIELD.address] ?? 0
+}
+
 export class RecordStore {
   readonly #rows: Rows
   /** The numbers of removed records, for new ones. */
@@ -78,6 +92,18 @@ export class RecordStore {
   remove(record: RecordNumber): void {
     this.#rows.setWord(record, FIELD.lengths, 0)
     this.#vacant.push(record)
+  }
+
+  /** Writes the records [from, until) like `packRecord`. */
+  pack(from: RecordNumber, until: RecordNumber, packed: Int32Array): void {
+    for (let record = from, to = 0; record < until; record++, to += RECORD_WORDS) {
+      const { words } = this.#rows.readable(record)
+      const at = this.#rows.startOf(record)
+      packed[to + FIELD.low] = words[at + FIELD.low] ?? 0
+      packed[to + FIELD.high] = (words[at + FIELD.high] ?? 0) & ~REPORTED
+      packed[to + FIELD.address] = words[at + FIELD.address] ?? 0
+      packed[to + FIELD.lengths] = words[at + FIELD.lengths] ?? 0
+    }
   }
 
   /** Adds the next records of an image, from the words of `packRecord`. Those without a value count as removed. */

@@ -4,11 +4,20 @@ import { assert } from '../../../../base/assert.ts'
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { type End, NO_END } from '../../../format/command/key.ts'
+import { bitsBytesOf, hasBit, setBit, withRoom } from '../../records/cold-slabs.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
 import { endOf, type RecordEnds } from '../../records/record-ends.ts'
-import { ABSENT, NONE, type RecordNumber, type RecordStore, type Version } from '../../records/record-store.ts'
+import {
+  ABSENT,
+  NONE,
+  packRecord,
+  RECORD_WORDS,
+  type RecordNumber,
+  type RecordStore,
+  type Version,
+} from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 
 /** A cursor reads records of up to this size from the disk into one buffer. New buffers would cause garbage collections. */
@@ -49,6 +58,8 @@ export class FrozenMemtable {
   readonly #generations: FrozenMemtable[]
   readonly #released: () => void
   readonly #before: RecordMap<Version> = new RecordMap()
+  /** A bit for each record of `#before`, which spares an image a search for each of the others. */
+  #changed: Uint8Array = NO_BYTES
   readonly #postponed: number
   #isReleased = false
 
@@ -65,7 +76,7 @@ export class FrozenMemtable {
   /** Keeps the old version of a record that is about to be overwritten, or frees it if nobody needs it. */
   preserve(record: RecordNumber, version: Version): void {
     const isOlder = version.revision <= this.revision
-    if (isOlder && !this.#before.has(record)) this.#before.set(record, version)
+    if (isOlder && !this.#before.has(record)) this.#keep(record, version)
     else this.#free(version)
     if (!isOlder) this.omit(record)
   }
@@ -75,7 +86,24 @@ export class FrozenMemtable {
    * copied from another shard keeps its old one.
    */
   omit(record: RecordNumber): void {
-    if (!this.#before.has(record)) this.#before.set(record, MISSING)
+    if (!this.#before.has(record)) this.#keep(record, MISSING)
+  }
+
+  #keep(record: RecordNumber, version: Version): void {
+    this.#before.set(record, version)
+    this.#changed = withRoom(this.#changed, bitsBytesOf(record + 1))
+    setBit(this.#changed, record)
+  }
+
+  /** Writes what `versionOf` returns for the records [from, until), like `packRecord`. */
+  pack(from: RecordNumber, until: RecordNumber, words: Int32Array): void {
+    this.content.records.pack(from, until, words)
+    for (const generation of this.#generations.slice(this.#generations.indexOf(this))) {
+      const changed = generation.#changed
+      const end = Math.min(until, 8 * changed.length)
+      for (let record = from; record < end; record++)
+        if (hasBit(changed, record)) packRecord(this.versionOf(record), words, (record - from) * RECORD_WORDS)
+    }
   }
 
   /**

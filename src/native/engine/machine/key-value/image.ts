@@ -8,7 +8,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../../base/bi
 import { NO_END } from '../../../format/command/key.ts'
 import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/cold-slabs.ts'
 import type { BlockId, KeepBlock } from '../../records/cold-store.ts'
-import { ABSENT, packRecord, RECORD_WORDS, type RecordStore } from '../../records/record-store.ts'
+import { ABSENT, packedAddress, packedLength, RECORD_WORDS, type RecordStore } from '../../records/record-store.ts'
 import type { ValueArena } from '../../records/value-arena.ts'
 import type { FrozenMemtable, MemtableContent } from './frozen-memtable.ts'
 
@@ -48,7 +48,7 @@ export interface Totals {
 export class ImageWriter {
   readonly #frozen: FrozenMemtable
   readonly #writer: ByteWriter
-  /** A bit for each record of the generation. */
+  /** A bit for each record of the generation, at its number plus 1. The first bit stands for no record. */
   readonly #present: Uint8Array
   readonly #count: number
   readonly #slots: SlotCollector
@@ -60,7 +60,7 @@ export class ImageWriter {
     this.#frozen = frozen
     this.#writer = writer
     this.#count = records.count
-    this.#present = new Uint8Array(bitsBytesOf(this.#count))
+    this.#present = new Uint8Array(bitsBytesOf(this.#count + 1))
     this.#slots = new SlotCollector((address) => values.slotsOf(address))
   }
 
@@ -104,15 +104,19 @@ export class ImageWriter {
   }
 
   #writeRecords(from: number, until: number): void {
-    const words = this.#words.fill(0, 0, RECORDS_OF_PART * RECORD_WORDS)
-    for (let record = from; record < until; record++) {
-      const version = this.#frozen.versionOf(record)
-      if (version.valueLength === ABSENT || version.revision > this.#frozen.revision) continue
-      packRecord(version, words, (record - from) * RECORD_WORDS)
-      setBit(this.#present, record)
-      this.#slots.add(version.address)
+    const words = this.#words
+    const { revision } = this.#frozen
+    this.#frozen.pack(from, until, words)
+    for (let record = from, at = 0; record < until; record++, at += RECORD_WORDS) {
+      const length = packedLength(words, at, revision)
+      if (length === ABSENT) {
+        words.fill(0, at, at + RECORD_WORDS)
+        continue
+      }
+      setBit(this.#present, record + 1)
+      this.#slots.add(packedAddress(words, at))
       this.#totals.size++
-      this.#totals.bytes += version.keyLength + version.valueLength
+      this.#totals.bytes += length
     }
     this.#writer.u8(PART.records)
     this.#writeWords((until - from) * RECORD_WORDS)
@@ -121,7 +125,7 @@ export class ImageWriter {
   #writeEnds(from: number, until: number): void {
     this.#writer.u8(PART.expiry)
     for (let record = from; record < until; record++) {
-      const end = hasBit(this.#present, record) ? this.#frozen.endOf(record) : NO_END
+      const end = hasBit(this.#present, record + 1) ? this.#frozen.endOf(record) : NO_END
       if (end === NO_END) continue
       this.#writer.u32(record)
       this.#writer.u53(end)
@@ -136,12 +140,16 @@ export class ImageWriter {
   #presentPairs(pairs: Int32Array, first: number): number {
     if (this.#words.length < pairs.length) this.#words = new Int32Array(pairs.length)
     const words = this.#words
+    const present = this.#present
+    const records = this.#count
     let count = 0
     for (let at = 0; at < pairs.length; at += 2) {
       const record = (pairs[at + 1] ?? 0) - first
-      if (record < 0 || record >= this.#count || !hasBit(this.#present, record)) continue
-      words[count++] = pairs[at] ?? 0
-      words[count++] = record
+      if (record >= records) continue
+      words[count] = pairs[at] ?? 0
+      words[count + 1] = record
+      // Avoid a branch: the processor cannot predict which slots of a hash table are free.
+      count += 2 * (((present[(record + 1) >> 3] ?? 0) >> ((record + 1) & 7)) & 1)
     }
     return count
   }
@@ -217,9 +225,9 @@ function readSlab(reader: ByteReader, blocks: NextBlock): SavedSlab {
   const block = reader.u8() === 0 ? undefined : blocks()
   const bits = reader.blob()
   reader.blob()
-  const slab = { address, slots, slotBytes, region, headBytes, sharedBytes, bits }
   const bytes = reader.raw(reader.remaining)
-  if (typeof block !== 'object') return { ...slab, block, bytes }
+  if (typeof block !== 'object')
+    return { address, slots, slotBytes, region, headBytes, sharedBytes, bits, block, bytes }
   if (block.length !== slots * slotBytes) throw malformed('a block in a snapshot must be as long as its slab')
-  return { ...slab, block: undefined, bytes: block }
+  return { address, slots, slotBytes, region, headBytes, sharedBytes, bits, block: undefined, bytes: block }
 }
