@@ -1,9 +1,11 @@
 /** One file of cold blocks, which all have the same room. */
 
 import { assert } from '../../../../base/assert.ts'
+import { SLAB_BYTES } from '../../records/cold-store.ts'
 import { catchDiskError } from '../disk-error.ts'
 import type { DiskFile, Done } from '../port.ts'
 import { Syncer } from '../syncer.ts'
+import { PAGE_BYTES } from './blocks.ts'
 
 /**
  * A block has a *place*, by which tables know it, and a *position* in the file, by which snapshots know it. It keeps its
@@ -26,6 +28,7 @@ export class BlockFile {
   /** The last one takes the next block. */
   #gaps: number[] = []
   #allPins = 0
+  #pages: Uint8Array | undefined
 
   constructor(file: DiskFile, blockBytes: number) {
     this.file = file
@@ -138,9 +141,19 @@ export class BlockFile {
   }
 
   #write(position: number, bytes: Uint8Array): void {
-    this.file.write(position * this.blockBytes, bytes)
+    const offset = position * this.blockBytes
+    this.file.write(offset, offset + bytes.length < this.file.size ? this.#inWholePages(bytes) : bytes)
     // A file to which no snapshot refers may never need a sync.
     if (this.isPinned) this.#syncer.wrote(bytes.length)
+  }
+
+  /** Fills the last page of a slab with zeros. To overwrite a part of a page, the operating system first reads the disk. */
+  #inWholePages(bytes: Uint8Array): Uint8Array {
+    const length = Math.ceil(bytes.length / PAGE_BYTES) * PAGE_BYTES
+    if (length === bytes.length || length > SLAB_BYTES) return bytes
+    this.#pages ??= new Uint8Array(this.blockBytes)
+    this.#pages.set(bytes)
+    return this.#pages.subarray(0, length).fill(0, bytes.length)
   }
 
   #reach(position: number): void {

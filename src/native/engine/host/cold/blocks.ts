@@ -8,7 +8,7 @@ import type { BlockId, BlockShape } from '../../records/cold-store.ts'
 export const PART_BYTES = 1024
 export const CHECKSUM_BYTES = 4
 /** Blocks share no page of the disk, so a power failure during a write cannot damage a neighbour. */
-const PAGE_BYTES = 4096
+export const PAGE_BYTES = 4096
 /** The room of each size class is larger than that of the one before by a page, or by up to one of so many parts. */
 const STEPS = 8
 /** A block's number is that of its place in the tables of its file, times this, plus its class. */

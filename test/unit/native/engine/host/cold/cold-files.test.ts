@@ -56,6 +56,18 @@ test('the store for data that has left the memory closes the gaps of its files',
   expect(blocks.map((id) => store.get(id, 0, SHAPE)[0])).toEqual([1, 7, 8, 20])
 })
 
+test('a block that fills a gap is written in whole pages, so that the system need not read the old ones', () => {
+  const disk = new VirtualDisk({ random: new SeededRandom(1) })
+  const opened = vi.spyOn(disk, 'open')
+  const store = new ColdFiles(disk, STILL)
+  const [first, second] = [put(store, 1), put(store, 2)]
+  const write = vi.spyOn(opened.mock.results[0]?.value, 'write')
+  store.delete(first)
+  const third = put(store, 3)
+  expect(write.mock.calls).toEqual([[0, expect.objectContaining({ length: ROOM })]])
+  expect([store.get(third, 19, SHAPE)[239], store.get(second, 0, SHAPE)[0]]).toEqual([22, 2])
+})
+
 test('a pinned block stays where it is, although its table deletes it or the store moves it, until the pins are released', () => {
   const disk = new VirtualDisk({ random: new SeededRandom(1) })
   const store = new ColdFiles(disk, STILL)
