@@ -62,32 +62,31 @@ async function cutUnderLoad({ stage, volume, cluster, pages }: Scene, times = 1)
   for (let done = 0; done < times; done++) await cut()
   await Promise.all([cluster.healthy(), stopped])
   await client.close()
-  await using reader = await cluster.client()
+  const reader = await cluster.client()
   const lostPages = await pages.lost(reader)
   const { lost, verdict } = await load.finish(reader)
+  await reader.close()
   return { lost: [...lost, ...lostPages], verdict }
-}
-
-async function expectNoLoss(stage: Stage, setup: Setup): Promise<void> {
-  const scene = await sceneOf(stage, setup)
-  const { cluster, pages } = scene
-  for (let cut = 0; cut < CUTS; cut++) {
-    // After every second cut, the power fails again while the nodes load their data.
-    const found = await cutUnderLoad(scene, 1 + (cut % 2))
-    expect(found).toMatchObject({ lost: [], verdict: { verdict: 'linearizable' } })
-  }
-  for (const name of cluster.names) await cluster.process(name).says(`syncs wait in: ${setup.place}`)
-  const files = readdirSync(cluster.directoryOf('n1'))
-  stage.measure('acknowledgedPages', pages.acknowledgedWrites)
-  stage.measure('snapshotFiles', files.filter((name) => name.startsWith('snap')).length)
-  stage.measure('coldFiles', files.filter((name) => name.startsWith('blocks')).length)
 }
 
 for (const [nodes, size] of Object.entries(SIZES)) {
   for (const [thread, place] of Object.entries(PLACES)) {
     test(
       `a power cut of ${nodes} loses no acknowledged write if syncs wait in ${thread}`,
-      staged((stage) => expectNoLoss(stage, { size, place, durability: optionOf('durability') })),
+      staged(async (stage) => {
+        const scene = await sceneOf(stage, { size, place, durability: optionOf('durability') })
+        const { cluster, pages } = scene
+        for (let cut = 0; cut < CUTS; cut++) {
+          // After every second cut, the power fails again while the nodes load their data.
+          const found = await cutUnderLoad(scene, 1 + (cut % 2))
+          expect(found).toMatchObject({ lost: [], verdict: { verdict: 'linearizable' } })
+        }
+        for (const name of cluster.names) await cluster.process(name).says(`syncs wait in: ${place}`)
+        const files = readdirSync(cluster.directoryOf('n1'))
+        stage.measure('acknowledgedPages', pages.acknowledgedWrites)
+        stage.measure('snapshotFiles', files.filter((name) => name.startsWith('snap')).length)
+        stage.measure('coldFiles', files.filter((name) => name.startsWith('blocks')).length)
+      }),
     )
   }
 }
