@@ -31,22 +31,41 @@ const BATCH = 64
 const PAUSES: Pauses = { firstMs: 100, longestMs: 1600 }
 /** How long to wait for the answers to a batch. Then it is sent again. */
 const PATIENCE_MS: Millis = 5000
+/**
+ * The pause between two rounds of reports. Whole batches and the lanes of queues and topics do not wait for a round,
+ * because they could fill the outbox.
+ */
+const REPORT_MS: Millis = 100
 /** Up to this size a command is copied from a common writer, which costs less than a new one. */
 const SHORT_BYTES = 128
 
 interface Batch {
-  readonly lane: Lane
   readonly sequences: readonly number[]
   readonly executed: boolean[]
   answers: number
 }
 
+/** How far the leader has got with a lane that has commands. */
+interface Progress {
+  readonly lane: Lane
+  /** The sequence up to which the other shard has executed the commands. */
+  through: number
+  /** How many of these commands no report has named yet. */
+  unreported: number
+  /** How many batches in a row have failed. */
+  failures: number
+  batch: Batch | undefined
+  /** Sends the lane again. It is set while a batch is under way, and during a pause. */
+  timer: Timer | undefined
+}
+
+/** A report only frees memory, so no batch waits for one. A new leader sends the unreported commands again. */
 export class OutboxRelay {
   readonly #ports: OutboxRelayPorts
-  readonly #batches = new Map<Lane, Batch>()
-  readonly #timers = new Map<Lane, Timer>()
-  /** Lanes whose last batch has failed, with their number of failures in a row. */
-  readonly #stuck = new Map<Lane, number>()
+  readonly #lanes = new Map<Lane, Progress>()
+  readonly #unreported = new Set<Progress>()
+  /** Set during the pause after a round of reports. */
+  #reportTimer: Timer | undefined
   readonly #scratch = new ByteWriter()
   #version = -1
 
@@ -60,71 +79,115 @@ export class OutboxRelay {
     const isNewLeader = this.#version === -1
     this.#version = view.version
     const filled = view.takeFilled()
-    // Skip the other lanes with pending commands, because each has a timer that sends them.
-    for (const lane of isNewLeader ? view.lanes() : filled) if (!this.#timers.has(lane)) this.#send(lane)
+    for (const lane of isNewLeader ? view.lanes() : filled) {
+      const progress = this.#lanes.get(lane) ?? this.#begin(lane)
+      if (progress.timer === undefined) this.#send(progress)
+    }
   }
 
   stepDown(): void {
-    for (const timer of this.#timers.values()) timer.cancel()
-    this.#timers.clear()
-    this.#batches.clear()
-    this.#stuck.clear()
+    for (const progress of this.#lanes.values()) rest(progress)
+    this.#lanes.clear()
+    this.#unreported.clear()
+    this.#reportTimer?.cancel()
+    this.#reportTimer = undefined
     this.#version = -1
   }
 
-  /** Sends the next batch of a lane. `advance` skips lanes with a timer, so only one batch is under way. */
-  #send(lane: Lane): void {
+  #begin(lane: Lane): Progress {
+    const progress = { lane, through: 0, unreported: 0, failures: 0, batch: undefined, timer: undefined }
+    this.#lanes.set(lane, progress)
+    return progress
+  }
+
+  /** Sends the next batch of a lane, if it has one. Only one batch is under way. */
+  #send(progress: Progress): void {
     const { shards } = this.#ports
-    const pending = this.#ports.outbox().pending(lane, this.#stuck.has(lane) ? 1 : BATCH)
-    this.#timers.get(lane)?.cancel()
-    this.#timers.delete(lane)
-    this.#batches.delete(lane)
+    const { lane, failures, through } = progress
+    const pending = this.#ports.outbox().pending(lane, failures > 0 ? 1 : BATCH, through)
+    rest(progress)
     if (pending.length === 0) return
-    const batch: Batch = { lane, sequences: pending.map(({ sequence }) => sequence), executed: [], answers: 0 }
-    this.#batches.set(lane, batch)
-    this.#again(lane, PATIENCE_MS)
-    const answer: ReplyTarget = { reply: (at, status, bytes) => this.#answered(batch, at, status, bytes) }
+    const batch: Batch = { sequences: pending.map(({ sequence }) => sequence), executed: [], answers: 0 }
+    this.#again(progress, PATIENCE_MS)
+    progress.batch = batch
+    const reply: ReplyTarget['reply'] = (at, status, bytes) => {
+      if (progress.batch !== batch) return
+      batch.executed[at] = status === REPLY.answered && (bytes[0] === STATUS.ok || bytes[0] === STATUS.duplicate)
+      if (++batch.answers === batch.sequences.length) this.#answered(progress, batch)
+    }
     const settled = this.#ports.outbox().settled(lane.shard)
     for (const [at, { body }] of pending.entries()) {
       const command = body.length < SHORT_BYTES ? this.#scratch : new ByteWriter(body.length + 64)
       encodeRelay(command, shards.shard, body, settled)
-      shards.send(lane.shard, command === this.#scratch ? command.copy() : command.take(0), answer, at)
+      shards.send(lane.shard, command === this.#scratch ? command.copy() : command.take(0), { reply }, at)
     }
   }
 
-  #answered(batch: Batch, at: number, status: number, bytes: Uint8Array): void {
-    const { lane } = batch
-    if (this.#batches.get(lane) !== batch) return
-    batch.answers++
-    batch.executed[at] = status === REPLY.answered && (bytes[0] === STATUS.ok || bytes[0] === STATUS.duplicate)
-    if (batch.answers < batch.sequences.length) return
-    this.#batches.delete(lane)
-    const first = batch.sequences.findIndex((_, place) => batch.executed[place] !== true)
-    const through = batch.sequences[(first < 0 ? batch.sequences.length : first) - 1]
+  #answered(progress: Progress, { sequences, executed }: Batch): void {
+    const count = executed.includes(false) ? executed.indexOf(false) : sequences.length
+    const through = sequences[count - 1]
     if (through === undefined) {
-      const failures = this.#stuck.get(lane) ?? 0
-      this.#stuck.set(lane, failures + 1)
-      this.#again(lane, pauseLength(PAUSES, failures))
-    } else {
-      this.#stuck.delete(lane)
-      this.#report(lane, through)
+      this.#again(progress, pauseLength(PAUSES, progress.failures++))
+      return
     }
+    progress.failures = 0
+    progress.through = through
+    progress.unreported += count
+    this.#unreported.add(progress)
+    this.#send(progress)
+    if (this.#reportTimer === undefined) this.#reportAll()
+    else if (progress.unreported >= BATCH || progress.lane.name !== '') this.#report(progress)
   }
 
-  #report(lane: Lane, through: number): void {
+  #reportAll(): void {
+    this.#reportTimer = undefined
+    if (this.#unreported.size === 0) return
+    this.#reportLater()
+    if (this.#ports.isActive()) for (const progress of [...this.#unreported]) this.#report(progress)
+  }
+
+  #reportLater(): void {
+    const { clock, scheduler } = this.#ports
+    this.#reportTimer ??= scheduler.at(clock.now() + REPORT_MS, () => this.#reportAll())
+  }
+
+  #report(progress: Progress): void {
+    const { lane, through } = progress
+    progress.unreported = 0
+    this.#unreported.delete(progress)
     encodeRelayed(this.#scratch, lane, through)
-    const reply = (_id: number, status: number): void => {
-      if (this.#timers.has(lane)) this.#again(lane, status === REPLY.answered ? 0 : PAUSES.firstMs)
+    const reply = (): void => {
+      if (this.#lanes.get(lane) === progress) this.#reported(progress)
     }
     this.#ports.propose({ reply }, 0, this.#scratch.copy())
   }
 
-  #again(lane: Lane, pause: Millis): void {
-    const { clock, scheduler } = this.#ports
-    this.#timers.get(lane)?.cancel()
-    const timer = scheduler.at(clock.now() + pause, () => {
-      if (this.#timers.get(lane) === timer && this.#ports.isActive()) this.#send(lane)
-    })
-    this.#timers.set(lane, timer)
+  /** Forgets an empty lane, and reports again if the outbox still has executed commands. */
+  #reported(progress: Progress): void {
+    const [first] = this.#ports.outbox().pending(progress.lane, 1)
+    if (first === undefined) {
+      rest(progress)
+      this.#lanes.delete(progress.lane)
+      this.#unreported.delete(progress)
+    } else if (first.sequence <= progress.through) {
+      this.#unreported.add(progress)
+      this.#reportLater()
+    } else if (progress.timer === undefined) this.#again(progress, 0)
   }
+
+  #again(progress: Progress, pause: Millis): void {
+    const { clock, scheduler } = this.#ports
+    rest(progress)
+    progress.timer = scheduler.at(clock.now() + pause, () => {
+      if (this.#ports.isActive()) this.#send(progress)
+      else this.#again(progress, PAUSES.firstMs)
+    })
+  }
+}
+
+/** Stops waiting for the answers to a lane's batch, or for the end of its pause. */
+function rest(progress: Progress): void {
+  progress.timer?.cancel()
+  progress.timer = undefined
+  progress.batch = undefined
 }

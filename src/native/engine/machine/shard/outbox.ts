@@ -85,7 +85,7 @@ export class OutboxTable implements Table, OutboxView {
   readonly #lanes: Map<string, OpenLane> = new Map()
   /** The lanes with pending commands. Each lane has the commands for one queue or topic of another shard. */
   readonly #waiting: Set<OpenLane> = new Set()
-  /** The lanes that were empty and have got commands since the last `takeFilled`. */
+  /** The lanes that have got commands since the last `takeFilled`. */
   readonly #filled: Set<OpenLane> = new Set()
   /** The next sequence of each incoming lane, for commands from shards whose log entries are below level 3. */
   readonly #sources: Map<string, number> = new Map()
@@ -141,14 +141,14 @@ export class OutboxTable implements Table, OutboxView {
     return filled
   }
 
-  pending(lane: Lane, limit: number): readonly Pending[] {
+  pending(lane: Lane, limit: number, after = 0): readonly Pending[] {
     const waiting = lane.isOver === true ? undefined : this.#lanes.get(keyOf(lane))?.pending
     const found: Pending[] = []
-    for (let at = 0; at < limit; at++) {
+    for (let at = 0; found.length < limit; at++) {
       const next = waiting?.at(at)
       // Let a command with a shared sequence wait for those that the lane numbered itself, which it could overtake.
-      if (next === undefined || isShared(next) !== isShared(found[0] ?? next)) break
-      found.push(next)
+      if (next === undefined || isShared(next) !== isShared(waiting?.at(0) ?? next)) break
+      if (next.sequence > after) found.push(next)
     }
     return found
   }
@@ -318,10 +318,8 @@ export class OutboxTable implements Table, OutboxView {
 
   #keep(lane: OpenLane, pending: Pending): void {
     lane.pending.push(pending)
-    if (lane.pending.length === 1) {
-      this.#waiting.add(lane)
-      this.#filled.add(lane)
-    }
+    if (lane.pending.length === 1) this.#waiting.add(lane)
+    this.#filled.add(lane)
     lane.bytes += pending.body.length
     this.#count++
     this.#bytes += pending.body.length

@@ -191,15 +191,16 @@ export interface OutboxView {
    * until it is empty.
    */
   lanes(): Iterable<Lane>
-  /** Returns the commands of a lane for `encodeRelay`, oldest first; none for a lane that is over. */
-  pending(lane: Lane, limit: number): readonly { readonly sequence: number; readonly body: Uint8Array }[]
+  /** Returns the commands of a lane after a sequence for `encodeRelay`, oldest first; none for a lane that is over. */
+  pending(
+    lane: Lane,
+    limit: number,
+    after?: number,
+  ): readonly { readonly sequence: number; readonly body: Uint8Array }[]
   /** Returns a sequence up to which that shard has executed everything that was emitted for it. */
   settled(shard: number): number
   readonly version: number
-  /**
-   * Returns the lanes that were empty and have got commands since the last call. Lanes that are empty again are left
-   * out.
-   */
+  /** Returns the lanes that have got commands since the last call. Lanes that are empty again are left out. */
   takeFilled(): readonly Lane[]
 }
 

@@ -64,14 +64,14 @@ describe('commands that a transaction emits', () => {
     expect([first, next].map((lane) => shard.view.outbox.pending(lane, 10).length)).toEqual([0, 1])
   })
 
-  test('the outbox reports that commands wait for a queue only when the first of them is added', () => {
+  test('the outbox names the lanes that have got commands since it was last asked', () => {
     const shard = new Shard()
     const filled = (...commands: Uint8Array[]): number[] => {
       apply(shard, 1, ...commands)
       return shard.view.outbox.takeFilled().map((lane) => lane.shard)
     }
     expect(filled(together([emitting(7, 'a', 1), emitting(8, 'a', 1)]))).toEqual([7, 8])
-    expect(filled(together([emitting(7, 'b', 1), emitting(9, 'b', 1)]))).toEqual([9])
+    expect(filled(together([emitting(7, 'b', 1), emitting(9, 'b', 1)]))).toEqual([7, 9])
     expect(filled(relayed(7, 2))).toEqual([])
     expect(filled(together([emitting(7, 'c', 1)]))).toEqual([7])
   })
