@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
 import { Ring } from '../../../../base/collection/ring.ts'
+import { TurnoverMap, TurnoverSet } from '../../../../base/collection/turnover.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { CommandHead } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, type Preparation, type Reservation, readPreparation } from '../../../format/command/intent.ts'
@@ -58,11 +59,11 @@ interface Line {
   /** The last claim that needs the lock for itself. */
   writer: Claim | undefined
   /** The claims after `writer` that share the lock. */
-  readers: Set<Claim> | undefined
+  readers: TurnoverSet<Claim> | undefined
   /** Only claims with one home share the key of messages. This is the home of the `readers`. */
-  home?: number | undefined
+  home: number | undefined
   /** The claims with another home that stand right before the `readers`. */
-  earlier?: Set<Claim> | undefined
+  earlier: TurnoverSet<Claim> | undefined
   /** The intent that will write the key. */
   holder: Claim | undefined
 }
@@ -73,12 +74,12 @@ interface Line {
  */
 export class Claims {
   /** By their tickets, in the order of their arrival. Only `addAhead` changes that order. */
-  readonly all: Map<number, Claim> = new Map()
+  readonly all: TurnoverMap<number, Claim> = new TurnoverMap()
   /** The claims that lock ranges. A range has no line: a new claim is compared with each of these. */
   readonly ranged: Set<Claim> = new Set()
   bytes = 0
-  readonly #lines: Map<string, Line> = new Map()
-  readonly #byId: Map<number, Claim> = new Map()
+  readonly #lines: TurnoverMap<string, Line> = new TurnoverMap()
+  readonly #byId: TurnoverMap<number, Claim> = new TurnoverMap()
   /** The reservations, by the ids of their turns. */
   readonly #byTurn: Map<number, Set<Claim>> = new Map()
   readonly #bySequence: Map<string, Claim> = new Map()
@@ -91,7 +92,7 @@ export class Claims {
 
   /** Finds the reservations of a turn. */
   ofTurn(turn: number): readonly Claim[] {
-    return [...(this.#byTurn.get(turn) ?? [])]
+    return this.#byTurn.size === 0 ? [] : [...(this.#byTurn.get(turn) ?? [])]
   }
 
   *reservations(): Iterable<Claim> {
@@ -221,7 +222,7 @@ export class Claims {
   #join(claim: Claim, lock: string, isExclusive: boolean): void {
     let line = this.#lines.get(lock)
     if (line === undefined) {
-      line = { writer: undefined, readers: undefined, holder: undefined }
+      line = { writer: undefined, readers: undefined, home: undefined, earlier: undefined, holder: undefined }
       this.#lines.set(lock, line)
     }
     if (line.writer !== undefined) follow(claim, line.writer)
@@ -230,7 +231,8 @@ export class Claims {
       if (isOfOrder(lock) && line.home !== home)
         [line.earlier, line.readers, line.home] = [line.readers, undefined, home]
       for (const earlier of line.earlier ?? []) follow(claim, earlier)
-      line.readers = (line.readers ?? new Set<Claim>()).add(claim)
+      line.readers ??= new TurnoverSet()
+      line.readers.add(claim)
       return
     }
     for (const reader of line.readers ?? []) follow(claim, reader)

@@ -54,6 +54,8 @@ const DELETE: CommandHead = { ...PREPARE, kind: COMMAND.delete }
 const PREPARED: ReadonlySet<number> = new Set([COMMAND.set, COMMAND.delete, COMMAND.expect, KEY_COMMAND.put])
 /** The size of `[count u16, length u32]`, after which the first part of a transaction begins. */
 const FIRST_PART_AT = 6
+/** V8 keeps an array of up to this size in its heap, and must move it out for the first view. */
+const SHORT_BYTES = 64
 
 export interface IntentPorts {
   readonly outbox: { emit(shard: number, part: Part, level: Level): void }
@@ -194,7 +196,8 @@ export class IntentTable implements Table, IntentView {
     const intent = this.#claims.withId(id)
     const isStrict = level >= STRICT_LEVEL
     if (!isStrict && this.#drop(intent)) return true
-    const own = [...(intent?.state === 'holding' ? [intent] : []), ...this.#claims.ofTurn(id).filter(isGranted)]
+    const own = this.#claims.ofTurn(id).filter(isGranted)
+    if (intent?.state === 'holding') own.unshift(intent)
     const isFree = !this.#claims.blocks(without(locksOf(kind, reader, end, isStrict), own))
     for (const claim of own) this.#claims.remove(claim)
     return isFree
@@ -496,12 +499,13 @@ function addLead({ outcome, lead = 0 }: Task): void {
   outcome.extra = extra.bytes
 }
 
-/** Visits the parts of an intent. Each has a view of its own, because the log of changes copies all that a reader has. */
+/** Visits the parts of an intent. Those of a long one have views, because the log of changes copies all that a reader has. */
 function forEachStored({ body }: Claim, { time, lead = 0, outcome, level }: Task, visit: (part: Task) => void): void {
   const parts = partsIn(body)
   forEachPart(parts, body.length, (kind, end) => {
-    const reader = new ByteReader(body.subarray(parts.at, end))
-    visit({ kind, reader, end: end - parts.at, time, lead, outcome, level, source: 0 })
+    const reader =
+      body.length <= SHORT_BYTES ? new ByteReader(body, parts.at, end) : new ByteReader(body.subarray(parts.at, end))
+    visit({ kind, reader, end: reader.end, time, lead, outcome, level, source: 0 })
   })
 }
 
