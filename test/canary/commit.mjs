@@ -80,7 +80,7 @@ export const COMMIT = [
   {
     name: 'prepare the shards of a commit one after the other',
     file: 'native/client/commit/attempt.js',
-    find: 'if (!this.waits) return Promise.all(shards',
+    find: 'if (!this.waits && shards.length > 1) return Promise.all(shards',
     replace: 'if (false) return Promise.all(shards',
     seeds: 9,
     options: ['--workload', 'turns', '--nodes', '1', '--shards', '20', '--faults', '', '--seconds', '2'],

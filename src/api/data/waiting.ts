@@ -1,10 +1,10 @@
 /** Waits on behalf of a call, until it times out or is aborted, and repeats calls during an outage. */
 
 import { isTroupeError, type Outcome, TroupeError } from '../../base/error.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../../base/time.ts'
-import { JoinedSignal } from '../../call/aborts.ts'
+import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../base/time.ts'
+import { JoinedSignal, onAbort } from '../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../call/deadlines.ts'
-import { orAborted, pause, pauseUnlessAborted } from '../../call/pause.ts'
+import { pause, pauseUnlessAborted } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 
 /** The signal and the deadline of a call, which can end it early. */
@@ -33,23 +33,28 @@ export function endOfCall(
  *
  * @param what the subject of the error message, such as `the retry policy`
  */
-export async function within<Result>(
+export function within<Result>(
   promised: PromiseLike<Result>,
   what: string,
   { signal, deadline, outcome = 'failed' }: CallEnd,
   parts: TimePorts,
 ): Promise<Result> {
-  let timer: Timer | undefined
-  const over = new Promise<never>((_, reject) => {
-    const message = `${what} did not finish within the \`timeout\` of the call: allow more time`
-    const late = (): void => reject(new TroupeError('TIMEOUT', message, { outcome }))
-    if (deadline !== undefined) timer = atDeadline(parts, deadline, late)
+  return new Promise((resolve, reject) => {
+    const end = <Value>(settle: (value: Value) => void, value: Value): void => {
+      timer?.cancel()
+      leave?.()
+      settle(value)
+    }
+    const fail = (error: unknown): void => end(reject, error)
+    const late = (): void => {
+      const message = `${what} did not finish within the \`timeout\` of the call: allow more time`
+      fail(new TroupeError('TIMEOUT', message, { outcome }))
+    }
+    const timer = deadline === undefined ? undefined : atDeadline(parts, deadline, late)
+    const leave = signal && onAbort(signal, () => fail(signal.reason))
+    if (signal?.aborted === true) fail(signal.reason)
+    Promise.resolve(promised).then((result) => end(resolve, result), fail)
   })
-  try {
-    return await orAborted(Promise.race([over, promised]), signal)
-  } finally {
-    timer?.cancel()
-  }
 }
 
 /** Waits for `promised`, then calls `use` with its value and with the remaining time as `timeout`. */

@@ -154,9 +154,14 @@ export class EffectBuffer {
     this.#result = { ...result, keep: Math.max(result.keep, least) }
   }
 
+  /** Whether the key with this `entryName` is changed. */
+  changes(name: string): boolean {
+    return this.#changes.has(name)
+  }
+
   /** Returns the latest change of a key, if there is one. */
   changeOf(map: string, key: string): Effect | Promise<Effect> | undefined {
-    return this.#changes.get(entryName(map, key))
+    return this.#changes.size === 0 ? undefined : this.#changes.get(entryName(map, key))
   }
 
   /** Returns the latest change of each key of a map. */
@@ -171,13 +176,10 @@ export class EffectBuffer {
     return this.#result === undefined ? effects : [...effects, this.#result]
   }
 
-  /** Returns the effects of a transaction without a message, which has no result. */
-  async withoutResult(): Promise<readonly TransactionEffect[]> {
-    const effects = await this.all()
-    return effects.filter(
-      (effect): effect is Exclude<Effect, { type: 'result' | 'arrive' }> =>
-        effect.type !== 'result' && effect.type !== 'arrive',
-    )
+  /** Returns the effects of a transaction without a message, which has no result. Only `isAsync` makes it a promise. */
+  withoutResult(): readonly TransactionEffect[] | Promise<readonly TransactionEffect[]> {
+    if (this.isAsync) return this.all().then((effects) => effects.filter(isOfTransaction))
+    return [...this.#changes.values(), ...this.#pending].filter(isOfTransaction)
   }
 
   /** Lets the written maps that have a `limit` drop keys. Call it when the commit has ended, with success or not. */
@@ -199,6 +201,10 @@ export class EffectBuffer {
     this.isAsync = true
     effect.catch(() => undefined)
   }
+}
+
+function isOfTransaction(effect: Effect | Promise<Effect>): effect is Exclude<Effect, { type: 'result' | 'arrive' }> {
+  return !(effect instanceof Promise) && effect.type !== 'result' && effect.type !== 'arrive'
 }
 
 /** Gives a write with `keepTtl` the time that the change which it replaces would have left. */

@@ -186,7 +186,7 @@ export class TransactionRun implements Transaction {
       result = await within(Promise.resolve(use(this)), 'the function of the transaction', end, parts)
       this.#isOver = true
       const all = this.#effects.withoutResult()
-      effects = await (this.#effects.isAsync ? within(all, 'the schema of a value', end, parts) : all)
+      effects = all instanceof Promise ? await within(all, 'the schema of a value', end, parts) : all
     } catch (error) {
       this.#isOver = true
       this.durationMs = parts.clock.now() - began
@@ -241,7 +241,7 @@ export class TransactionRun implements Transaction {
   async readHeld(): Promise<Snapshot | undefined> {
     if (!this.#keepsValues) return undefined
     const read = async ([name, { map, key }]: readonly [string, Place]): Promise<readonly [string, Read]> => {
-      const found = await this.#call.parts.driver.maps.get(map, key, { read: 'linearizable', ...this.#left() })
+      const found = await this.#call.parts.driver.maps.get(map, key, this.#latest())
       return [name, { map, key, found }]
     }
     return new Map(await Promise.all(Array.from(this.#reads, read)))
@@ -271,10 +271,9 @@ export class TransactionRun implements Transaction {
   async #commit(effects: readonly TransactionEffect[]): Promise<void> {
     const { parts, fence, commit } = this.#call
     const all: TransactionEffect[] = [...(this.#scans?.expected ?? [])]
-    for (const read of this.#reads.values()) {
+    for (const [name, read] of this.#reads) {
       const { map, key } = read
-      if (this.#effects.changeOf(map, key) === undefined)
-        all.push({ type: 'expect', map, key, ifRevision: revisionOf(read) })
+      if (!this.#effects.changes(name)) all.push({ type: 'expect', map, key, ifRevision: revisionOf(read) })
     }
     for (const effect of effects) {
       all.push(this.#conditional(effect))
@@ -375,7 +374,7 @@ export class TransactionRun implements Transaction {
     let read = this.#reads.get(name) ?? this.#snapshot?.get(name)
     if (read === undefined) {
       if (!writes.isFree(map, key)) await this.#afterEarlierWrites({ map, key })
-      const found = await driver.maps.get(map, key, { read: 'linearizable', ...this.#left() })
+      const found = await driver.maps.get(map, key, this.#latest())
       read = this.#reads.get(name) ?? { map, key, found }
     }
     if (!this.#isOver) this.#reads.set(name, read)
@@ -405,6 +404,13 @@ export class TransactionRun implements Transaction {
     return optionsLeft(this.#call)
   }
 
+  #latest(): CallOptions & { readonly read: 'linearizable' } {
+    const left = optionsLeft(this.#call)
+    return left.signal === undefined
+      ? { read: 'linearizable', timeout: left.timeout }
+      : { read: 'linearizable', ...left }
+  }
+
   #forKey<Value, Input>(map: MapDefinition<Value, Input>, key: string): EffectBuffer {
     checkEntry(map, key)
     this.#call.parts.definitions?.use(map)
@@ -431,7 +437,10 @@ export class TransactionRun implements Transaction {
 }
 
 /** Returns the options of a driver's call that ends with the transaction. */
-export function optionsLeft({ parts, end: { signal, deadline } }: TransactionCall): CallOptions {
+export function optionsLeft({
+  parts,
+  end: { signal, deadline },
+}: TransactionCall): CallOptions & { readonly timeout: Millis } {
   const timeout = Math.max(1, deadline - parts.clock.now())
   return signal === undefined ? { timeout } : { timeout, signal }
 }

@@ -54,6 +54,7 @@ export class LocalTurn {
   }
 
   leave(): void {
+    if (this.#slots.size === 0) return
     for (const timer of this.#timers.splice(0)) timer.cancel()
     for (const slot of this.#slots.values()) slot.leave()
     this.#slots.clear()

@@ -57,7 +57,7 @@ export async function transact<Result>(
   options: FencedCall,
 ): Promise<Result> {
   checkUse(use, options)
-  return repeat({ parts, end: endOfCall(parts, options), place: undefined, fence: options.fence }, use)
+  return await repeat({ parts, end: endOfCall(parts, options), place: undefined, fence: options.fence }, use)
 }
 
 /** Runs a transaction without a time limit. If it changes anything, `commit` makes it a part of a larger commit. */
@@ -115,8 +115,9 @@ async function inTurn<Result>(call: TransactionCall & { readonly place: Place },
 
 async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<Result> {
   const { parts, end } = call
-  const [local, turns] = [new LocalTurn(call), new EngineTurns(call)]
-  const backoff = new Backoff(PAUSES, parts.random)
+  const local = new LocalTurn(call)
+  let turns: EngineTurns | undefined
+  let backoff: Backoff | undefined
   const hasTime = (): boolean => parts.clock.now() < end.deadline
   const writeCount = parts.writes.count
   let snapshot: Snapshot | undefined
@@ -138,6 +139,8 @@ async function repeat<Result>(call: TransactionCall, use: Use<Result>): Promise<
       snapshot = run.newer
       if (snapshot !== undefined && conflicts < MANY_CONFLICTS) continue
       await local.take(conflicts < MANY_CONFLICTS ? run.changed : run.keys)
+      turns ??= new EngineTurns(call)
+      backoff ??= new Backoff(PAUSES, parts.random)
       if (hasTime()) turn = await turns.after(run)
       // Under fake timers, a pause would last until the test advances the time.
       if (turn === undefined && conflicts > 1 && parts.scheduler.isFaked !== true)

@@ -60,6 +60,11 @@ export class Attempt {
     return this.#plan.waits && this.#turn === undefined
   }
 
+  /** Whether `takeTurn` has something to do. */
+  get needsTurn(): boolean {
+    return this.#turn !== undefined || (this.waits && this.isStrict)
+  }
+
   get turn(): NativeTurn | undefined {
     return this.#turn
   }
@@ -73,8 +78,9 @@ export class Attempt {
 
   /** Stores an intent in each of these shards. Intents that wait take the shards in their order, so that no cycle forms. */
   async prepare(parts: PartsByShard): Promise<readonly Prepared[]> {
-    const shards = [...parts].sort(([one], [other]) => one - other)
-    if (!this.waits) return Promise.all(shards.map(([shard, own]) => this.prepareIn(shard, own)))
+    const shards = [...parts]
+    if (shards.length > 1) shards.sort(([one], [other]) => one - other)
+    if (!this.waits && shards.length > 1) return Promise.all(shards.map(([shard, own]) => this.prepareIn(shard, own)))
     const tickets: Prepared[] = []
     for (const [shard, own] of shards) tickets.push(await this.prepareIn(shard, own))
     return tickets

@@ -92,10 +92,11 @@ export class Commits {
     const router = this.#router
     const { home, foreign, fence, messages, settles = false, turn } = commit
     const deadline = new Deadline(router, options)
-    await this.whenReady(foreign, options)
+    const ready = this.whenReady(foreign, options)
+    if (ready !== undefined) await ready
     const run = async (attempt: Attempt): Promise<Result> => {
       const { identity } = router
-      await attempt.takeTurn(this.ranks, () => this.#holdsOf(commit))
+      if (attempt.needsTurn) await attempt.takeTurn(this.ranks, () => this.#holdsOf(commit))
       const parts = this.#intentsOf(commit, attempt)
       const prepared = await attempt.prepare(parts)
       const tickets = attempt.isStrict ? dated(prepared, parts, router.clock.now()) : prepared
@@ -116,7 +117,7 @@ export class Commits {
     const attempts = (): Promise<Result> => inAttempts(router, { home, settles, deadline, waits: false, turn }, run)
     // With a turn, the other groups may wait for this transaction.
     const sent = turn === undefined ? messages.find(({ shard }) => shard !== home) : undefined
-    return sent === undefined ? attempts() : this.#groups.run(nameOfOrder(sent.order), home, deadline, attempts)
+    return await (sent === undefined ? attempts() : this.#groups.run(nameOfOrder(sent.order), home, deadline, attempts))
   }
 
   #holdsOf({ home, own, foreign, ranges, messages }: Commit): readonly Hold[] {

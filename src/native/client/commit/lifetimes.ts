@@ -21,6 +21,7 @@ export function hasLifetimes(parts: readonly Part[] = []): boolean {
  */
 export function dated(tickets: readonly Prepared[], parts: PartsByShard, now: Millis): readonly Ticket[] {
   const expires = ({ shard }: Ticket): boolean => hasLifetimes(parts.get(shard))
+  if (!tickets.some(expires)) return tickets
   const latest = Math.max(...tickets.filter(expires).map(({ date }) => date))
   return tickets.map((ticket) => {
     if (!expires(ticket)) return ticket

@@ -258,7 +258,7 @@ export class DeliveredMessage implements Delivered, Starting, Begun {
     const settle = (parts: readonly Part[], call: CallOptions): Promise<void> =>
       this.#settle(COMMIT, router.bodies.transaction(parts), call)
     if (encoder.isAtHome(effects, draft)) return settle(draft.parts, options)
-    return encoder.commits.commit({ ...encoder.commitOf(effects, draft), settles: true }, options, settle)
+    return encoder.commits.commit(encoder.commitOf(effects, draft, { settles: true }), options, settle)
   }
 
   lose(): void {

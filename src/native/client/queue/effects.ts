@@ -69,11 +69,21 @@ export class EffectParts {
   }
 
   /** Divides the effects on keys between the home and all other shards. */
-  commitOf(effects: readonly (Effect | KeyEffect | RangeExpectation)[], draft: Draft): Commit {
-    const keyed = effects.filter(isKeyEffect)
-    const own = keyed.filter((effect) => !this.#isForeign(effect, draft.home))
-    const ranges = effects.filter((effect) => effect.type === 'expectRange')
-    return { ...draft, own, ranges, foreign: keyed.filter((effect) => this.#isForeign(effect, draft.home)).map(stored) }
+  commitOf(
+    effects: readonly (Effect | KeyEffect | RangeExpectation)[],
+    { home, parts, messages }: Draft,
+    { fence, settles = false }: Pick<Commit, 'fence' | 'settles'> = {},
+  ): Commit {
+    const own: KeyEffect[] = []
+    const foreign: KeyEffect[] = []
+    const ranges: RangeExpectation[] = []
+    for (const effect of effects) {
+      if (effect.type === 'expectRange') ranges.push(effect)
+      if (!isKeyEffect(effect)) continue
+      if (this.#isForeign(effect, home)) foreign.push(stored(effect))
+      else own.push(effect)
+    }
+    return { home, parts, messages, own, foreign, ranges, fence, settles, turn: undefined }
   }
 
   /** Whether no other shard takes part in a transaction. */

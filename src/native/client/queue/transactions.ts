@@ -103,7 +103,9 @@ export class NativeTransactions implements Transactions {
     const shard = this.#router.shardOf(home.map, home.key)
     for (const { map, key } of effects)
       if ((key !== home.key || map !== home.map) && this.#router.shardOf(map, key) !== shard)
-        return this.#commitAll(place, effects, options)
+        return effects.some((effect) => isRanged(effect.map))
+          ? this.#commitAll(place, effects, options)
+          : this.#commitInHome(home, effects, options)
     const value = this.#encodeSets(effects, options.fence, shard)
     return this.#submit(new Operation(WRITE, { shard, value }), effects, options)
   }
@@ -164,9 +166,9 @@ export class NativeTransactions implements Transactions {
       parts: fence === undefined ? [] : [fenceOf(router, fence, shard)],
       messages: [],
     }
-    const commit = this.#effects.commitOf(effects, draft)
+    const commit = this.#effects.commitOf(effects, draft, { fence })
     const number = ++this.#count
-    draft.parts.push(...(withRangeParts(router, commit.ranges).get(shard) ?? []))
+    if (commit.ranges.length > 0) draft.parts.push(...(withRangeParts(router, commit.ranges).get(shard) ?? []))
     for (const effect of commit.own) if (effect.type === 'expect') draft.parts.push(this.#expectPart(effect))
     for (const effect of effects)
       if (effect.type === 'send' || effect.type === 'publish')
@@ -181,7 +183,7 @@ export class NativeTransactions implements Transactions {
     if (draft.parts.length >= PARTS_LIMIT) turn?.release()
     if (turn?.isOver !== false && this.#effects.isAtHome(effects, draft)) return submit(draft.parts, options)
     if (draft.parts.length >= PARTS_LIMIT) throw tooManyParts()
-    return this.#effects.commits.commit({ fence, turn, ...commit }, options, submit)
+    return await this.#effects.commits.commit(turn === undefined ? commit : { ...commit, turn }, options, submit)
   }
 
   /**
