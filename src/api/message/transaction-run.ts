@@ -204,8 +204,7 @@ export class TransactionRun implements Transaction {
 
   /** Reads a key with its revision, without the changes of this run. Tools need this, and programs do not. */
   async entry(map: MapDefinition<unknown>, key: string): Promise<Versioned<unknown> | undefined> {
-    this.#forKey(map, key)
-    const { found } = await this.#read(map.name, key)
+    const { found } = await this.#read(map.name, key, this.#use(map, key))
     return found.value === undefined ? undefined : { ...found, value: this.#call.parts.codec.decode(found.value) }
   }
 
@@ -214,11 +213,11 @@ export class TransactionRun implements Transaction {
    * it needs both.
    */
   async revision(map: MapDefinition<unknown>, key: string): Promise<bigint> {
-    this.#forKey(map, key)
+    const name = this.#use(map, key)
     this.#keepsValues = false
-    const read = await this.#read(map.name, key)
+    const read = await this.#read(map.name, key, name)
     if (read.found.value !== undefined && !this.#isOver)
-      this.#reads.set(entryName(map.name, key), { ...read, found: { ...read.found, value: NO_BYTES } })
+      this.#reads.set(name, { ...read, found: { ...read.found, value: NO_BYTES } })
     return revisionOf(read)
   }
 
@@ -303,12 +302,13 @@ export class TransactionRun implements Transaction {
 
   async #get<Value, Input>(map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined> {
     const { parts } = this.#call
-    const change = this.#forKey(map, key).changeOf(map.name, key)
+    const name = this.#use(map, key)
+    const change = this.#effects.changeOf(map.name, key)
     if (change !== undefined) {
       const changed = await change
       return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
     }
-    const read = this.#scans?.find(map.name, key) ?? (await this.#read(map.name, key)).found
+    const read = this.#scans?.find(map.name, key) ?? (await this.#read(map.name, key, name)).found
     // A scan may have answered during the read.
     const { value } = this.#scans?.find(map.name, key) ?? read
     return value === undefined ? undefined : this.#storedValue(map, key, value)
@@ -368,9 +368,8 @@ export class TransactionRun implements Transaction {
   }
 
   /** The first answer for a key counts, so that the function always sees the same value. */
-  async #read(map: string, key: string): Promise<Read> {
+  async #read(map: string, key: string, name: string): Promise<Read> {
     const { driver, writes } = this.#call.parts
-    const name = entryName(map, key)
     let read = this.#reads.get(name) ?? this.#snapshot?.get(name)
     if (read === undefined) {
       if (!writes.isFree(map, key)) await this.#afterEarlierWrites({ map, key })
@@ -412,12 +411,18 @@ export class TransactionRun implements Transaction {
   }
 
   #forKey<Value, Input>(map: MapDefinition<Value, Input>, key: string): EffectBuffer {
+    this.#use(map, key)
+    return this.#effects
+  }
+
+  /** Checks and counts a key. Returns its `entryName`. */
+  #use<Value, Input>(map: MapDefinition<Value, Input>, key: string): string {
     checkEntry(map, key)
     this.#call.parts.definitions?.use(map)
     const name = entryName(map.name, key)
     this.#checkRoom(this.#keys.has(name) ? 0 : 1)
     this.#keys.add(name)
-    return this.#effects
+    return name
   }
 
   #forUnkeyed(): EffectBuffer {

@@ -181,7 +181,8 @@ export class NativeTransactions implements Transactions {
     const turn = turnOf(effects)
     // A turn needs a further part, the decision.
     if (draft.parts.length >= PARTS_LIMIT) turn?.release()
-    if (turn?.isOver !== false && this.#effects.isAtHome(effects, draft)) return submit(draft.parts, options)
+    const isAtHome = commit.foreign.length === 0 && this.#effects.isAtHome(commit.ranges, draft)
+    if (turn?.isOver !== false && isAtHome) return submit(draft.parts, options)
     if (draft.parts.length >= PARTS_LIMIT) throw tooManyParts()
     return await this.#effects.commits.commit(turn === undefined ? commit : { ...commit, turn }, options, submit)
   }

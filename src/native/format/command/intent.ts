@@ -94,7 +94,9 @@ export function writePreparation(writer: ByteWriter, preparation: Preparation): 
 }
 
 export function readPreparation(reader: ByteReader): Preparation {
-  const [id, home, flags] = [reader.u53(), reader.u32(), reader.u8()]
+  const id = reader.u53()
+  const home = reader.u32()
+  const flags = reader.u8()
   if (id === 0) throw malformed('the id of a transaction must not be 0')
   const has = (flag: number): boolean => (flags & flag) !== 0
   const reservation = has(RESERVES) ? { turn: reader.u53(), rank: reader.u53(), holdMs: reader.u32() } : undefined
@@ -119,7 +121,9 @@ function writeTicket(writer: ByteWriter, { shard, isRanged, number, since }: Tic
 }
 
 export function readTicket(reader: ByteReader): Ticket {
-  const [shard, flags, number] = [reader.u32(), reader.u8(), reader.u53()]
+  const shard = reader.u32()
+  const flags = reader.u8()
+  const number = reader.u53()
   return { shard, isRanged: (flags & RANGED) !== 0, number, since: (flags & DATED) === 0 ? undefined : reader.u53() }
 }
 

@@ -198,7 +198,7 @@ export class Claims {
   remove(claim: Claim): void {
     const { ticket, head, preparation } = claim
     this.all.delete(ticket)
-    this.ranged.delete(claim)
+    if (claim.locks.ranges !== undefined) this.ranged.delete(claim)
     this.bytes -= claim.body.length
     if (preparation === undefined) this.#bySequence.delete(`${head.session} ${head.sequence}`)
     else if (this.#byId.get(preparation.id) === claim) this.#byId.delete(preparation.id)

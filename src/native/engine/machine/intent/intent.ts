@@ -149,7 +149,8 @@ export class IntentTable implements Table, IntentView {
   #mayHaveExpired(query: ByteReader, time: LeaderMicros): Selection | undefined {
     const kind = query.u8()
     if (kind !== QUERY.get) return kind === QUERY.scan ? selectionOf(kind, query) : undefined
-    const [map, key] = [query.text(), query.text()]
+    const map = query.text()
+    const key = query.text()
     const mayBeHeld = this.#claims.ranged.size > 0 || this.#claims.isLocked(lockOf(map, key))
     const isInDoubt = mayBeHeld && this.#ports.keyValue.peek(map, key, time).revision === 0
     return isInDoubt ? { map, from: key, until: `${key}\0` } : undefined
