@@ -37,6 +37,8 @@ export interface SceneOptions {
   readonly balance?: BalanceLimits
   /** How often replicas compare their states. Default: once a day. */
   readonly compareMs?: Millis
+  /** How long the engines seem busy, and then idle, in turns. Default: always idle. */
+  readonly loadMs?: Millis
 }
 
 export interface Application {
@@ -59,7 +61,7 @@ export class Scene {
     const rates = { ...(clockRates && { clockRates }), ...(options.diskBytes && { diskBytes: options.diskBytes }) }
     const network = delayMs === undefined ? QUIET : { ...QUIET, delayMs: [delayMs, delayMs] as const }
     const times = { syncMs: options.syncMs ?? [0.1, 1], ...(options.compareMs && { compareMs: options.compareMs }) }
-    this.cluster = new SimulatedCluster({ ...drawn, ...limits, ...rates, ...times, network })
+    this.cluster = new SimulatedCluster({ ...drawn, ...limits, ...rates, ...times, network, loadMs: options.loadMs })
     this.random = new SeededRandom(seed + 1)
     if (level !== undefined) for (const node of this.cluster.nodes) this.cluster.install(node, level)
     for (const site of this.cluster.roster.present) site.zone = options.zones?.[site.number]

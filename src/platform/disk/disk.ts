@@ -204,9 +204,8 @@ export class DirectoryDisk implements Disk {
     allocate({ path: this.#path(name), bytes, zeros, dueBytes, isGivenUp }).then(() => ended(), ended)
   }
 
-  /** For how many milliseconds this thread has waited for syncs so far. */
-  get waitedMs(): number {
-    return this.#syncs.waitedMs
+  get syncs(): Syncs {
+    return this.#syncs
   }
 
   crc32(bytes: Uint8Array, seed?: number): number {

@@ -30,6 +30,7 @@ import { RealClock } from '../system/clock.ts'
 import { randomSeed } from '../system/random.ts'
 import { type Invitation, watchLock } from './directory-lock.ts'
 import { type DirectoryDisk, openDirectory } from './disk.ts'
+import type { Syncs } from './syncs.ts'
 
 export interface StorageSettings {
   /** The data directory; undefined: keep everything in memory. */
@@ -72,14 +73,13 @@ export interface Storage {
   /** Undefined without a data directory. */
   readonly cold: ColdStore | undefined
   readonly reserve: Reserve | undefined
+  readonly syncs: Syncs | undefined
   readonly charter: CharterStore
   /**
    * Sets the function that is called when another process has taken over the data directory while this one was
    * suspended.
    */
   onLost(listener: (error: TroupeError) => void): void
-  /** For how many milliseconds this thread has waited for syncs so far. */
-  waitedMs(): number
   close(): Promise<void>
 }
 
@@ -127,7 +127,7 @@ function memoryStorage({ cluster, node }: StorageSettings): Storage {
     reserve: undefined,
     charter: { read: () => undefined, replace: (_, done) => done(undefined) },
     onLost: () => {},
-    waitedMs: () => 0,
+    syncs: undefined,
     close: async () => log.close(),
   }
 }
@@ -178,7 +178,7 @@ async function diskStorage(
       log.close(() => disk.close(resolve))
     })
   const onLost: Storage['onLost'] = (listener) => disk.onLost(listener)
-  return { identity, log, snapshots, pieces, cold, reserve, charter, close, onLost, waitedMs: () => disk.waitedMs }
+  return { identity, log, snapshots, pieces, cold, reserve, charter, close, onLost, syncs: disk.syncs }
 }
 
 function logOptionsOf(

@@ -10,12 +10,17 @@ export type SyncPlace = 'engine' | 'thread' | 'adaptive'
 
 /** The length from which on a wait for the disk counts as slow: it costs more than a switch between threads. */
 const SLOW_MS = 0.5
-/** The disk is slow once it has had so many more slow waits than quick ones. A fast disk has single slow ones, too. */
-const SLOW_WAITS = 8
+/**
+ * The disk is slow after so many slow waits, of which each quick one cancels some. On a busy machine, a fast disk has
+ * series of slow waits, too: the thread also waits for a processor.
+ */
+const [SLOW_WAITS, CANCELLED_WAITS] = [32, 4]
 /** One wait of this length is enough, because the engine's peers notice it. */
 const STALL_MS = 50
 /** How long other threads wait for a slow disk before the calling thread tries it again: at least, and in waits. */
-const [RETRY_MS, RETRY_WAITS] = [500, 20]
+const [RETRY_MS, RETRY_WAITS] = [250, 20]
+/** How long other threads wait even for a fast disk after reads have met writes. */
+const READING_MS = 20
 /** The most bytes for whose sync the calling thread waits, however fast the disk was. */
 const LITTLE_BYTES = 1024 * 1024
 
@@ -26,7 +31,8 @@ export class Syncs {
   readonly #place: SyncPlace
   readonly #threads: DiskPool | DiskThreads
   #slowWaits = 0
-  #slowUntil = 0
+  /** Until when the calling thread waits for no sync. */
+  #freeUntil = 0
 
   /**
    * All syncs wait in the calling thread at first.
@@ -38,10 +44,20 @@ export class Syncs {
     this.#threads = ownsProcess ? new DiskPool() : new DiskThreads()
   }
 
+  /** Whether nearly all of the last waits were slow. */
+  get isSlow(): boolean {
+    return this.#slowWaits === SLOW_WAITS
+  }
+
   /** Whether the calling thread may wait until this many bytes are on the device. */
   isQuick(bytes: number): boolean {
     if (this.#place !== 'adaptive') return this.#place === 'engine'
-    return bytes <= LITTLE_BYTES && performance.now() >= this.#slowUntil
+    return bytes <= LITTLE_BYTES && performance.now() >= this.#freeUntil
+  }
+
+  /** Keeps the calling thread free for a moment, because reads would wait behind its syncs. */
+  expectReads(): void {
+    this.#freeUntil = Math.max(this.#freeUntil, performance.now() + READING_MS)
   }
 
   /** Runs an action that waits for the device in the calling thread, and notes whether it was slow. */
@@ -53,9 +69,8 @@ export class Syncs {
       const ended = performance.now()
       const length = ended - begun
       this.waitedMs += length
-      this.#slowWaits = Math.max(0, Math.min(SLOW_WAITS, this.#slowWaits + (length > SLOW_MS ? 1 : -1)))
-      if (this.#slowWaits === SLOW_WAITS || length > STALL_MS)
-        this.#slowUntil = ended + Math.max(RETRY_MS, RETRY_WAITS * length)
+      this.#slowWaits = Math.max(0, Math.min(SLOW_WAITS, this.#slowWaits + (length > SLOW_MS ? 1 : -CANCELLED_WAITS)))
+      if (this.isSlow || length > STALL_MS) this.#freeUntil = ended + Math.max(RETRY_MS, RETRY_WAITS * length)
     }
   }
 

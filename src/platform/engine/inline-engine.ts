@@ -175,7 +175,7 @@ export class InlineEngine implements Engine {
       scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
-      workedMs: () => performance.eventLoopUtilization().active - storage.waitedMs(),
+      workedMs: () => performance.eventLoopUtilization().active - (storage.syncs?.waitedMs ?? 0),
       unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,

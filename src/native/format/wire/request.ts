@@ -39,7 +39,10 @@ export const FRAME = {
   clockReply: 30,
   /** The sender's load (level 5): `[busy f64, rate f64, capacity f64]`; see `cluster/node/contact/spreading.ts`. */
   load: 31,
-  /** Asks whether the receiver follows the sender (level 5): `[start f64, number u53]`, then `[group u32, term u53] …`. */
+  /**
+   * Asks whether the receiver follows the sender (level 5): `[start f64, number u53]`, whether the reads have met writes
+   * (u8), then `[group u32, term u53] …`.
+   */
   round: 32,
   /** Answers `round`: its start and number, and whether the sender follows in all its groups (u8). */
   roundReply: 33,

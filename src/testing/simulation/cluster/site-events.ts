@@ -31,6 +31,7 @@ export function noteCaughtUp(site: Site, invariants: Invariants): void {
 export function countEvent(coverage: Coverage, { id, name }: Site, event: NodeEvent): void {
   const isTwin = id !== name
   if (event.type === 'recovered' && event.node === name) coverage.reached('node-recovered')
+  if (event.type === 'spread' || event.type === 'gathered') coverage.reached(`work-${event.type}`)
   if (event.type === 'repaired') coverage.reached('replica-repaired')
   if (event.type === 'damaged' && event.error.details.isInSnapshot === true) coverage.reached('block-damaged')
   if (event.type === 'disconnected') coverage.reached('connection-lost')

@@ -3,7 +3,7 @@
 import { hashText } from '../../../base/binary/hash.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
-import type { TimePorts } from '../../../base/time.ts'
+import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { BalanceLimits } from '../../../native/engine/cluster/member/balancer.ts'
 import type { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
 import { MemoryBudget } from '../../../native/engine/cluster/node/shared/memory-budget.ts'
@@ -140,7 +140,7 @@ export function resourcesOf(
   computer: Computer,
   scenario: Scenario,
   coverage: Coverage,
-): TimePorts & { readonly memory: MemoryBudget } {
+): TimePorts & { readonly memory: MemoryBudget; readonly workedMs: () => Millis } {
   const memory = new MemoryBudget(Number.POSITIVE_INFINITY)
   const pause = evictionMsOf(scenario)
   const again = (): void => {
@@ -152,5 +152,10 @@ export function resourcesOf(
     again()
   }
   again()
-  return { clock: computer, scheduler: computer, memory }
+  const { loadMs = 0 } = scenario
+  const workedMs = (): Millis => {
+    const now = computer.now()
+    return loadMs && Math.floor(now / (2 * loadMs)) * loadMs + Math.min(now % (2 * loadMs), loadMs)
+  }
+  return { clock: computer, scheduler: computer, memory, workedMs }
 }

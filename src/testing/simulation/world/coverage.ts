@@ -29,6 +29,8 @@ export const STATES = {
   'start-interrupted': 'a node lost its power while it started',
   'members-changed': 'a group gave votes to other replicas',
   'leadership-transferred': 'an operator let other nodes lead in the place of a node',
+  'work-spread': 'the only leader was busy, so all nodes were to lead',
+  'work-gathered': 'the load had fallen, so one node was to lead all shards',
   'node-replaced': 'a new node has taken the place of one that had lost its disk',
   'node-added': 'a new node has joined the cluster',
   'node-removed': 'a member has left the cluster',

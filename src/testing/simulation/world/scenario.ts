@@ -154,6 +154,8 @@ export interface Scenario {
   readonly limits?: MachineLimits
   /** How often the replicas of a group compare their states. Undefined: once a day, as in production. */
   readonly compareMs?: Millis
+  /** How long the engines seem busy, and then idle, in turns. The work spreads and gathers. Undefined: always idle. */
+  readonly loadMs?: Millis | undefined
 }
 
 /** Settings that replace those drawn from the seed. */
@@ -187,6 +189,7 @@ export function drawScenario(seed: number, choice: ScenarioChoice, random: Seede
     segmentBytes,
     logBytes: segmentBytes * Math.min(pick(random, [2, 4, 64]), hasImages(seed) ? 2 : 64),
     appendBytes: pick(random, [1, 1000, DEFAULT_LIMITS.appendBytes]),
+    loadMs: faults.length === 0 ? undefined : 6000 + 500 * (seed % 13),
     workload: {
       keys: 1 + random.below(5),
       pauseMs: ((choice.clients ?? clients) * concurrency * 1000) / pick(random, [5, 20, 50, 100]),
@@ -228,11 +231,12 @@ function hasImages(seed: number): boolean {
 export function optionsOf({
   seed,
   network,
-}: Scenario): Pick<NodeSettings, 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'windowBytes'> {
+  loadMs,
+}: Scenario): Pick<NodeSettings, 'busyMs' | 'copies' | 'leaseReads' | 'takeOverAfterMs' | 'windowBytes'> {
   const rare = seed % 10 === 9 ? { copies: seed % 20 === 9 ? 3 : 5, leaseReads: true, takeOverAfterMs: 12_000 } : {}
   // A window relies on a connection that loses no frame.
   const isNarrow = seed % 7 < 2 && network.mode === 'stream'
-  return { ...rare, windowBytes: isNarrow ? 256 : undefined }
+  return { ...rare, busyMs: loadMs && loadMs / 16, windowBytes: isNarrow ? 256 : undefined }
 }
 
 /**

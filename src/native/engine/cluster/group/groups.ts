@@ -44,6 +44,7 @@ export type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, Raf
 interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'majority' | 'log' | 'meters'> {
   readonly charter: { readonly facts: StoredFacts }
   readonly random: Random
+  readonly syncs?: Ranking['syncs']
   readonly snapshots: SnapshotStore
   readonly pieces: PieceStores
   /** Takes what does not fit into memory. Default: everything stays in memory. */
@@ -114,7 +115,7 @@ export class Groups {
   readonly #settings: GroupSettings
   readonly #handlers: GroupHandlers
   readonly #hash: KeyHash
-  readonly #ranking = new Ranking()
+  readonly #ranking: Ranking
   /** Whether replicas of this node may have promised, before it started, to elect nobody for a while. */
   readonly #mayHavePromised: boolean
   readonly #all = new Map<GroupId, Group>()
@@ -139,6 +140,7 @@ export class Groups {
   /** Starts no replica yet. */
   constructor(host: RaftHost, resources: Resources, settings: GroupSettings, handlers: GroupHandlers) {
     this.pace = new MovePace(resources.clock)
+    this.#ranking = new Ranking(resources.syncs)
     this.#host = host
     this.#resources = resources
     this.#settings = settings

@@ -9,12 +9,18 @@ export const SPARE_MS: Millis = 10
 export class Ranking {
   /** Whether the peers stored the last committed entry before this node's own disk did. */
   isOwnDiskSlow = false
+  /** With slow syncs, a spare saves little, and its late answers split the batches. So there is none. */
+  readonly syncs: { readonly isSlow: boolean } | undefined
   readonly #ranks = new Map<NodeId, number>()
   #best: NodeId | undefined
   #promotions = 0
   /** When a leader of this node last had news for its peers, and when before that. */
   #newsAt: Millis = -Infinity
   #earlierNewsAt: Millis = -Infinity
+
+  constructor(syncs?: Ranking['syncs']) {
+    this.syncs = syncs
+  }
 
   /** A higher rank means that the node has been among the first to answer more recently. */
   rankOf(node: NodeId): number {

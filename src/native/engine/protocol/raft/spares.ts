@@ -16,7 +16,7 @@ const SPARED_BYTES = 64 * 1024
 /** Lets a peer's news wait if the peer is a spare. Returns false if the peer must get it now. */
 export function postpones(replica: Replica, leadership: Leadership, peer: Progress): boolean {
   const { ranking, now } = replica
-  if (ranking === undefined || leadership.areSparesDue) return false
+  if (ranking === undefined || leadership.areSparesDue || ranking.syncs?.isSlow === true) return false
   if (!ranking.isBusyAt(now) || !isSpare(replica, leadership, peer, ranking)) return false
   // All groups of a node have the same times, so that one frame has the news of all.
   if (leadership.sparesAt === Infinity) leadership.sparesAt = (Math.floor(now / SPARE_MS) + 1) * SPARE_MS

@@ -82,7 +82,9 @@ export class ReadRounds implements NodePart {
     const isRace = now - this.#racedAt >= SPARE_MS
     if (isRace) this.#racedAt = now
     for (const group of reading) this.#begin(group, now, isRace)
-    for (const peer of this.#peers) if (peer.tickets.length > 0) this.#ask(peer)
+    const meetsWrites = reading.some(({ core }) => core.last.index > core.commit)
+    if (meetsWrites) this.#ports.syncs?.expectReads()
+    for (const peer of this.#peers) if (peer.tickets.length > 0) this.#ask(peer, meetsWrites)
     this.#watch()
   }
 
@@ -94,6 +96,7 @@ export class ReadRounds implements NodePart {
       if (start === this.#start) this.#answered(from, number, reader.u8() === 1)
       return
     }
+    if (reader.u8() === 1) this.#ports.syncs?.expectReads()
     let follows = true
     while (follows && reader.remaining > 0) {
       const group = this.#groups.get(reader.u32() as GroupId)
@@ -135,11 +138,12 @@ export class ReadRounds implements NodePart {
     }
   }
 
-  #ask(peer: Peer): void {
+  #ask(peer: Peer, meetsWrites: boolean): void {
     const { node, tickets, asked } = peer
     peer.tickets = []
     if (asked.push({ number: ++this.#number, tickets }) > MOST_QUESTIONS) asked.shift()
     this.#writeHead(FRAME.round, this.#start, this.#number)
+    this.#writer.u8(meetsWrites ? 1 : 0)
     for (const { group, term } of tickets) {
       this.#writer.u32(group.id)
       this.#writer.u53(term)

@@ -57,6 +57,7 @@ export class Spreading {
     // One long pause of the process proves nothing.
     const stepMs = Math.min(elapsedMs, this.#busyMs / 2)
     this.#pressureMs = Math.max(0, this.#pressureMs + (isPressed ? stepMs : -2 * stepMs))
+    if (this.isSpread && isBusy) this.#pressureMs = 0
     this.#peak = this.#pressureMs === 0 ? 0 : Math.max(this.#peak, rate)
     const calm = { firstMs: FIRST_CALM * this.#busyMs, longestMs: LONGEST_CALM * this.#busyMs }
     if (this.#pressureMs < (this.isSpread ? pauseLength(calm, this.#relapses) : this.#busyMs)) return false

@@ -29,6 +29,8 @@ export interface NodePorts extends TimePorts {
   readonly cold?: ColdStore | undefined
   /** Default: the node does not watch the room on its disk. */
   readonly reserve?: Reserve | undefined
+  /** Knows whether the disk is slow. Learns when reads meet writes, so that no sync blocks the engine for a while. */
+  readonly syncs?: { readonly isSlow: boolean; expectReads(): void } | undefined
   readonly charter: CharterStore
   /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
   readonly unanswered?: (() => readonly string[]) | undefined

@@ -8,8 +8,8 @@ function settle(cluster: RaftCluster): void {
 }
 
 /** A leader `a` that has just committed an entry, for which the other voters answered in their order. */
-function busy(voters = ['a', 'b', 'c']): RaftCluster {
-  const cluster = new RaftCluster({ voters, hasSpares: true })
+function busy(voters = ['a', 'b', 'c'], hasSlowSyncs = false): RaftCluster {
+  const cluster = new RaftCluster({ voters, hasSpares: true, hasSlowSyncs })
   cluster.submit('a', { type: 'campaign' })
   cluster.advance(500, () => settle(cluster))
   propose(cluster)
@@ -41,15 +41,18 @@ describe('spare voters', () => {
     expect(cluster.network).toMatchObject([{ to: 'c', message: { type: 'append', entries: { length: 5 } } }])
   })
 
-  test('a busy leader confirms reads with the fastest voter alone', () => {
+  test('a busy leader asks all voters in its own round of reads', () => {
     const cluster = busy()
     cluster.submit('a', { type: 'read', id: 2 })
-    expect([receivers(cluster), reads(cluster)]).toEqual([['b'], 0])
+    expect([receivers(cluster), reads(cluster)]).toEqual([['b', 'c'], 0])
     settle(cluster)
     expect(reads(cluster)).toBe(1)
-    cluster.now += SPARE_MS
-    cluster.wake('a')
-    expect(cluster.network).toEqual([])
+  })
+
+  test('a leader with slow syncs has no spare', () => {
+    const cluster = busy(['a', 'b', 'c'], true)
+    propose(cluster)
+    expect(receivers(cluster)).toEqual(['b', 'c'])
   })
 
   test('a leader that has been idle sends an entry to all voters at once', () => {
@@ -59,10 +62,10 @@ describe('spare voters', () => {
     expect(receivers(cluster)).toEqual(['b', 'c'])
   })
 
-  test.each(['write', 'read'])('when the fastest voter falls silent, only one %s waits for the spare', (kind) => {
+  test('when the fastest voter falls silent, only one write waits for the spare', () => {
     const cluster = busy()
-    const call = () => (kind === 'write' ? propose(cluster) : cluster.submit('a', { type: 'read', id: 2 }))
-    const done = () => (kind === 'write' ? cluster.core('a').commit : reads(cluster))
+    const call = () => propose(cluster)
+    const done = () => cluster.core('a').commit
     for (let ms = 0; ms < 100 * SPARE_MS; ms++) {
       call()
       cluster.advance(1, () => settle(cluster))

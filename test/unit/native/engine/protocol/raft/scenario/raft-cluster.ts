@@ -117,6 +117,7 @@ export interface ClusterOptions {
   readonly limits?: Partial<RaftLimits>
   /** Whether busy leaders let their slower voters wait, as those of a node do. */
   readonly hasSpares?: boolean
+  readonly hasSlowSyncs?: boolean
   /** Called after each turn, for checkers. */
   readonly onReady?: (machine: Machine, ready: RaftReady) => void
 }
@@ -344,7 +345,8 @@ export class RaftCluster {
       confirmed,
       timing: DEFAULT_TIMING,
       limits: { ...DEFAULT_LIMITS, ...this.#options.limits },
-      ranking: this.#options.hasSpares === true ? new Ranking() : undefined,
+      ranking:
+        this.#options.hasSpares === true ? new Ranking({ isSlow: this.#options.hasSlowSyncs === true }) : undefined,
       random: this.#random.fork(),
       liveness: { lastHeard: (node) => this.#lastHeard(name, node) },
       now: this.now,
