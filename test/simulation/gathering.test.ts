@@ -80,7 +80,7 @@ test('the leaders of an existing cluster gather after its upgrade', async () => 
 test('an operator moves all shards to a chosen node, and the former leader gets none back', async () => {
   scene = await Scene.begin({ shards: 6 })
   const [hub, , to] = roles()
-  await scene.settled(scene.application().troupe.cluster.transfer({ node: hub, to }))
+  await scene.settled(scene.application().troupe.cluster.transferLeadership({ node: hub, to }))
   await scene.pass(60_000)
   expect(leaders()).toEqual(Array(6).fill(to))
   await scene.restart(to, 1000)
@@ -93,7 +93,7 @@ test('a shard stays with the leader that an operator has chosen, also after rest
   const { troupe } = scene.application()
   const [, one, other] = roles()
   const chosen = [one, other, one, other]
-  for (const [shard, to] of chosen.entries()) await scene.settled(troupe.cluster.transfer({ shard, to }))
+  for (const [shard, to] of chosen.entries()) await scene.settled(troupe.cluster.transferLeadership({ shard, to }))
   for (const node of scene.cluster.nodes) await scene.restart(node, 1000)
   await scene.pass(60_000)
   expect(leaders().slice(0, 4)).toEqual(chosen)
