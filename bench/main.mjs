@@ -15,6 +15,7 @@ import { measureAll, printRatios } from './harness/cells.mjs'
 import { compareVersions } from './harness/compare.mjs'
 import { printProfiles } from './harness/profile.mjs'
 import { Site } from './harness/site.mjs'
+import { slowDownSyncs } from './harness/slow-disk.mjs'
 import { CLIENT, OURS, startAll } from './harness/systems.mjs'
 import { benchActors } from './mode/actors/actors.mjs'
 import { benchEntities } from './mode/entities.mjs'
@@ -82,7 +83,8 @@ Options
   --peers              also measures Redis, etcd, NATS, RabbitMQ and the baseline of this machine (floor), and prints
                        ratios. With --embedded: BullMQ on Redis, and a queue in PostgreSQL (SKIP LOCKED)
   --system NAME,…      measures only these: troupe, floor, redis, etcd, nats, rabbitmq; embedded, inline, disk, append,
-                       bullmq, postgres
+                       bullmq, postgres; redis-3, which has two replicas, syncs each write and waits for one replica
+  --sync-ms 2          makes each sync of Troupe and Redis so much slower, as on a cloud volume. Needs a C compiler
   --sampled 0.01       with --against: both clients trace their requests of ten calls with OpenTelemetry's SDK, and
                        record this share of them
   --exported 0.01      with --against: the nodes of this version collect traces, and export this share of them over OTLP
@@ -120,7 +122,7 @@ const BESIDE_JOB_QUEUES = {
 }
 const SYSTEMS = ['troupe', 'floor', 'redis', 'etcd', 'nats', 'rabbitmq']
 const KNOWN = {
-  systems: [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'before'],
+  systems: [...SYSTEMS, ...EMBEDDED.systems, ...BESIDE_JOB_QUEUES.systems, 'redis-3', 'before'],
   workloads: [...WORKLOADS, ...NEWER, ...EMBEDDED.workloads],
 }
 const TURN_CLIENT = fileURLToPath(new URL('./harness/turn-client.mjs', import.meta.url))
@@ -154,6 +156,7 @@ const ARGUMENTS = {
   scan: { type: 'string', default: '0' },
   waiting: { type: 'string', default: '0' },
   idle: { type: 'string', default: '0' },
+  'sync-ms': { type: 'string', default: '0' },
   help: { type: 'boolean', short: 'h', default: false },
 }
 
@@ -161,6 +164,7 @@ const options = readOptions()
 const site = new Site()
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void site.close().then(() => process.exit(130)))
 try {
+  if (options.syncMs > 0) slowDownSyncs(site, options.syncMs)
   if (options.goals) await printGoals(site, options)
   else if (options.growth) await printGrowth(site, options)
   else if (options.actors) await benchActors(options)
@@ -232,15 +236,12 @@ function readOptions() {
     const systems = values.system?.split(',') ?? usual.systems
     const workloads = values.workload?.split(',') ?? usual.workloads
     const inflights = (values.inflight ?? usual.inflight).split(',').map(Number)
-    const [waiting = 0, keys = 0, scan = 0, groups = 0] = [values.waiting, values.keys, values.scan, values.idle].map(
-      Number,
-    )
+    const sizes = [values.waiting, values.keys, values.scan, values.idle, values['sync-ms']].map(Number)
+    const [waiting = 0, keys = 0, scan = 0, groups = 0, syncMs = 0] = sizes
     const rounds = Number(values.rounds ?? usualRounds(values))
     refuse(workloads, known.workloads, 'workload')
     refuse(systems, known.systems, 'system')
-    const wrong = [...inflights, seconds, rounds, waiting + 1, keys + 1, scan + 1, groups + 1].filter(
-      (number) => !(number > 0),
-    )
+    const wrong = [...inflights, seconds, rounds, ...sizes.map((size) => size + 1)].filter((number) => !(number > 0))
     refuse(wrong.map(String), [], 'number')
     const profile = values.profile === undefined ? undefined : resolve(values.profile)
     if (profile !== undefined) mkdirSync(profile, { recursive: true })
@@ -266,6 +267,7 @@ function readOptions() {
       keys,
       scan,
       idle: groups,
+      syncMs,
       profile,
     }
   } catch (error) {
