@@ -80,6 +80,21 @@ export const CONSENSUS = [
     seeds: 200,
   },
   {
+    name: 'share a round of reads before an entry of the own term is committed',
+    file: 'native/engine/protocol/raft/raft.js',
+    find: '|| commit < leadership.noopIndex',
+    replace: '',
+    seeds: 200,
+  },
+  {
+    name: 'answer reads without waiting for their shared round',
+    file: 'native/engine/cluster/node/contact/read-rounds.js',
+    find: 'else if (missing === 0)',
+    replace: 'else if (missing >= 0)',
+    seeds: 60,
+    options: ['--nodes', '3', '--faults', 'partition'],
+  },
+  {
     name: 'run a repeated command again',
     file: 'native/engine/machine/shard/sessions.js',
     find: 'admits(head.sequence, outcome) === true ? session : undefined',

@@ -321,7 +321,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     unit: 'shards',
     default: '16',
     variable: 'TROUPE_SHARDS',
-    meaning: 'The number of shards over which keys are divided. Each shard has its own leader.',
+    meaning: 'The number of shards over which keys are divided. Each shard can have its own leader.',
     cost: 'It is fixed when the cluster is created. More shards spread the load over more nodes, but make batches smaller.',
     read: integer(1, 1024),
   },
