@@ -1,7 +1,7 @@
 import type { TroupeError } from '../../../../base/error.ts'
 import type { Disk } from '../port.ts'
 import { shortened } from './damage.ts'
-import { type BatchHeader, type Checksum, readBatchHeader, SECTOR, segmentNamedAt } from './format.ts'
+import { type BatchHeader, type Checksum, readBatchHeader, SECTOR } from './format.ts'
 import type { NotedHead } from './head.ts'
 import { batchSize, findHeader, readBatch, type SegmentBytes } from './scan.ts'
 import { segmentName } from './segments.ts'
@@ -30,14 +30,10 @@ export class SegmentFiles {
 
   // Whether the file `reach` exists. An operator removes it to start with what is left of the log: see `WITHOUT_COPY`.
   readonly #isNoted: boolean
-  readonly #notedSegment: number
-  /** The files after the noted end of the log that still begin with an intact header of their former number. */
-  readonly #recycled = new Set<number>()
 
-  constructor(disk: Disk, { salt, segment }: NotedHead, salts: readonly number[]) {
+  constructor(disk: Disk, { salt }: NotedHead, salts: readonly number[]) {
     this.#disk = disk
     this.#isNoted = salt !== 0
-    this.#notedSegment = segment
     this.checksum = (bytes, seed) => disk.crc32(bytes, seed)
     this.#salts = new Set([salt, ...salts])
   }
@@ -48,7 +44,6 @@ export class SegmentFiles {
    */
   inspect(number: number, leastBytes: number): void {
     const { name, bytes, size } = this.read(number, SECTOR)
-    if (this.#isRecycled(number, bytes)) this.#recycled.add(number)
     const first = readBatchHeader(bytes, 0, number, this.checksum)
     if (first === undefined) return
     const expected = first.segmentBytes === 0 ? leastBytes : first.segmentBytes
@@ -60,12 +55,6 @@ export class SegmentFiles {
     this.#salts.add(first.salt)
   }
 
-  #isRecycled(number: number, bytes: Uint8Array): boolean {
-    if (!this.#isNoted || number <= this.#notedSegment) return false
-    const former = segmentNamedAt(bytes, 0) ?? number
-    return former < number && readBatchHeader(bytes, 0, former, this.checksum) !== undefined
-  }
-
   /** Whether a file begins with an intact header of its own number. */
   hasHeader(number: number): boolean {
     return this.#firsts.has(number)
@@ -73,16 +62,7 @@ export class SegmentFiles {
 
   /** Returns the segments that have a part of the log, without those that a later one supersedes. */
   started(numbers: readonly number[]): readonly StartedSegment[] {
-    const found: StartedSegment[] = []
-    let followsSpare = false
-    for (const number of numbers) {
-      const isRecycled = this.#recycled.has(number)
-      // The log takes its spare files in order. So only the first one can have batches after a lost first write.
-      if (isRecycled && followsSpare) continue
-      const segment = this.#started(number)
-      if (segment !== undefined) found.push(segment)
-      followsSpare = isRecycled && segment === undefined
-    }
+    const found = numbers.map((number) => this.#started(number)).filter((segment) => segment !== undefined)
     // A segment replaces all batches from its own first batch on.
     return found.filter(({ header }, at) =>
       found.slice(at + 1).every((later) => later.header.segmentFirst > header.segmentFirst),

@@ -1,6 +1,5 @@
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { isTroupeError, TroupeError } from '../../../../../../src/base/error.ts'
-import { SegmentFiles } from '../../../../../../src/native/engine/host/log/segment-files.ts'
 import { FIRST_BYTES } from '../../../../../../src/native/engine/host/log/segments.ts'
 import type { LogDevice } from '../../../../../../src/native/engine/host/log-device.ts'
 import type { VirtualDisk } from '../../../../../../src/testing/simulation/world/disk.ts'
@@ -190,33 +189,6 @@ describe('a write-ahead log', () => {
     commit(log)
     return log
   }
-
-  test('a start searches only the first of seven recycled files for batches', async () => {
-    const disk = virtualDisk()
-    // The first spare file is a new one.
-    await withSpares(disk)
-    const files = disk.list().filter((name) => name.startsWith('log-'))
-    using read = vi.spyOn(SegmentFiles.prototype, 'read')
-    expect(contents(await open(disk.clone()), 1, 59)).toHaveLength(1)
-    expect(read.mock.calls.filter(([, length]) => length === undefined)).toHaveLength(files.length - 6)
-  })
-
-  test('a start notices that a spare file has lost its first write, although the file `reach` is outdated', async () => {
-    const disk = virtualDisk()
-    const log = await withSpares(disk)
-    const before = disk.clone()
-    const [spare = ''] = disk
-      .list()
-      .filter((name) => name.startsWith('log-'))
-      .slice(-7)
-    const beginningOf = (one: VirtualDisk): Uint8Array => one.open(spare).read(0, 512)
-    let index = 60
-    while (String(beginningOf(disk)) === String(beginningOf(before))) append(log, 1, entry(++index, 1))
-    for (let more = 0; more < 3; more++) append(log, 1, entry(++index, 1))
-    disk.open(spare).write(0, beginningOf(before))
-    disk.open('reach').write(0, before.open('reach').read(0, 1024))
-    await expect(open(disk.clone())).rejects.toMatchObject({ code: 'DATA_DAMAGED' })
-  })
 
   test.each([10, 20_000])(
     'a log starts on a full disk if it can delete spare files, also after an entry of %i bytes',
