@@ -98,3 +98,43 @@ test('a shard stays with the leader that an operator has chosen, also after rest
   await scene.pass(60_000)
   expect(leaders().slice(0, 4)).toEqual(chosen)
 })
+
+test('an operator moves all shards to a node from which the work was taken before', async () => {
+  scene = await Scene.begin({ shards: 6 })
+  const { cluster } = scene.application().troupe
+  const [hub, to] = roles()
+  await scene.settled(cluster.transferLeadership({ node: to }))
+  await scene.pass(20_000)
+  await scene.settled(cluster.transferLeadership({ node: hub, to }))
+  const done = leaders()
+  await scene.pass(70_000)
+  expect([done, leaders()]).toEqual([Array(6).fill(to), done])
+})
+
+test.each([2, 3, 4])(
+  'a node that has not heard that the work is spread hands no shard back (seed %i)',
+  async (seed) => {
+    scene = await Scene.begin({ shards: 6, loadMs: 160_000, seed })
+    const { cluster } = scene
+    const counts = scene.application().troupe.map(defineMap<number>('counts'))
+    const workUntil = async (end: number) => {
+      for (let call = 0; scene.now < end; call++) {
+        await scene.settled(counts.increment(`${call % 20}`))
+        await scene.pass(400)
+      }
+    }
+    const [hub, far, third] = roles()
+    const terms = () =>
+      Array.from(cluster.roster.site(third).running?.node.groups.values() ?? [], ({ core }) => core.term)
+    await workUntil(30_000)
+    cluster.crash(far)
+    await scene.pass(5000)
+    cluster.network.cut(hub, far)
+    cluster.network.cut(far, hub)
+    cluster.restart(far)
+    await workUntil(60_000)
+    const settled = terms()
+    await workUntil(120_000)
+    expect([settled.length, terms()]).toEqual([7, settled])
+  },
+)

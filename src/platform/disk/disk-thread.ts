@@ -71,8 +71,8 @@ class DiskThread {
     this.#worker.on('error', (error) => this.#finish(error))
     this.#worker.unref()
     this.#port = port1
-    this.#port.on('message', (message: string | undefined) => {
-      this.#finish(message === undefined ? undefined : new Error(message))
+    this.#port.on('message', (failure: { message: string; code: unknown } | undefined) => {
+      this.#finish(failure && Object.assign(new Error(failure.message), { code: failure.code }))
     })
     this.#port.unref()
   }
@@ -101,7 +101,7 @@ class DiskThread {
 
 /**
  * The code of the thread, which cannot refer to anything in this file. After each sync it posts `undefined`, or an
- * error's text.
+ * error's text and code.
  */
 function runSyncThread(): void {
   // Use `getBuiltinModule`, because a bundler would replace `require` by its own function, which the thread does not
@@ -117,7 +117,7 @@ function runSyncThread(): void {
       fdatasyncSync(request[1] ?? -1)
       port.postMessage(undefined)
     } catch (error) {
-      port.postMessage(String(error))
+      port.postMessage({ message: String(error), code: (error as NodeJS.ErrnoException).code })
     }
   }
 }

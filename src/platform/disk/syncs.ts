@@ -33,6 +33,7 @@ export class Syncs {
   #slowWaits = 0
   /** Until when the calling thread waits for no sync. */
   #freeUntil = 0
+  #lastWaitAt = 0
 
   /**
    * All syncs wait in the calling thread at first.
@@ -55,9 +56,10 @@ export class Syncs {
     return bytes <= LITTLE_BYTES && performance.now() >= this.#freeUntil
   }
 
-  /** Keeps the calling thread free for a moment, because reads would wait behind its syncs. */
+  /** Keeps the calling thread free for a moment, because reads would wait behind its syncs. It still tries the disk. */
   expectReads(): void {
-    this.#freeUntil = Math.max(this.#freeUntil, performance.now() + READING_MS)
+    const until = Math.min(performance.now() + READING_MS, this.#lastWaitAt + RETRY_MS)
+    this.#freeUntil = Math.max(this.#freeUntil, until)
   }
 
   /** Runs an action that waits for the device in the calling thread, and notes whether it was slow. */
@@ -68,6 +70,7 @@ export class Syncs {
     } finally {
       const ended = performance.now()
       const length = ended - begun
+      this.#lastWaitAt = ended
       this.waitedMs += length
       this.#slowWaits = Math.max(0, Math.min(SLOW_WAITS, this.#slowWaits + (length > SLOW_MS ? 1 : -CANCELLED_WAITS)))
       if (this.isSlow || length > STALL_MS) this.#freeUntil = ended + Math.max(RETRY_MS, RETRY_WAITS * length)

@@ -52,3 +52,19 @@ test('the engine does not wait even for a fast disk while reads meet writes', ()
   pass(20)
   expect(run(50, () => 0.2)).toBe(50)
 })
+
+test('the engine notices a slow disk although reads never pause', () => {
+  const { syncs, run } = start()
+  for (let turn = 0; turn < 5000; turn++) {
+    syncs.expectReads()
+    run(1, () => 2)
+  }
+  expect(syncs.isSlow).toBe(true)
+})
+
+test('a sync that fails in another thread keeps the code of its error', async () => {
+  const syncs = new Syncs('thread')
+  const error = await new Promise((resolve) => syncs.sync(2 ** 30, 1, resolve))
+  syncs.close()
+  expect(error).toMatchObject({ code: 'EBADF' })
+})

@@ -33,6 +33,7 @@ export interface MembersPorts
   readonly introductions: { readonly isMixed: boolean; readonly zones: Zones }
   readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }
   readonly readiness: BridgePorts['readiness'] & { keepsData(node: NodeId): boolean }
+  readonly gathering: { readonly hub: NodeId | undefined; preferred(group: GroupId): NodeId | undefined }
   readonly leaders: RangeChangesPorts['leaders'] & {
     leaderOf(group: GroupId): NodeId | undefined
     handOverMeta(): void
@@ -204,15 +205,23 @@ export class Members {
   }
 
   #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
-    const { self, isAlive, leaderOf, leaders } = this.#ports
+    const { self, isAlive, leaderOf, leaders, gathering, readiness } = this.#ports
     const node = 'node' in change ? change.node : undefined
     for (const name of [node, change.to]) this.#checkMember(name)
     const moved = withLeaders(shardMap, change, { isAlive, leaderOf })
+    const heir = meta.core.configuration.incoming.find((voter) => voter === change.to && voter !== node)
+    // The leader of the meta group is the hub, so the heir of a hub first takes that group.
+    if (node !== undefined && gathering.hub === node && heir !== undefined && readiness.isReady(heir)) {
+      meta.submit({ type: 'transfer', to: heir })
+      return { isDone: false, replicas: shardMap.groups.length }
+    }
     const isChoice = 'shard' in change && this.#ports.groups.level >= STRICT_LEVEL
     const next = isChoice ? withChoice(shardMap, moved, change.shard) : moved
     if (next !== undefined) proposeShardMap(meta, next)
+    const isNextHub = heir === self && shardMap.groups.some(({ leader }) => leader === self)
     const left = shardMap.groups.filter(({ group }) => {
-      if (!('shard' in change)) return leaderOf(group) === node
+      const isAwaited = isNextHub && gathering.preferred(group) === gathering.hub
+      if (!('shard' in change)) return isAwaited ? leaderOf(group) !== self : leaderOf(group) === node
       return group === ownerOf(shardMap, change.shard) && leaderOf(group) !== change.to
     })
     const isMetaLeft = node === self

@@ -105,7 +105,7 @@ function withPresentReplicas({ shardMap, holders, list }: ClusterState): ShardMa
     const replicas = holders(placed.group)
     const leader = replicas.includes(placed.leader) ? placed.leader : replicas[0]
     const mayStay = moving.has(placed.group) && leader !== undefined && replicas.every(isMember)
-    return mayStay ? { group: placed.group, replicas, leader } : placed
+    return mayStay ? { ...(leader === placed.leader && placed), group: placed.group, replicas, leader } : placed
   })
   const isSame = groups.every((placed, at) => placed === shardMap.groups[at])
   return isSame ? undefined : { ...shardMap, epoch: shardMap.epoch + 1, groups }

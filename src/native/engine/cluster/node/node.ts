@@ -206,7 +206,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const recovery = new NodeRecovery(context, { ...core, leaderless })
   const announcer = new Announcer(context, { ...core, gathering, leaderless })
   const replicas = new Replicas(context, { ...core, disk, announcer })
-  const members = new Members({ ...settings, ...ports, ...core, copies })
+  const members = new Members({ ...settings, ...ports, ...core, gathering, copies })
   const inspection = new Inspection(context, core)
   const router = new NodeRouter(context, { ...core, settings, gathering, disk, leaderless, members, inspection })
 

@@ -17,6 +17,8 @@ import type { Transport } from './transport.ts'
 
 /** The shortest time over which a node measures its load. */
 const SAMPLE_MS: Millis = 900
+/** How long a node relies on the decision that it has heard last. */
+const DECISION_MS: Millis = 3000
 
 /** What follows from a shard map. */
 interface Layout {
@@ -32,6 +34,8 @@ export class Gathering implements NodePart {
   servedBytes = 0
   /** The node that should lead all groups; undefined while the shard map names their leaders. */
   hub: NodeId | undefined
+  /** Whether this node may have missed a decision. It then moves no leadership, which others would only hand back. */
+  isInDoubt = false
   readonly #context: NodeContext
   readonly #groups: Groups
   readonly #transport: Transport
@@ -41,6 +45,7 @@ export class Gathering implements NodePart {
   #layout: Layout = { leaders: [], homes: new Map() }
   /** The last known leader of the meta group. It stays the hub during an election. */
   #decider: NodeId | undefined
+  #heardAt: Millis = -Infinity
 
   constructor(context: NodeContext, parts: { readonly groups: Groups; readonly transport: Transport }) {
     const { ports, settings } = context
@@ -62,7 +67,9 @@ export class Gathering implements NodePart {
   received(from: NodeId, frame: Uint8Array): void {
     const reader = new ByteReader(frame, 1)
     this.#loads.set(from, { busy: reader.f64(), rate: reader.f64() })
-    if (from === this.#groups.meta?.leader) this.#spreading.follow(reader.f64())
+    if (from !== this.#groups.meta?.leader) return
+    this.#spreading.follow(reader.f64())
+    this.#heardAt = this.#context.ports.clock.now()
   }
 
   disconnected(node: NodeId): void {
@@ -76,12 +83,13 @@ export class Gathering implements NodePart {
   /** Measures the load, and chooses the hub. Returns whether that has changed. */
   choose(): boolean {
     const { shardMap, meta, level, members } = this.#groups
-    const { self, workedMs } = this.#context.ports
+    const { self, clock, workedMs } = this.#context.ports
     if (shardMap !== this.#layout.shardMap) this.#layout = layoutOf(shardMap)
     const { leaders } = this.#layout
     const isEverywhere = (shardMap?.groups[0]?.replicas.length ?? 0) >= members.length
     const mayGather = workedMs !== undefined && level >= STRICT_LEVEL && isEverywhere && leaders.length > 1
     if (mayGather) this.#measure(workedMs())
+    this.isInDoubt = mayGather && meta?.isLeader !== true && clock.now() - this.#heardAt > DECISION_MS
     this.#decider = meta?.leader ?? this.#decider
     const near = leaders.filter((node) => node === self || this.#transport.liveness.isInContact(node))
     const former = this.hub

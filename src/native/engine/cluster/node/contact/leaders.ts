@@ -40,7 +40,7 @@ export interface Led {
 
 /** The peers as this node sees them: whether they are alive, whether they are ready, and which should lead. */
 interface Peers {
-  readonly gathering: Pick<Gathering, 'hub' | 'preferred'>
+  readonly gathering: Pick<Gathering, 'hub' | 'isInDoubt' | 'preferred'>
   readonly liveness: NodeLiveness
   readonly readiness: Readiness
 }
@@ -232,7 +232,8 @@ export class Leaders {
   #returnLeadership(group: Group, preferred: NodeId | undefined, now: Millis): boolean {
     const ledSince = this.#ledSince.get(group.id) ?? now
     this.#ledSince.set(group.id, ledSince)
-    if (this.isDraining || preferred === undefined || preferred === this.#self) return false
+    if (this.isDraining || this.#gathering.isInDoubt || preferred === undefined || preferred === this.#self)
+      return false
     // Any replica can lead the meta group just as well, so it stays where it is.
     if (group.id === META_GROUP || now < (this.#askAgainAt.get(group.id) ?? 0)) return false
     // Do not stop the writes again just after an election.

@@ -90,6 +90,7 @@ describe('spare voters', () => {
     cluster.advance(2 * SPARE_MS, () => settle(cluster))
     cluster.submit('a', { type: 'read', id: 2 })
     expect(receivers(cluster)).toEqual(['b', 'c'])
+    propose(cluster)
     cluster.advance(1, () => settle(cluster))
     propose(cluster)
     expect(receivers(cluster)).toEqual(['c'])

@@ -7,7 +7,7 @@ import { READY, Readiness } from '../../../../../../../src/native/engine/cluster
 import { FRAME } from '../../../../../../../src/native/format/wire/request.ts'
 
 const [SELF, PREFERRED, THIRD] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId]
-const gathering = { hub: undefined, preferred: () => PREFERRED }
+const gathering = { hub: undefined, isInDoubt: false, preferred: () => PREFERRED }
 
 /** A leader's replica of a group with one peer, which has a vote or only follows the log. */
 function groupWith(voters: readonly NodeId[]) {

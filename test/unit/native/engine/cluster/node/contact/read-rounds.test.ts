@@ -38,7 +38,7 @@ async function start(shards: number, level = 5) {
     const answers: unknown[] = []
     const note = (answer: unknown) => answers.push(answer)
     wire.sent = []
-    for (let key = 0; key < keys; key++) map.get(`${key}`).then(note, note)
+    for (let key = 0; key < keys; key++) map.get(`${key}`).then((entry) => note(entry?.value), note)
     await new Promise(setImmediate)
     await cluster.run(ms)
     return answers
