@@ -2,12 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { NodeId } from '../../src/base/identity.ts'
 import { type ClusterStatus, defineQueue, open } from '../../src/index.ts'
-import { createShardMap } from '../../src/native/format/sharding/shard-map.ts'
 import { endAll, freePorts, OsProcess, root, troupe, until } from './os-process.ts'
-
-const NODES = ['n1', 'n2', 'n3'] as NodeId[]
 
 /** A folder within the package, so that the programs can import `troupe` by name. */
 const scratch = join(root, 'temp', 'process')
@@ -119,21 +115,19 @@ describe('three programs', () => {
   test('a handler that blocks the event loop does not make its node lose a leadership, and the other nodes continue to work', async () => {
     const [busy, ...others] = three.processes
     await using client = await open({ connect: three.addresses.slice(1) })
-    // Wait until every shard is led by its intended node: then no leadership is transferred during the test.
+    // Wait until the busy node leads all shards: then no leadership is transferred during the test.
+    for (const node of ['n2', 'n3']) await client.cluster.transferLeadership({ node, to: 'n1' })
     let before = await client.cluster.status()
     await until(async () => {
       before = await client.cluster.status()
-      const { groups } = createShardMap({ shards: before.groups.length - 1 }, NODES)
-      return groups.length > 0 && groups.every(({ leader }, at) => before.groups[at + 1]?.leader === leader)
+      return before.groups.length > 1 && before.groups.slice(1).every(({ leader }) => leader === 'n1')
     })
     const terms = ({ groups }: ClusterStatus) => groups.map(({ group, leader, term }) => [group, leader, term])
-    expect(before.groups.some((group) => group.leader === 'n1')).toBe(true)
     const over = join(directory, 'over')
     const written = others.map(writesOf)
     await client.queue(defineQueue<string>('computing-n1')).send(over)
     await busy?.says('computes')
     const until5s = performance.now() + 5_000
-    // Each write has another key, so some of them belong to shards that the busy node leads.
     const areServed = () => others.every((other, at) => writesOf(other) > (written[at] ?? 0) + 20)
     while (performance.now() < until5s || !areServed()) {
       const now = await client.cluster.status()
