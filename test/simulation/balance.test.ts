@@ -3,7 +3,7 @@ import type { GroupStatus } from '../../src/contract/model/status.ts'
 import { defineMap, type TroupeMap } from '../../src/index.ts'
 import { BALANCE_LIMITS, type BalanceLimits } from '../../src/native/engine/cluster/member/balancer.ts'
 import type { NodeEvent } from '../../src/native/engine/cluster/node/shared/ports.ts'
-import { Scene } from './scene.ts'
+import { Scene, SPREAD } from './scene.ts'
 
 const events = defineMap<string>('events', { sharding: 'range' })
 let scene: Scene
@@ -12,7 +12,7 @@ let map: TroupeMap<string>
 afterEach(() => scene.close())
 
 async function begin(limits: Partial<BalanceLimits> = {}): Promise<void> {
-  scene = await Scene.begin({ balance: { ...BALANCE_LIMITS, ...limits } })
+  scene = await Scene.begin({ ...SPREAD, balance: { ...BALANCE_LIMITS, ...limits } })
   map = scene.application().troupe.map(events)
   await scene.settled(map.set('first', ''))
 }

@@ -10,7 +10,7 @@ import type { NativeDriver } from '../../src/native/client/native.ts'
 import { INTENT_MS } from '../../src/native/format/command/intent.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { backUp, operator, restored, SHARDS } from './backup-scene.ts'
-import { Scene, type SceneOptions } from './scene.ts'
+import { Scene, type SceneOptions, SPREAD } from './scene.ts'
 
 const ANYWHERE: Place = { map: '', key: '' }
 const PATIENT = { timeout: 60_000 }
@@ -326,7 +326,7 @@ test('a full disk refuses a transaction that adds data, frees its keys at once, 
 test('after a recovery that loses the last entries of a home, no key stays held and no new message is lost', {
   tags: 'long',
 }, async () => {
-  const scene = await begin()
+  const scene = await begin(SPREAD)
   const { cluster } = scene
   const leaderOf = (shard: number): NodeId =>
     cluster.nodes.find(

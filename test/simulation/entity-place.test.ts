@@ -3,7 +3,7 @@ import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Millis } from '../../src/base/time.ts'
 import { defineEntity } from '../../src/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
-import { Scene } from './scene.ts'
+import { Scene, SPREAD } from './scene.ts'
 
 const IDS = Array.from({ length: 60 }, (_, at) => `id-${at}`)
 
@@ -19,9 +19,9 @@ function counterOn(node: string) {
 /** Starts a cluster with a program on each node that runs the counters, and lets them find their places. */
 async function beginWithCounters(
   shards: number,
-  { lagMs = 0 }: { readonly lagMs?: Millis } = {},
+  { lagMs = 0, ...load }: { readonly lagMs?: Millis; readonly loadMs?: Millis } = {},
 ): Promise<{ readonly scene: Scene; readonly programs: Computer[] }> {
-  const scene = await Scene.begin({ shards })
+  const scene = await Scene.begin({ shards, ...load })
   const { cluster } = scene
   const programs = cluster.nodes.map((node) => {
     const computer = new Computer(cluster.queue, `program-${node}`)
@@ -35,7 +35,7 @@ async function beginWithCounters(
 }
 
 test('entities run on the node that leads their shard, and follow it when the leader changes', async () => {
-  const { scene } = await beginWithCounters(6)
+  const { scene } = await beginWithCounters(6, SPREAD)
   const { cluster } = scene
   const { troupe, computer } = scene.application()
   const counter = counterOn('')
@@ -71,14 +71,15 @@ test('entities of a node that has crashed answer on other nodes after less than 
   scene.close()
 })
 
-test.each([300, 450, 700, 1500])(
-  'entities stay with the programs that run them, although each network frame is delayed by %i ms',
-  async (lagMs) => {
-    const { scene } = await beginWithCounters(4, { lagMs })
+// Under one leader, the programs must first agree on their shares, which takes several handovers on a slow network.
+test.each([300, 450, 700, 1500].flatMap((lagMs) => [[lagMs, 'spread'] as const, [lagMs, 'gathered'] as const]))(
+  'entities stay with the programs that run them, although each network frame is delayed by %i ms (%s)',
+  async (lagMs, leaders) => {
+    const { scene } = await beginWithCounters(4, { lagMs, ...(leaders === 'spread' && SPREAD) })
     const { troupe, computer } = scene.application()
     const { locks } = scene.cluster.connect(computer, scene.cluster.nodes)
     const tokens = async () => (await scene.settled(locks.locks({}))).map(({ holders }) => holders[0]?.token)
-    await scene.pass(30_000)
+    await scene.pass(leaders === 'spread' ? 30_000 : 60_000)
     const before = await tokens()
     expect(before).toHaveLength(4)
     await scene.pass(60_000)

@@ -41,6 +41,9 @@ export interface SceneOptions {
   readonly loadMs?: Millis
 }
 
+/** The option for a cluster whose nodes all lead shards, as under heavy load. */
+export const SPREAD = { loadMs: Infinity } as const
+
 export interface Application {
   readonly troupe: Troupe
   readonly computer: Computer

@@ -5,7 +5,7 @@ import { defineTopic, type TopicDefinition } from '../../src/index.ts'
 import { GROUP_MAP } from '../../src/native/format/command/topic.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
-import { Scene } from './scene.ts'
+import { Scene, SPREAD } from './scene.ts'
 
 const GROUP = 'billing'
 const SHARDS = 2
@@ -59,7 +59,7 @@ async function publish(topic: TopicDefinition<number>, from: number, until: numb
 }
 
 test('a consumer group that reads a topic while it is deleted then reads the new topic of this name from the start', async () => {
-  scene = await Scene.begin({ shards: SHARDS })
+  scene = await Scene.begin({ ...SPREAD, shards: SHARDS })
   const { topic, records, group } = splitTopic()
   await publish(topic, 0, 8)
   const { topicAdmin } = await operatorOf(topic.name, [group])
@@ -77,7 +77,7 @@ test('a consumer group that reads a topic while it is deleted then reads the new
 })
 
 test('if the deletion of a topic fails halfway and leaves a consumer group behind, the group commits its offsets in the new topic', async () => {
-  scene = await Scene.begin({ shards: SHARDS })
+  scene = await Scene.begin({ ...SPREAD, shards: SHARDS })
   const { topic, records, group } = splitTopic()
   expect(records).not.toBe(group)
   await publish(topic, 0, 8)

@@ -140,7 +140,7 @@ export function resourcesOf(
   computer: Computer,
   scenario: Scenario,
   coverage: Coverage,
-): TimePorts & { readonly memory: MemoryBudget; readonly workedMs: () => Millis } {
+): TimePorts & { readonly memory: MemoryBudget; readonly workedMs: (() => Millis) | undefined } {
   const memory = new MemoryBudget(Number.POSITIVE_INFINITY)
   const pause = evictionMsOf(scenario)
   const again = (): void => {
@@ -157,5 +157,5 @@ export function resourcesOf(
     const now = computer.now()
     return loadMs && Math.floor(now / (2 * loadMs)) * loadMs + Math.min(now % (2 * loadMs), loadMs)
   }
-  return { clock: computer, scheduler: computer, memory, workedMs }
+  return { clock: computer, scheduler: computer, memory, workedMs: loadMs === Infinity ? undefined : workedMs }
 }

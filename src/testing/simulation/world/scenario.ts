@@ -154,7 +154,10 @@ export interface Scenario {
   readonly limits?: MachineLimits
   /** How often the replicas of a group compare their states. Undefined: once a day, as in production. */
   readonly compareMs?: Millis
-  /** How long the engines seem busy, and then idle, in turns. The work spreads and gathers. Undefined: always idle. */
+  /**
+   * How long the engines seem busy, and then idle, in turns, so that the work spreads and gathers. Undefined: it stays
+   * gathered. Infinity: it is spread from the start.
+   */
   readonly loadMs?: Millis | undefined
 }
 
