@@ -3,7 +3,6 @@
  * runs nothing else.
  */
 
-import { performance } from 'node:perf_hooks'
 import { nextTick } from 'node:process'
 import { clearInterval, setInterval } from 'node:timers'
 import { BroadcastChannel, type MessagePort } from 'node:worker_threads'
@@ -44,6 +43,7 @@ import { EventLog } from './event-log.ts'
 import { MemoryGuard } from './memory-guard.ts'
 import { MeteredLog } from './metered-log.ts'
 import { nodeAnswers } from './node-answers.ts'
+import { workClock } from './work-clock.ts'
 
 const NO_DATA_DIR =
   'this member of a cluster keeps everything in memory: after it stops it cannot rejoin, and the cluster is lost ' +
@@ -175,7 +175,7 @@ export class InlineEngine implements Engine {
       scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
-      workedMs: () => performance.eventLoopUtilization().active - (storage.syncs?.waitedMs ?? 0),
+      workedMs: workClock(() => storage.syncs?.waitedMs ?? 0),
       unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,

@@ -1,0 +1,33 @@
+/** Measures for how long the engine's thread has had work. */
+
+import { readFileSync } from 'node:fs'
+import { performance } from 'node:perf_hooks'
+import type { Millis } from '../../base/time.ts'
+
+/**
+ * Returns a clock that advances by the larger of two measures. The event loop misses the time in which a woken thread
+ * waits for a processor, as under the CPU limit of a container. The kernel misses blocking reads of the disk.
+ *
+ * @param waitedMs how long the thread has waited for syncs so far, which is no work
+ */
+export function workClock(waitedMs: () => Millis, runnableMs: () => Millis = readRunnableMs): () => Millis {
+  const read = () => ({ loop: performance.eventLoopUtilization().active - waitedMs(), kernel: runnableMs() })
+  let last = read()
+  let total = 0
+  return () => {
+    const next = read()
+    total += Math.max(next.loop - last.loop, next.kernel - last.kernel || 0)
+    last = next
+    return total
+  }
+}
+
+/** How long this thread has run, or waited for a processor; NaN unless Linux tells it. */
+function readRunnableMs(): Millis {
+  try {
+    const [ran, waited] = readFileSync('/proc/thread-self/schedstat', 'latin1').split(' ')
+    return (Number(ran) + Number(waited)) / 1e6
+  } catch {
+    return Number.NaN
+  }
+}
