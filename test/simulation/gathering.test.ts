@@ -14,7 +14,10 @@ function leaders(): NodeId[] {
   return found
 }
 
-const shares = () => [...new Set(leaders())].map((node) => leaders().filter((one) => one === node).length).sort()
+const shares = () =>
+  [...new Set(leaders())]
+    .map((node) => leaders().filter((one) => one === node).length)
+    .sort((one, other) => one - other)
 const roles = () => {
   const hub = leaders()[0] as NodeId
   return [hub, ...scene.cluster.nodes.filter((node) => node !== hub)] as [NodeId, NodeId, NodeId]
@@ -38,7 +41,7 @@ test('the work spreads under load, and gathers after it, while no call fails', a
   for (let call = 0; scene.now < 240_000; call++) {
     expect(await scene.settled(counts.increment(`${call % 20}`))).toMatchObject({ value: 1 + Math.floor(call / 20) })
     await scene.pass(200)
-    if (call % 100 === 0 && seen.at(-1) !== `${shares()}`) seen.push(`${shares()}`)
+    if (call % 100 === 0 && seen.at(-1) !== shares().join()) seen.push(shares().join())
   }
   expect(seen).toEqual(['6', '2,2,2', '6'])
   expect(scene.events.map(({ type }) => type).filter((type) => /spread|gathered/.test(type))).toEqual([

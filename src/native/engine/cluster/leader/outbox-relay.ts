@@ -143,7 +143,7 @@ export class OutboxRelay {
     this.#reportTimer = undefined
     if (this.#unreported.size === 0) return
     this.#reportLater()
-    if (this.#ports.isActive()) for (const progress of [...this.#unreported]) this.#report(progress)
+    if (this.#ports.isActive()) for (const progress of Array.from(this.#unreported)) this.#report(progress)
   }
 
   #reportLater(): void {

@@ -12,7 +12,7 @@ export interface Load {
 }
 
 /** How long an engine is busy before the work spreads. */
-export const BUSY_MS: Millis = 10_000
+const BUSY_MS: Millis = 10_000
 /** From this part of its time on, an engine is busy. */
 const BUSY = 0.8
 /** The work gathers if it would take less than this part of one engine. */
