@@ -14,6 +14,12 @@ export async function bytesPerName(use: (name: string) => Promise<unknown>): Pro
     collect()
     return process.memoryUsage().heapUsed
   }
-  const before = await run(0)
-  return ((await run(NAMES)) - before) / NAMES
+  // Test files share the heap, which can take a single step for other reasons. A leak shows in each round.
+  const growths: number[] = []
+  for (let round = 1, before = await run(0); round <= 3; round++) {
+    const after = await run(round * NAMES)
+    growths.push(after - before)
+    before = after
+  }
+  return Number(growths.toSorted((one, other) => one - other)[1]) / NAMES
 }
