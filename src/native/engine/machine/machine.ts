@@ -50,6 +50,11 @@ export interface Machine {
    * False in case of doubt.
    */
   willRun(command: Uint8Array, time: LeaderMicros, level: Level, willTake: WillTake): boolean
+  /**
+   * Returns the revision with which each command of an entry will succeed, if that entry is executed next. Undefined in
+   * case of doubt.
+   */
+  foresee(entry: Uint8Array): readonly number[] | undefined
   /** The revision of the newest change in the shard; 0 before the first. */
   readonly revision: number
   /** The time of the newest batch that was executed. */

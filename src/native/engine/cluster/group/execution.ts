@@ -16,7 +16,7 @@ import type { Entry, RaftMessage } from '../../protocol/raft/message.ts'
 import type { Raft } from '../../protocol/raft/raft.ts'
 import { isDamagedBlock } from '../../records/cold-store.ts'
 import type { Containment } from './containment.ts'
-import { replyTo, replyToAll } from './proposals.ts'
+import { replyAhead, replyTo, replyToAll, type Waiters } from './proposals.ts'
 import type { ShardReplica } from './shard-replica.ts'
 
 /** Measures the work of the leaders on a node. Times are those of batches, not of single commands. */
@@ -90,6 +90,8 @@ export class Execution {
   /** The index of the entry after whose execution `#task` runs; -1 if there is no such task. */
   #awaited: LogIndex = -1
   #task: () => void = () => {}
+  /** The replies to the next entry, which this leader knows before its commit. */
+  #foreseen: { readonly waiters: Waiters; readonly revisions: readonly number[] } | undefined
 
   constructor(ports: ExecutionPorts) {
     this.#ports = ports
@@ -123,9 +125,28 @@ export class Execution {
     return !this.#isCatchingUp && !this.isRestoring && this.#ports.containment.reason === undefined
   }
 
-  /** Allows the execution of entries up to this index. */
+  /** Uses a leader's wait for its followers to find the replies to the next entry, if the own disk has it. See decision 95. */
+  foresee(persisted: LogIndex): void {
+    const { id, log, core } = this.#ports
+    const index = this.#applied.index + 1
+    if (core.role !== 'leader' || index !== persisted || index <= core.commit) return
+    const waiters = this.#first.proposals.waitersOf(index)
+    if (waiters?.term !== core.term || waiters.stages !== undefined) return
+    this.#ports.containment.run(() => {
+      const [entry] = log.entries(id, { from: index, until: index + 1, bytes: 0 })
+      const revisions = entry && this.#first.machine.foresee(entry.payload)
+      this.#foreseen = revisions && { waiters, revisions }
+    })
+  }
+
+  /** Allows the execution of entries up to this index. Foreseen replies leave first, and their entry runs in the same turn. */
   commit(index: LogIndex): void {
     this.#committed = Math.max(this.#committed, index)
+    const foreseen = this.#foreseen
+    if (foreseen === undefined) return
+    this.#foreseen = undefined
+    const { role, term } = this.#ports.core
+    if (role === 'leader' && term === foreseen.waiters.term && this.isBehind) replyAhead(foreseen.waiters, foreseen.revisions)
   }
 
   /**

@@ -421,6 +421,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   persisted(upTo: Written): boolean {
     const hasNews = this.core.persisted(upTo)
     for (const shard of this.#shards) shard.synced(upTo.index)
+    this.#execution.foresee(upTo.index)
     return hasNews
   }
 

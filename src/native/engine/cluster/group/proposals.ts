@@ -3,10 +3,11 @@
  * answered once its entry is applied.
  */
 
-import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { assert } from '../../../../base/assert.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts'
-import { decodeCommandReply, STATUS } from '../../../format/command/command.ts'
+import { ANSWER_HEAD_BYTES, decodeCommandReply, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import type { Level } from '../../../format/command/level.ts'
 import { MARK_COMMAND } from '../../../format/command/mark.ts'
@@ -29,11 +30,14 @@ export interface Waiters {
   readonly stages: Stages | undefined
   /** When the entry was proposed, by the monotonic clock. */
   readonly at: Millis
+  /** The term of the entry; 0 until it has a place in the log. */
+  term: number
+  /** The revisions that the clients have got before the execution of the entry, if they have. */
+  told: readonly number[] | undefined
 }
 
-interface Placed extends Waiters {
-  readonly term: number
-}
+/** Encodes a foreseen reply. It holds nothing between two calls. */
+const FORESEEN = new ByteWriter(ANSWER_HEAD_BYTES)
 
 const OVERLOADED = refusal(
   'OVERLOADED',
@@ -45,7 +49,7 @@ export class Proposals {
   #sources: ReplyTarget[] = []
   #ids: number[] = []
   readonly #submitted = new Map<number, Waiters>()
-  readonly #placed = new Map<LogIndex, Placed>()
+  readonly #placed = new Map<LogIndex, Waiters>()
   /** The `ids` of the entries that have a `mark` or a `prepare`, until they are applied. */
   readonly #barring = new Set<readonly number[]>()
   /** The stages of the next log entry, if one of its commands is traced. */
@@ -89,7 +93,7 @@ export class Proposals {
 
   /** Returns the next log entry, which may be empty. Its outcome is reported under `number`. */
   take(number: number, time: { readonly micros: LeaderMicros; readonly at: Millis }, level: Level): Uint8Array {
-    this.#submitted.set(number, { sources: this.#sources, ids: this.#ids, stages: this.#stages, at: time.at })
+    this.#submitted.set(number, { sources: this.#sources, ids: this.#ids, stages: this.#stages, at: time.at, term: 0, told: undefined })
     this.#stages = undefined
     this.#sources = []
     this.#ids = []
@@ -101,8 +105,9 @@ export class Proposals {
     const waiters = this.#submitted.get(number)
     if (waiters === undefined) return false
     this.#submitted.delete(number)
-    const { sources, ids, stages, at } = waiters
-    this.#placed.set(position.index, { sources, ids, stages, at, term: position.term })
+    const { stages } = waiters
+    waiters.term = position.term
+    this.#placed.set(position.index, waiters)
     if (stages !== undefined) {
       stages.placed(position.index, clock.now())
       this.isTraced = true
@@ -126,6 +131,11 @@ export class Proposals {
     this.#barring.delete(waiters.ids)
     if (reason === 'overloaded') replyToAll(waiters, REPLY.refused, OVERLOADED)
     else replyToAll(waiters, REPLY.notLeader, leaderHint(leader))
+  }
+
+  /** Returns the clients that wait for an entry of the log. */
+  waitersOf(index: LogIndex): Waiters | undefined {
+    return this.#placed.get(index)
   }
 
   /** Returns the waiting clients of the entry that is being applied. */
@@ -157,7 +167,8 @@ export function replyTo(
   intents: Pick<IntentKeeper, 'keep'>,
 ): ReplySink {
   if (waiters === undefined) return ignoreReply
-  const { sources, ids, stages } = waiters
+  const { sources, ids, stages, told } = waiters
+  if (told !== undefined) return (position, reply) => expectForeseen(reply, told[position])
   return (position, reply) => {
     const written = stages?.keys.get(position)
     if (written !== undefined && reply[0] === STATUS.ok) watches.trace(decodeCommandReply(reply).revision, written)
@@ -170,7 +181,23 @@ export function replyTo(
 
 function ignoreReply(): void {}
 
+/** Tells the clients of a committed entry the revisions that its execution will give. */
+export function replyAhead(waiters: Waiters, revisions: readonly number[]): void {
+  waiters.told = revisions
+  for (let at = 0; at < revisions.length; at++) {
+    FORESEEN.length = 0
+    FORESEEN.u8(STATUS.ok)
+    FORESEEN.u53(revisions[at] ?? 0)
+    waiters.sources[at]?.reply(waiters.ids[at] ?? 0, REPLY.answered, FORESEEN.bytes)
+  }
+}
+
+function expectForeseen(reply: Uint8Array, revision: number | undefined): void {
+  assert(reply[0] === STATUS.ok && decodeCommandReply(reply).revision === revision, 'a command has its foreseen result')
+}
+
 export function replyToAll(waiters: Waiters, status: number, bytes: Uint8Array): void {
+  if (waiters.told !== undefined) return
   for (let at = 0; at < waiters.ids.length; at++) waiters.sources[at]?.reply(waiters.ids[at] ?? 0, status, bytes)
   waiters.stages?.abandon()
 }

@@ -37,6 +37,7 @@ import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
 import { findIn, firstEndOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
 import { expectedUntil } from './range-check.ts'
+import { revisionAfter } from './revision.ts'
 import { answerScan, answerUsage, MOST_PAGE_ENTRIES } from './scan.ts'
 
 const ENCODER = new TextEncoder()
@@ -45,11 +46,6 @@ const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
 const REMOVED_KEY = new ByteWriter()
 /** The most keys whose deletions watches get one by one when a map is cleared. */
 const ANNOUNCED_KEYS = 1000
-/**
- * The latest time that becomes a revision. Revisions stay safe integers for centuries. A leader's clock beyond this
- * time is ignored.
- */
-const LATEST_MICROS: LeaderMicros = 2 ** 53 - 2 ** 42
 /** Expired keys are removed in steps of this length, so that an idle shard needs few entries for them. */
 const EXPIRY_STEP: LeaderMicros = 20_000
 /** Of how many caches a shard notes the reads from their first key on. Others begin with their next `usage` query. */
@@ -478,7 +474,7 @@ export class KeyValue {
   }
 
   revise(time: LeaderMicros): number {
-    this.#revision = Math.max(this.#revision + 1, Math.min(time, LATEST_MICROS))
+    this.#revision = revisionAfter(this.#revision, time)
     this.#changes.reached(this.#revision)
     return this.#revision
   }

@@ -45,7 +45,7 @@ export class DatedSessions {
    */
   enter(head: Omit<CommandHead, 'kind'>, now: LeaderMicros, outcome: Outcome): Session | undefined {
     const { session: id, sequence, acknowledged } = head
-    const known = this.#last?.id === id ? this.#last : this.#live.get(id)
+    const known = this.#known(id)
     const isNew = known === undefined && acknowledged > this.forgotten
     if ((known === undefined && !isNew) || sequence > sequenceAt(now) + AHEAD_MICROS) {
       outcome.status = STATUS.expired
@@ -74,7 +74,7 @@ export class DatedSessions {
 
   /** Whether a command has run, or has failed for good. After one that was cancelled, earlier ones may be missing. */
   hasTaken(id: number, { sequence, needsRoom }: Predecessor): boolean {
-    const status = (this.#last?.id === id ? this.#last : this.#live.get(id))?.statusOf(sequence) ?? 0
+    const status = this.#known(id)?.statusOf(sequence) ?? 0
     return status !== 0 && status !== STATUS.cancelled && !(needsRoom && status === STATUS.full)
   }
 
@@ -85,6 +85,16 @@ export class DatedSessions {
     if (known !== undefined) return now - known.touched < SESSION_IDLE_MICROS / 2
     // A session that began long ago may count from below the sessions that are forgotten next.
     return acknowledged > Math.max(this.forgotten, sequenceAt(now - SESSION_IDLE_MICROS / 2))
+  }
+
+  /** Whether a known session would admit all sequences from that of the head up to `last`. */
+  areNew({ session: id, sequence, acknowledged }: CommandHead, last: number, now: LeaderMicros): boolean {
+    const session = this.#known(id)
+    if (session === undefined || sequence < session.acknowledged || sequence > sequenceAt(now) + AHEAD_MICROS)
+      return false
+    if (acknowledged < FIRST_DATED || acknowledged > sequence || last - acknowledged >= SESSION_WINDOW) return false
+    for (let at = sequence; at <= last; at++) if (session.statusOf(at) !== 0) return false
+    return true
   }
 
   load(session: Session): void {
@@ -115,6 +125,10 @@ export class DatedSessions {
   end(id: number): boolean {
     if (this.#last?.id === id) this.#last = undefined
     return this.#live.delete(id)
+  }
+
+  #known(id: number): Session | undefined {
+    return this.#last?.id === id ? this.#last : this.#live.get(id)
   }
 
   #makeRoom(now: LeaderMicros): void {

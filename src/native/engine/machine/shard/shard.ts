@@ -54,6 +54,7 @@ import type { Executor } from '../table/on-calendar.ts'
 import { MemoryPieces, type Piece, type PieceStore, PinnedPieces } from '../table/pieces.ts'
 import { TABLE, type Task, tableOf } from '../table/table.ts'
 import { runApart, runTogether, writeOutcome } from './bundle.ts'
+import { foreseeSets } from './forecast.ts'
 import { encodeImage, ImageLoader } from './image.ts'
 import { laneNameOf, type OutboxTable } from './outbox.ts'
 import { ShardRestore } from './restore.ts'
@@ -268,6 +269,18 @@ export class Shard implements Machine {
     )
   }
 
+  foresee(entry: Uint8Array): readonly number[] | undefined {
+    if (this.#mayHinder || this.#keyValue.guard !== undefined || this.#level < STRICT_LEVEL) return undefined
+    const { revision, time, dueAt } = this
+    return foreseeSets(entry, { sessions: this.#sessions.dated, level: this.#level, revision, time, dueAt })
+  }
+
+  /** Whether a restore, a move, a transaction or a migration may refuse or delay a write. */
+  get #mayHinder(): boolean {
+    const { intents, migration } = this.#tables
+    return this.isClosed || this.#limits.hasInterval === true || intents.size > 0 || migration.isBarring
+  }
+
   freeze(): FrozenState {
     const { revision } = this
     const { hasForgottenIds, dated } = this.#sessions
@@ -441,11 +454,9 @@ export class Shard implements Machine {
   #executeBundle(head: CommandHead, { reader, end }: BatchReader): void {
     const { kind, count } = readBundle(reader, end, head)
     const bundle = { kind, count, head, reader, outcome: this.#outcome }
-    const { intents, migration } = this.#tables
     if (this.#time >= this.dueAt)
       this.#expiredKeys += this.#keyValue.removeExpired(this.#time, EXPIRED_OF_COMMAND * count)
-    const mayHinder = this.isClosed || this.#limits.hasInterval === true || intents.size > 0 || migration.isBarring
-    const session = mayHinder || head.session === 0 ? undefined : this.#sessions.admit(head, this.#task)
+    const session = this.#mayHinder || head.session === 0 ? undefined : this.#sessions.admit(head, this.#task)
     const runAll = (): void => {
       this.#task.count = count
       const task = this.#taskOf(COMMAND.bundle, reader, end)
