@@ -105,7 +105,7 @@ export class AppendedFile implements DiskFile {
   #writeDirectly(position: number, pages: Uint8Array): boolean {
     const { name, direct, syncs } = this.#ports
     try {
-      return syncs.wait(() => direct.write(position, pages))
+      return syncs.wait(() => direct.write(position, pages), pages.length)
     } catch (error) {
       throw diskFailed(name, error)
     }

@@ -10,6 +10,8 @@ export type SyncPlace = 'engine' | 'thread' | 'adaptive'
 
 /** The length from which on a wait for the disk counts as slow: it costs more than a switch between threads. */
 const SLOW_MS = 0.5
+/** A wait may take a millisecond longer for so many bytes, so that large batches do not make a fast disk look slow. */
+const BYTES_OF_MS = 128 * 1024
 /**
  * The disk is slow after so many slow waits, of which each quick one cancels some. On a busy machine, a fast disk has
  * series of slow waits, too: the thread also waits for a processor.
@@ -63,7 +65,7 @@ export class Syncs {
   }
 
   /** Runs an action that waits for the device in the calling thread, and notes whether it was slow. */
-  wait<Result>(action: () => Result): Result {
+  wait<Result>(action: () => Result, bytes = 0): Result {
     const begun = performance.now()
     try {
       return action()
@@ -72,13 +74,14 @@ export class Syncs {
       const length = ended - begun
       this.#lastWaitAt = ended
       this.waitedMs += length
-      this.#slowWaits = Math.max(0, Math.min(SLOW_WAITS, this.#slowWaits + (length > SLOW_MS ? 1 : -CANCELLED_WAITS)))
+      const isSlow = length > SLOW_MS + bytes / BYTES_OF_MS
+      this.#slowWaits = Math.max(0, Math.min(SLOW_WAITS, this.#slowWaits + (isSlow ? 1 : -CANCELLED_WAITS)))
       if (this.isSlow || length > STALL_MS) this.#freeUntil = ended + Math.max(RETRY_MS, RETRY_WAITS * length)
     }
   }
 
   sync(descriptor: number, bytes: number, done: Done): void {
-    if (this.isQuick(bytes)) this.#syncHere(descriptor, done)
+    if (this.isQuick(bytes)) this.#syncHere(descriptor, bytes, done)
     else this.#threads.sync(descriptor, done)
   }
 
@@ -86,10 +89,10 @@ export class Syncs {
     this.#threads.close()
   }
 
-  #syncHere(descriptor: number, done: Done): void {
+  #syncHere(descriptor: number, bytes: number, done: Done): void {
     let failure: Error | undefined
     try {
-      this.wait(() => fdatasyncSync(descriptor))
+      this.wait(() => fdatasyncSync(descriptor), bytes)
     } catch (error) {
       failure = error instanceof Error ? error : new Error(String(error))
     }

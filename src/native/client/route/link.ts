@@ -18,6 +18,7 @@ import {
 } from '../../format/wire/request.ts'
 import { readTopology, type Topology } from '../../format/wire/topology.ts'
 import { readStageTimes, writeTracedKey } from '../../format/wire/trace.ts'
+import { BUNDLED_CALLS } from './bundle.ts'
 import { readRefusal } from './failure.ts'
 import { type Carrier, inOrder, type Operation } from './operation.ts'
 import { RequestTable } from './request-table.ts'
@@ -38,6 +39,11 @@ const HALF_FRAME_BYTES = 32 * 1024
  * costs little there, and acknowledgements are too short to fill one.
  */
 const HALF_FRAME_REQUESTS = 32
+/**
+ * Up to this length, no frame ends at a shard's bundle that is not full. The calls after each half would spread over all
+ * shards again, and so need twice as many log entries.
+ */
+const BUNDLES_FRAME_BYTES = 2 * FRAME_BYTES
 /** The part of the recent concurrency that is left after a frame of replies. */
 const CONCURRENCY_DECAY = 7 / 8
 /** Pause before a frame is offered again that the channel had no room for. */
@@ -177,7 +183,7 @@ export class Link implements Carrier {
     if (this.#check === undefined) this.#checkLater()
     const start = this.#open(operation.requestId, operation.verb.operation, operation.shard)
     operation.verb.encode(this.#writer, operation)
-    if (operation.trace === undefined || !operation.verb.isWrite) this.#seal(start, operation.calls)
+    if (operation.trace === undefined || !operation.verb.isWrite) this.#seal(start, operation)
     else {
       // The question must be in the same frame as the write.
       this.#complete(start)
@@ -303,10 +309,11 @@ export class Link implements Carrier {
     return start
   }
 
-  #seal(start: number, calls = 1): void {
+  #seal(start: number, operation?: Operation<unknown>): void {
     this.#complete(start)
     const { length } = this.#writer
-    this.#framed += calls
+    this.#framed += operation?.calls ?? 1
+    if (operation?.parts !== undefined && operation.calls < BUNDLED_CALLS && length <= BUNDLES_FRAME_BYTES) return
     const isHalf = 2 * this.#framed >= this.#concurrency
     if (length > (isHalf ? HALF_FRAME_BYTES : FRAME_BYTES) || (isHalf && this.#hasManyRequests())) this.flush()
   }

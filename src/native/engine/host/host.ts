@@ -11,6 +11,8 @@ export interface Hosted<Message, Request, Output, Write, Event> {
   prepare(now: Millis): void
   send(to: NodeId, message: Message): void
   stage(write: Write): void
+  /** Called after `stage`, once the messages have left. The write must be in the log's next batch by the end of this call. */
+  sent?(): void
   perform(output: Output, now: Millis): void
   observe(event: Event): void
   /**
@@ -53,9 +55,9 @@ export interface HostPorts extends TimePorts {
 /** How long the log may be idle before it gets a marker, which distinguishes a torn write from later damage. */
 const IDLE_MS: Millis = 100
 /** The time between two rounds that execute committed entries for which no caller waits. */
-const LAZY_EXECUTION_MS: Millis = 10
+const LAZY_EXECUTION_MS: Millis = 25
 /** For how many rounds a replica may gather such entries, so that its data is loaded into the processor's cache once. */
-const LAZY_ROUNDS = 5
+const LAZY_ROUNDS = 4
 
 type Executing = Pick<Hosted<never, never, never, never, never>, 'isBehind' | 'execute'>
 
@@ -170,8 +172,11 @@ export class Host<Message, Request, Output, Write, Event> {
     try {
       do {
         this.#isConfirmed = false
+        const { written } = this.#staging
+        const before = written.length
         this.#drain()
         this.#ports.flush()
+        for (let at = before; at < written.length; at++) written[at]?.slot.hosted.sent?.()
         if (this.#awaited.length > 0) this.#executeAwaited()
         this.#commit()
       } while (!this.#isStopped && (this.#isConfirmed || this.#dirty.length > 0))

@@ -146,7 +146,8 @@ export class Execution {
     if (foreseen === undefined) return
     this.#foreseen = undefined
     const { role, term } = this.#ports.core
-    if (role === 'leader' && term === foreseen.waiters.term && this.isBehind) replyAhead(foreseen.waiters, foreseen.revisions)
+    if (role === 'leader' && term === foreseen.waiters.term && this.isBehind)
+      replyAhead(foreseen.waiters, foreseen.revisions)
   }
 
   /**

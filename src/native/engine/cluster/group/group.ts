@@ -10,7 +10,7 @@ import type { LogDevice, StoredSnapshot } from '../../host/log-device.ts'
 import type { Machine } from '../../machine/machine.ts'
 import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { Liveness, LogIndex, LogPosition, Written } from '../../protocol/core.ts'
-import type { RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
+import type { Entry, RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
 import type { LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
@@ -96,6 +96,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   #wasCurrent = false
   /** The last number of a proposal or read. They share one sequence, because a refusal carries only the number. */
   #requests = 0
+  /** A leader's new entries. They go to the followers first, and to the own log while those work. */
+  #unstaged: Extract<RaftWrite, { type: 'entries' }> | undefined = undefined
   #touch: () => void = () => {}
 
   constructor(id: GroupId, replica: GroupReplica, ports: GroupPorts) {
@@ -174,6 +176,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   stop(): void {
+    this.sent()
     this.#isStopped = true
     this.#coldReads.abandon()
     this.#containment.stop()
@@ -407,7 +410,15 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   }
 
   stage(write: RaftWrite): void {
-    this.#ports.log.stage(this.id, write)
+    this.sent()
+    if (write.type === 'entries' && this.core.role === 'leader') this.#unstaged = write
+    else this.#ports.log.stage(this.id, write)
+  }
+
+  sent(): void {
+    const write = this.#unstaged
+    this.#unstaged = undefined
+    if (write !== undefined) this.#ports.log.stage(this.id, write)
   }
 
   written(): Written {
@@ -473,6 +484,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   execute(): void {
     this.needsReview = true
+    this.sent()
     this.#execution.execute()
   }
 
@@ -543,8 +555,14 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     const { from, until, term, previous, commit } = output
     // The entries were removed from the log after Raft asked for them. Raft repairs this like a lost message.
     if (previous.index < this.core.first.index) return
-    const range = { from, until, bytes: Number.MAX_SAFE_INTEGER }
-    const entries = from < until ? this.#ports.log.entries(this.id, range) : []
-    this.send(output.to, { type: 'append', term, previous, entries, commit })
+    this.send(output.to, { type: 'append', term, previous, entries: this.#entries(from, until), commit })
+  }
+
+  #entries(from: LogIndex, until: LogIndex): readonly Entry[] {
+    if (from >= until) return []
+    const fresh = this.#unstaged?.entries
+    if (fresh?.[0]?.index === from && fresh.length === until - from) return fresh
+    this.sent()
+    return this.#ports.log.entries(this.id, { from, until, bytes: Number.MAX_SAFE_INTEGER })
   }
 }

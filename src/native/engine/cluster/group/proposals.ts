@@ -5,6 +5,7 @@
 
 import { assert } from '../../../../base/assert.ts'
 import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { Ring } from '../../../../base/collection/ring.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import { BatchWriter, type LeaderMicros } from '../../../format/command/batch.ts'
 import { ANSWER_HEAD_BYTES, decodeCommandReply, STATUS } from '../../../format/command/command.ts'
@@ -30,7 +31,10 @@ export interface Waiters {
   readonly stages: Stages | undefined
   /** When the entry was proposed, by the monotonic clock. */
   readonly at: Millis
-  /** The term of the entry; 0 until it has a place in the log. */
+  /** The number under which the entry was proposed. */
+  readonly number: number
+  /** The position of the entry; 0 until it has a place in the log. */
+  index: LogIndex
   term: number
   /** The revisions that the clients have got before the execution of the entry, if they have. */
   told: readonly number[] | undefined
@@ -48,8 +52,9 @@ export class Proposals {
   #writer = new BatchWriter()
   #sources: ReplyTarget[] = []
   #ids: number[] = []
-  readonly #submitted = new Map<number, Waiters>()
-  readonly #placed = new Map<LogIndex, Waiters>()
+  /** Raft places or refuses entries in their order. A `Map` would allocate a table each time it becomes empty. */
+  readonly #submitted = new Ring<Waiters>(Number.POSITIVE_INFINITY)
+  readonly #placed = new Ring<Waiters>(Number.POSITIVE_INFINITY)
   /** The `ids` of the entries that have a `mark` or a `prepare`, until they are applied. */
   readonly #barring = new Set<readonly number[]>()
   /** The stages of the next log entry, if one of its commands is traced. */
@@ -93,7 +98,16 @@ export class Proposals {
 
   /** Returns the next log entry, which may be empty. Its outcome is reported under `number`. */
   take(number: number, time: { readonly micros: LeaderMicros; readonly at: Millis }, level: Level): Uint8Array {
-    this.#submitted.set(number, { sources: this.#sources, ids: this.#ids, stages: this.#stages, at: time.at, term: 0, told: undefined })
+    this.#submitted.push({
+      number,
+      index: 0,
+      sources: this.#sources,
+      ids: this.#ids,
+      stages: this.#stages,
+      at: time.at,
+      term: 0,
+      told: undefined,
+    })
     this.#stages = undefined
     this.#sources = []
     this.#ids = []
@@ -102,12 +116,12 @@ export class Proposals {
 
   /** Notes the position of an entry in the log. Returns false if the entry was not proposed here. */
   placed(number: number, position: LogPosition, clock: Clock): boolean {
-    const waiters = this.#submitted.get(number)
+    const waiters = this.#takeSubmitted(number)
     if (waiters === undefined) return false
-    this.#submitted.delete(number)
     const { stages } = waiters
     waiters.term = position.term
-    this.#placed.set(position.index, waiters)
+    waiters.index = position.index
+    this.#placed.push(waiters)
     if (stages !== undefined) {
       stages.placed(position.index, clock.now())
       this.isTraced = true
@@ -115,34 +129,38 @@ export class Proposals {
     return true
   }
 
+  #takeSubmitted(number: number): Waiters | undefined {
+    return this.#submitted.at(0)?.number === number ? this.#submitted.shift() : undefined
+  }
+
   /** Notes that this node's disk has confirmed the log up to `index`. */
   synced(index: LogIndex, now: Millis): void {
     this.isTraced = false
-    for (const [at, { stages }] of this.#placed) {
+    for (const { index: at, stages } of this.#placed.toArray()) {
       stages?.synced(index, now)
       if (stages !== undefined && at > index) this.isTraced = true
     }
   }
 
   refused({ id, reason, leader }: Extract<RaftOutput, { type: 'refused' }>): void {
-    const waiters = this.#submitted.get(id)
-    this.#submitted.delete(id)
+    const waiters = this.#takeSubmitted(id)
     if (waiters === undefined) return
     this.#barring.delete(waiters.ids)
     if (reason === 'overloaded') replyToAll(waiters, REPLY.refused, OVERLOADED)
     else replyToAll(waiters, REPLY.notLeader, leaderHint(leader))
   }
 
-  /** Returns the clients that wait for an entry of the log. */
+  /** Returns the clients that wait for the entry that is applied next. */
   waitersOf(index: LogIndex): Waiters | undefined {
-    return this.#placed.get(index)
+    const first = this.#placed.at(0)
+    return first?.index === index ? first : undefined
   }
 
   /** Returns the waiting clients of the entry that is being applied. */
   applied(position: LogPosition): Waiters | undefined {
-    const waiters = this.#placed.get(position.index)
+    const waiters = this.waitersOf(position.index)
     if (waiters === undefined) return undefined
-    this.#placed.delete(position.index)
+    this.#placed.shift()
     if (this.mayBar) this.#barring.delete(waiters.ids)
     return waiters.term === position.term ? waiters : undefined
   }
@@ -152,11 +170,10 @@ export class Proposals {
    * entries that are in the log.
    */
   abandon(): void {
-    for (const waiters of this.#placed.values()) {
+    for (let waiters = this.#placed.shift(); waiters !== undefined; waiters = this.#placed.shift()) {
       this.#barring.delete(waiters.ids)
       replyToAll(waiters, REPLY.leaderLost, NO_BYTES)
     }
-    this.#placed.clear()
   }
 }
 

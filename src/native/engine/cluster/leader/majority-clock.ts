@@ -33,6 +33,9 @@ export class MajorityClock implements Clock {
   readonly #sleep: Sleep
   /** The offset of the own wall clock for which the fields below were computed; NaN if they are outdated. */
   #own: Millis = Number.NaN
+  /** When the own wall clock was last read, and what it said. */
+  #readAt: Millis = Number.NaN
+  #wallTime: WallMillis = Number.NaN
   /** By how much each clock from `earliest` to `latest` is at least ahead of the own one, ascending. */
   #between: readonly Millis[] = []
   #earliest: Millis = Number.NEGATIVE_INFINITY
@@ -58,12 +61,12 @@ export class MajorityClock implements Clock {
 
   /** The time that a majority of the clocks has reached at `now`; -Infinity without a majority. */
   earliest(now: Millis): WallMillis {
-    return this.#read(now) + this.#earliest
+    return this.#ownAt(now) + this.#earliest
   }
 
   /** The time that a majority of the clocks has not passed at `now`; Infinity without a majority. */
   latest(now: Millis): WallMillis {
-    return this.#read(now) + this.#latest
+    return this.#ownAt(now) + this.#latest
   }
 
   /**
@@ -115,9 +118,16 @@ export class MajorityClock implements Clock {
     this.#ports.jumped()
   }
 
+  /** Like `#read`. Each log entry asks several times for the same moment. */
+  #ownAt(now: Millis): WallMillis {
+    return now === this.#readAt && !Number.isNaN(this.#own) ? this.#wallTime : this.#read(now)
+  }
+
   /** Returns the own wall clock. */
   #read(now: Millis): WallMillis {
     const wallTime = this.#ports.clock.wallTime()
+    this.#readAt = now
+    this.#wallTime = wallTime
     if (!(Math.abs(wallTime - now - this.#own) <= ROUNDING_MS)) this.#compare(wallTime - now)
     return wallTime
   }

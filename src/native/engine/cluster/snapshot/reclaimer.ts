@@ -32,6 +32,10 @@ const WORTHWHILE = { loaded: 1 / 4, idle: 1 / 16, tight: 1 / 32 } as const
 const USUAL_WASTE = 4
 /** A node whose data has lately shrunk by this part waits, because a sweep would copy what is about to be deleted. */
 const DRAINING = 1 / 16
+/** A busy node's log has up to so many times the base of its reserve: 256 MiB on a large disk. */
+const USUAL_LOG = 32
+/** For how long such a log stays after the load has ended, unless data was deleted. */
+const CALM_MS: Millis = 30_000
 /** The pause after a sweep that has not helped. It doubles with each further one. */
 const PAUSES: Pauses = { firstMs: 250, longestMs: 30_000 }
 
@@ -42,6 +46,9 @@ export class Reclaimer {
   readonly #blocks: BlockRoom | undefined
   #earlier: Look | undefined
   #later: Look | undefined
+  /** The largest size of the data since the last sweep. */
+  #mostLiveBytes = 0
+  #wastefulSince: Millis | undefined
   /** The node as the last sweep found it, and how many sweeps in a row had not helped before it. */
   #last: (Look & { readonly usedBytes: number; readonly failures: number }) | undefined
 
@@ -61,9 +68,10 @@ export class Reclaimer {
       this.#earlier = this.#later
       this.#later = { at, loggedBytes: this.#log.loggedBytes, liveBytes }
     }
+    this.#mostLiveBytes = Math.max(this.#mostLiveBytes, liveBytes)
     if (holdings.some(({ isSaving }) => isSaving)) return
     if (this.#blocks !== undefined) this.#freeBlocks(this.#blocks, holdings, use)
-    if (!this.isUrgent(use) && !this.#isWasteful(this.#log.usedBytes + use.savedBytes - liveBytes, use)) {
+    if (!this.isUrgent(use) && !this.#isDue(use, at)) {
       this.#last = undefined
       return
     }
@@ -73,6 +81,19 @@ export class Reclaimer {
     const { loggedBytes, usedBytes } = this.#log
     this.#last = { at, failures, liveBytes, loggedBytes, usedBytes }
     this.#sweep(holdings, use, last !== undefined)
+  }
+
+  /** A log of the usual size that has only overwritten data waits for a longer calm: the next burst would need its files. */
+  #isDue(use: DiskUse, now: Millis): boolean {
+    const waste = this.#log.usedBytes + use.savedBytes - use.liveBytes
+    if (!this.#isWasteful(waste, use)) {
+      if (this.#last !== undefined) this.#mostLiveBytes = use.liveBytes
+      this.#wastefulSince = undefined
+      return false
+    }
+    this.#wastefulSince ??= now
+    const hasShrunk = Math.max(this.#mostLiveBytes - use.liveBytes, use.shrunkBytes) > this.#baseBytes / 2
+    return hasShrunk || waste > USUAL_LOG * this.#baseBytes || now - this.#wastefulSince >= CALM_MS
   }
 
   /** Closes the gaps of the cold files, and replaces the snapshots that keep deleted or moved blocks. */

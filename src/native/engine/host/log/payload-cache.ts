@@ -15,6 +15,9 @@ const LARGE_LIMIT_BYTES: number = 2 * 1024 * 1024
 /** The usual size of a slab (a buffer for several payloads) that only one group uses. */
 const GROUP_SLAB_BYTES: number = 256 * 1024
 
+/** Small payloads are evicted in steps of this part of their limit. Many at once cost less than a few after each commit. */
+const TRIM_STEPS = 128
+
 export interface Payloads {
   add(group: GroupLog, index: LogIndex, payload: Uint8Array): void
   /** Evicts payloads that need not stay in memory. */
@@ -26,10 +29,13 @@ export class PayloadCache implements Payloads {
   readonly #usage: Usage
   readonly #small: PayloadQueue
   readonly #large: PayloadQueue
+  readonly #stepBytes: number
+  #untrimmedBytes = 0
 
   /** @param limit bytes of payloads that are not large */
   constructor(usage: Usage, limit: number) {
     this.#usage = usage
+    this.#stepBytes = limit / TRIM_STEPS
     this.#small = new PayloadQueue(() => usage.smallBytes > limit)
     this.#large = new PayloadQueue(() => usage.largeBytes > Math.min(limit, LARGE_LIMIT_BYTES))
   }
@@ -39,12 +45,15 @@ export class PayloadCache implements Payloads {
     if (isLocal(group.id)) return
     const queue = this.#usage.isLarge(payload.length) ? this.#large : this.#small
     queue.add(group, index, payload)
+    this.#untrimmedBytes += payload.length
   }
 
   /** Evicts the oldest payloads beyond the limits, except those that are not in a file of the log yet. */
   trim(): void {
-    this.#small.trim()
     this.#large.trim()
+    if (this.#untrimmedBytes < this.#stepBytes) return
+    this.#untrimmedBytes = 0
+    this.#small.trim()
   }
 }
 

@@ -1,6 +1,6 @@
 /** The change log keeps the most recent changes of a shard's maps, for watches. */
 
-import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES, viewOf } from '../../../../base/binary/bytes.ts'
 import { longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { CHANGE_HEAD_BYTES, encodeChange } from '../../../format/command/change.ts'
@@ -193,23 +193,22 @@ interface SelectedBytes {
   readonly until: Span
 }
 
-/** Changes in the order of their revisions, with a column for each field. Segments are reused. */
+/** The offsets of the fields in the row of a change. `start` and `end` say where its bytes are. */
+const FIELD = { revision: 0, start: 8, end: 12, kind: 16 } as const
+const ROW_BYTES = 17
+
+/** Changes in the order of their revisions, with a row for each. Segments are reused. */
 class Segment {
   count = 0
   /** The size of all log entries that contain the changes. */
   length = 0
   #bytes: Uint8Array
-  #kinds: Uint8Array
-  #revisions: Float64Array
-  /** For each change, where its bytes begin and where they end. */
-  #bounds: Uint32Array
+  #rows: DataView
   readonly #maps: string[] = []
 
   constructor(bytes = 0, changes = 0) {
     this.#bytes = longLivedBuffer(bytes)
-    this.#kinds = new Uint8Array(changes)
-    this.#revisions = new Float64Array(changes)
-    this.#bounds = new Uint32Array(2 * changes)
+    this.#rows = new DataView(new ArrayBuffer(changes * ROW_BYTES))
   }
 
   /** Forgets all changes. Releases a buffer of more than `most` bytes, which only an unusually large entry needed. */
@@ -235,11 +234,13 @@ class Segment {
 
   /** Adds a change whose bytes begin at `start` of the log entry. The copy of the entry begins at `at`. */
   add({ kind, map, start, end }: NewChange, revision: number, at: number): void {
-    if (this.count === this.#kinds.length) this.#lengthen()
-    this.#kinds[this.count] = kind
-    this.#revisions[this.count] = revision
-    this.#bounds[2 * this.count] = at
-    this.#bounds[2 * this.count + 1] = at + end - start
+    const row = this.count * ROW_BYTES
+    if (row === this.#rows.byteLength) this.#lengthen()
+    const rows = this.#rows
+    rows.setFloat64(row + FIELD.revision, revision, true)
+    rows.setUint32(row + FIELD.start, at, true)
+    rows.setUint32(row + FIELD.end, at + end - start, true)
+    rows.setUint8(row + FIELD.kind, kind)
     this.#maps[this.count] = map
     this.count++
   }
@@ -262,20 +263,20 @@ class Segment {
   }
 
   kindOf(at: number): number {
-    return this.#kinds[at] ?? 0
+    return this.#rows.getUint8(at * ROW_BYTES + FIELD.kind)
   }
 
   revisionOf(at: number): number {
-    return this.#revisions[at] ?? 0
+    return this.#rows.getFloat64(at * ROW_BYTES + FIELD.revision, true)
   }
 
   bytesOf(at: number): Uint8Array {
-    return this.#bytes.subarray(this.#bounds[2 * at], this.#bounds[2 * at + 1])
+    return this.#bytes.subarray(this.#offsetOf(at, FIELD.start), this.#offsetOf(at, FIELD.end))
   }
 
   isSelected(at: number, { map, from, until }: SelectedBytes): boolean {
     if (this.#maps[at] !== map) return false
-    const reader = new ByteReader(this.#bytes, this.#bounds[2 * at])
+    const reader = new ByteReader(this.#bytes, this.#offsetOf(at, FIELD.start))
     const start = reader.skipText()
     const key = { bytes: this.#bytes, start, end: reader.at }
     return compareSpans(key, from) >= 0 && (until.end === 0 || compareSpans(key, until) < 0)
@@ -292,6 +293,10 @@ class Segment {
     return low
   }
 
+  #offsetOf(at: number, field: number): number {
+    return this.#rows.getUint32(at * ROW_BYTES + field, true)
+  }
+
   #enlarge(length: number, usualBytes: number): void {
     const larger = longLivedBuffer(Math.max(length, Math.min(2 * this.#bytes.length, usualBytes), FEWEST_BYTES))
     larger.set(this.#bytes.subarray(0, this.length))
@@ -299,16 +304,9 @@ class Segment {
   }
 
   #lengthen(): void {
-    const size = Math.max(2 * this.count, FEWEST_CHANGES)
-    const kinds = new Uint8Array(size)
-    kinds.set(this.#kinds)
-    const revisions = new Float64Array(size)
-    revisions.set(this.#revisions)
-    const bounds = new Uint32Array(2 * size)
-    bounds.set(this.#bounds)
-    this.#kinds = kinds
-    this.#revisions = revisions
-    this.#bounds = bounds
+    const rows = new Uint8Array(Math.max(2 * this.count, FEWEST_CHANGES) * ROW_BYTES)
+    rows.set(new Uint8Array(this.#rows.buffer))
+    this.#rows = viewOf(rows)
   }
 }
 

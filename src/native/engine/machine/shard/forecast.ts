@@ -61,7 +61,8 @@ function revisionsOf(batch: BatchReader, state: CalmState, time: LeaderMicros): 
 
 /** Returns how many keys a command sets without a condition; 0 for any other command. Throws `malformed`. */
 function setsOf({ reader, end }: BatchReader, head: CommandHead): number {
-  if (head.kind === COMMAND.bundle) return reader.bytes[reader.at] === COMMAND.set ? readBundle(reader, end, head).count : 0
+  if (head.kind === COMMAND.bundle)
+    return reader.bytes[reader.at] === COMMAND.set ? readBundle(reader, end, head).count : 0
   if (head.kind !== COMMAND.set || readCondition(reader) >= 0) return 0
   reader.skipText(KEY_LIMIT_BYTES)
   reader.skipText(KEY_LIMIT_BYTES)

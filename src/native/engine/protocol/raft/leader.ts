@@ -3,7 +3,7 @@
 import { assert } from '../../../../base/assert.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
-import { Leadership } from './leadership.ts'
+import { Leadership, nextTick } from './leadership.ts'
 import { changeMembers, finishChange } from './membership.ts'
 import type { RaftMessage, RaftRequest } from './message.ts'
 import type { Progress } from './progress.ts'
@@ -109,8 +109,8 @@ export function leaderWakes(replica: Replica, leadership: Leadership): void {
     leadership.checkQuorumAt = areSteady(replica, leadership) ? Infinity : now + timing.electionTimeoutMs
   }
   expireTransfer(replica, leadership)
-  if (now >= leadership.sparesAt) {
-    leadership.sparesAt = Infinity
+  if (now >= Math.min(leadership.sparesAt, leadership.stalledAt)) {
+    leadership.sparesAt = leadership.stalledAt = Infinity
     leadership.areSparesDue = true
   }
   if (now >= leadership.heartbeatAt) {
@@ -156,8 +156,8 @@ export function hasDuties(replica: Replica, leadership: Leadership): boolean {
   return leadership.peers.some(({ heartbeatDue, emptyAppendDue }) => heartbeatDue || emptyAppendDue)
 }
 
-export function leaderWakeAt({ heartbeatAt, sparesAt, checkQuorumAt, transfer }: Leadership): Millis {
-  return Math.min(heartbeatAt, sparesAt, checkQuorumAt, transfer?.deadline ?? Infinity)
+export function leaderWakeAt({ heartbeatAt, sparesAt, stalledAt, checkQuorumAt, transfer }: Leadership): Millis {
+  return Math.min(heartbeatAt, sparesAt, stalledAt, checkQuorumAt, transfer?.deadline ?? Infinity)
 }
 
 /**
@@ -165,7 +165,7 @@ export function leaderWakeAt({ heartbeatAt, sparesAt, checkQuorumAt, transfer }:
  * all their heartbeats.
  */
 function nextBeat({ now, timing }: Replica): Millis {
-  return (Math.floor(now / timing.heartbeatMs) + 1) * timing.heartbeatMs
+  return nextTick(now, timing.heartbeatMs)
 }
 
 function propose(replica: Replica, leadership: Leadership, request: Proposal): void {

@@ -32,9 +32,10 @@ export class Leadership {
   checkQuorumAt: Millis
   /** When the spares get the news that they wait for; Infinity if there is none. See `spares.ts`. */
   sparesAt: Millis = Infinity
+  /** When they get it unless another entry is committed first; Infinity if no entry waits for that. */
+  stalledAt: Millis = Infinity
   /** Whether the spares get their news at the end of this turn of the event loop. */
   areSparesDue = false
-  #byNode: ReadonlyMap<NodeId, Progress> = new Map()
 
   constructor(noopIndex: LogIndex, checkQuorumAt: Millis) {
     this.noopIndex = noopIndex
@@ -44,7 +45,6 @@ export class Leadership {
   /** Replicates to these nodes from now on. The logs of new ones are probed from the entry `next` on. */
   setPeers(nodes: readonly NodeId[], next: LogIndex, now: Millis): void {
     this.peers = nodes.map((node) => this.peer(node) ?? new Progress(node, next, now))
-    this.#byNode = new Map(this.peers.map((peer) => [peer.node, peer]))
   }
 
   /** Makes sure that the majority is checked by then. */
@@ -53,6 +53,11 @@ export class Leadership {
   }
 
   peer(node: NodeId): Progress | undefined {
-    return this.#byNode.get(node)
+    return this.peers.find((peer) => peer.node === node)
   }
+}
+
+/** Returns the next multiple of a period. */
+export function nextTick(now: Millis, periodMs: Millis): Millis {
+  return (Math.floor(now / periodMs) + 1) * periodMs
 }

@@ -3,7 +3,7 @@
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 
-/** The longest time for which a leader holds back messages to a spare. A call waits for it if a faster peer stalls. */
+/** The longest time for which a call waits for a stalled peer, before the leader turns to a spare. */
 export const SPARE_MS: Millis = 10
 
 export class Ranking {

@@ -4,7 +4,8 @@
  */
 
 import type { NodeId } from '../../../../base/identity.ts'
-import type { Leadership } from './leadership.ts'
+import type { Millis } from '../../../../base/time.ts'
+import { type Leadership, nextTick } from './leadership.ts'
 import type { Progress } from './progress.ts'
 import { majorityOf } from './quorum.ts'
 import { type Ranking, SPARE_MS } from './ranking.ts'
@@ -12,6 +13,8 @@ import type { Replica } from './replica.ts'
 
 /** How many bytes of entries a spare may lack before it gets them at once. A larger batch would save nothing. */
 const SPARED_BYTES = 64 * 1024
+/** A spare gets committed entries with the next heartbeat, but at least this often. */
+const LONGEST_MS: Millis = 50
 
 /** Lets a peer's news wait if the peer is a spare. Returns false if the peer must get it now. */
 export function postpones(replica: Replica, leadership: Leadership, peer: Progress): boolean {
@@ -19,7 +22,10 @@ export function postpones(replica: Replica, leadership: Leadership, peer: Progre
   if (ranking === undefined || leadership.areSparesDue || ranking.syncs?.isSlow === true) return false
   if (!ranking.isBusyAt(now) || !isSpare(replica, leadership, peer, ranking)) return false
   // All groups of a node have the same times, so that one frame has the news of all.
-  if (leadership.sparesAt === Infinity) leadership.sparesAt = (Math.floor(now / SPARE_MS) + 1) * SPARE_MS
+  if (leadership.sparesAt === Infinity)
+    leadership.sparesAt = nextTick(now, Math.min(replica.timing.heartbeatMs, LONGEST_MS))
+  if (leadership.stalledAt === Infinity && replica.commit < replica.log.lastIndex)
+    leadership.stalledAt = nextTick(now + SPARE_MS / 2, SPARE_MS / 2)
   return true
 }
 
