@@ -282,9 +282,8 @@ export class Snapshotter {
   #take(group: Group, share: number, groups: ReadonlyMap<GroupId, Group>, isEarly = false): boolean {
     const { log, snapshots, scheduler, guard, isDiskFull } = this.#ports
     const isWanted = this.#wanted.has(group)
-    const review = (): void => this.review(groups, [])
-    // A sweep has many small snapshots, whose syncs must not share one turn of the event loop.
-    const next = isWanted ? (): void => scheduler.defer(() => guard(review)) : review
+    // Many small snapshots can be due together, and their syncs must not share one turn of the event loop.
+    const next = (): void => scheduler.defer(() => guard(() => this.review(groups, [])))
     const position = group.applied
     const chain = log.chainAt(group.id, position.index)
     const isForced = isWanted || this.#damaged.has(group)

@@ -78,6 +78,8 @@ export class Segments {
   #duePart = 0
   /** Until when the log is busy; Infinity if it has filled a segment since the last review, and undefined if it is not busy. */
   #busyUntil: Millis | undefined
+  /** Whether the log has had no commit since the last review. */
+  #isPaused = false
   /** The last segment that keeps no spare files, because data was deleted. */
   #leanUntil = 0
   /** The number of the segment from which on files may be recycled. */
@@ -173,9 +175,14 @@ export class Segments {
     const { size } = this.current.file
     const begins = size < this.#usualBytes ? 1 / 8 : 1 / 2
     this.#duePart = (writtenBytes / size - begins) / (READY_PART - begins)
-    if (this.#spares.length > 0 || this.#duePart <= 0) return
+    this.#isPaused = false
+    if (this.#duePart > 0) this.#prepareNext()
+  }
+
+  #prepareNext(): void {
+    if (this.#spares.length > 0) return
     this.#newest++
-    this.#allocate(this.#newest, Math.min(this.#usualBytes, GROWTH * size))
+    this.#allocate(this.#newest, Math.min(this.#usualBytes, GROWTH * this.current.file.size))
   }
 
   /**
@@ -192,7 +199,12 @@ export class Segments {
     const most = Math.min(this.#usualBytes, isLean ? GROWTH * FIRST_BYTES : Number.POSITIVE_INFINITY)
     if (this.#options.reserve !== undefined) this.#dropSpares(({ bytes }) => bytes > most)
     this.#busyUntil &&= Math.min(this.#busyUntil, now + BUSY_MS)
-    if (this.#busyUntil !== undefined && now < this.#busyUntil) return
+    if (this.#busyUntil !== undefined && now < this.#busyUntil) {
+      // In a pause between two bursts, the zeros of a large segment delay no commit.
+      if (this.#isPaused && !isLean && this.current.file.size > GROWTH * FIRST_BYTES) this.#prepareNext()
+      this.#isPaused = true
+      return
+    }
     this.#busyUntil = undefined
     while (this.#spares.length > 1 && this.#spares.at(-1)?.state !== 'awaited') {
       const { number, state } = required(this.#spares.pop(), 'a spare segment')

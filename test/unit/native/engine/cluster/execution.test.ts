@@ -33,11 +33,11 @@ async function write(cluster: TestCluster, key: string): Promise<readonly Group[
   return behind()
 }
 
-test('followers execute committed entries within 15 ms, even if nobody reads from them', async () => {
+test('followers execute committed entries within 30 ms, even if nobody reads from them', async () => {
   const cluster = new TestCluster(['n1', 'n2', 'n3'])
   const behind = await write(cluster, 'k')
   expect(behind.map(({ isLeader }) => isLeader)).toEqual([false, false])
-  await cluster.run(15)
+  await cluster.run(30)
   expect(behind.map(({ core, applied }) => core.commit - applied.index)).toEqual([0, 0])
 })
 

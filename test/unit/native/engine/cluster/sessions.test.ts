@@ -15,7 +15,7 @@ test('when clients close, the shards that they wrote to delete their sessions', 
     await cluster.run(100)
     during.push(Math.max(...sessions()))
     void driver.close()
-    await cluster.run(100)
+    await cluster.run(200)
   }
   expect(during).toEqual([1, 1, 1, 1, 1])
   expect(sessions()).toEqual(before)

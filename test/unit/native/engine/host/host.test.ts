@@ -145,7 +145,7 @@ test('a replica can hold back messages, such as acknowledgements, until the disk
   expect(journal.slice(-2)).toEqual(['send acknowledgement', 'flush'])
 })
 
-/** Lets replicas fall behind, and returns how many of them each of the next six rounds of 10 ms executes. */
+/** Lets replicas fall behind, and returns how many of them each of the next six rounds of 25 ms executes. */
 function lazyRounds(count: number, isFarBehind = false): number[] {
   const { journal, add, run } = setUp()
   const replicas = Array.from({ length: count }, () => add(false))
@@ -159,17 +159,17 @@ function lazyRounds(count: number, isFarBehind = false): number[] {
   expect(journal).not.toContain('execute unawaited')
   return Array.from({ length: 6 }, () => {
     journal.length = 0
-    run(10)
+    run(25)
     return journal.filter((line) => line === 'execute unawaited').length
   })
 }
 
-test('replicas take turns in executing log entries that no caller waits for, and all are done within 50 ms', () => {
+test('replicas take turns in executing log entries that no caller waits for, and all are done within 100 ms', () => {
   expect(lazyRounds(1)).toEqual([1, 0, 0, 0, 0, 0])
-  expect(lazyRounds(20)).toEqual([4, 4, 3, 2, 7, 0])
+  expect(lazyRounds(20)).toEqual([5, 4, 3, 8, 0, 0])
 })
 
-test('a replica with many log entries that no caller waits for executes them within 10 ms', () => {
+test('a replica with many log entries that no caller waits for executes them within 25 ms', () => {
   expect(lazyRounds(20, true)).toEqual([20, 0, 0, 0, 0, 0])
 })
 

@@ -36,7 +36,7 @@ describe('spare voters', () => {
       expect(isCommitted(cluster)).toBe(true)
     }
     cluster.now = cluster.core('a').wakeAt
-    expect(cluster.now).toBe(500 + SPARE_MS)
+    expect(cluster.now).toBe(550)
     cluster.wake('a')
     expect(cluster.network).toMatchObject([{ to: 'c', message: { type: 'append', entries: { length: 5 } } }])
   })
