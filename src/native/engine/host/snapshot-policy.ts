@@ -10,7 +10,7 @@ export interface CompactionLimits {
    * How many bytes of log, for all groups together, a node may have to execute when it starts; each group has an equal
    * share. A group whose snapshot is larger than its share waits until as many bytes of log have come, so that at most
    * twice as much is written to snapshots as to the log. So does a group whose log consists mostly of messages that still
-   * wait; see also `stretch`. On an idle node, a large group takes its snapshot earlier.
+   * wait; see also `stretch`. A large group takes its snapshot earlier on an idle node, or if its maps are cold.
    * Default 128 MiB. Fewer bytes: a faster start, more writing.
    */
   readonly bytesBetween: number
@@ -60,6 +60,11 @@ export const MEMORY_COMPACTION: CompactionLimits = {
 const BYTES_OF_ENTRY = 4096
 /** A log should be so many times as large as the maps that its snapshot copies (Ongaro's thesis, section 5.1.2). */
 const EXPANSION = 4
+/**
+ * A snapshot with images is due once the log has this part of its size. An image is cheap to write and to load, so a
+ * longer log would take most of the time of a start.
+ */
+const IMAGE_PART = 1 / 2
 /** On an idle node, a group takes a snapshot once its log has this part of the last one's size. That shortens the next start. */
 const IDLE_PART = 1 / 4
 /**
@@ -107,10 +112,10 @@ export function decideSnapshot(facts: GroupFacts, limits: CompactionLimits): Sna
   // on disk, and is no longer being worked off.
   if (facts.isDraining || snapshot.bytes + logged.bytes < 2 * facts.backlogBytes) return 'not-yet'
   const longest = (limits.stretch ?? 1) * share
-  // A snapshot that is much smaller than the maps refers to cold blocks, whose writes also load the disk.
-  const forCold = facts.mapBytes > 2 * snapshot.bytes ? 2 * Math.min(longest, snapshot.bytes) : 0
-  const stretched = Math.max(Math.min(longest, EXPANSION * facts.mapBytes), forCold)
-  if (logged.bytes >= Math.max(share, part * snapshot.bytes, part * stretched)) return 'now'
+  const stretched = Math.min(longest, EXPANSION * facts.mapBytes)
+  // A snapshot that is much smaller than the maps has images, which refer to cold blocks.
+  const forSnapshot = facts.mapBytes > 2 * snapshot.bytes ? IMAGE_PART * snapshot.bytes : snapshot.bytes
+  if (logged.bytes >= Math.max(share, part * forSnapshot, part * stretched)) return 'now'
   return logged.bytes >= Math.max(share, IDLE_PART * snapshot.bytes) ? 'when-idle' : 'not-yet'
 }
 

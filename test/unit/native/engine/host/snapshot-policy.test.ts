@@ -22,7 +22,7 @@ const GROUP: GroupFacts = {
 const logged = (bytes: number, entries = 1): Partial<GroupFacts> => ({ logged: { bytes, entries } })
 const LARGE = { snapshot: { bytes: 800 } }
 const EARLY = { snapshot: { bytes: 800, isEarly: true } }
-const COLD = { snapshot: { bytes: 150 }, mapBytes: 1000 }
+const COLD = { ...LARGE, mapBytes: 5000 }
 const HUGE = { snapshot: { bytes: 100 * 4096 } }
 
 test.for<[string, Partial<GroupFacts>, SnapshotDecision]>([
@@ -31,9 +31,14 @@ test.for<[string, Partial<GroupFacts>, SnapshotDecision]>([
   ['large maps and less log than its stretched share', { ...logged(199), mapBytes: 1000 }, 'when-idle'],
   ['large maps and as much log as its stretched share', { ...logged(200), mapBytes: 1000 }, 'now'],
   ['four times as much log as maps', { ...logged(120), mapBytes: 30 }, 'now'],
-  ['cold maps and less log than twice its snapshot', { ...COLD, ...logged(299) }, 'when-idle'],
-  ['cold maps and twice as much log as its snapshot', { ...COLD, ...logged(300) }, 'now'],
-  ['cold maps and four times its share', { ...COLD, snapshot: { bytes: 300 }, ...logged(400) }, 'now'],
+  ['cold maps and less log than half its snapshot', { ...COLD, ...logged(399) }, 'when-idle'],
+  ['cold maps and as much log as half its snapshot', { ...COLD, ...logged(400) }, 'now'],
+  [
+    'few cold keys and less than its stretched share',
+    { ...COLD, snapshot: { bytes: 150 }, ...logged(199) },
+    'when-idle',
+  ],
+  ['few cold keys and its stretched share', { ...COLD, snapshot: { bytes: 150 }, ...logged(200) }, 'now'],
   ['less log than a quarter of its snapshot', { ...LARGE, ...logged(199) }, 'not-yet'],
   ['as much log as a quarter of its snapshot', { ...LARGE, ...logged(200) }, 'when-idle'],
   ['a little less log than its snapshot', { ...LARGE, ...logged(799) }, 'when-idle'],
