@@ -81,6 +81,8 @@ export interface BlockRoom {
   readonly storedBytes: number
   /** The room of gaps in the files, and of blocks that only snapshots still need. */
   readonly unusedBytes: number
+  /** See `ColdStore.isHurried`. */
+  isHurried?: boolean
   /** Moves the last blocks into gaps, in small steps, and shortens the files as far as snapshots allow it. */
   closeGaps(): void
 }

@@ -39,6 +39,8 @@ export function isDamagedBlock(error: unknown): error is TroupeError {
 export interface ColdStore {
   /** The memory of the slabs that were moved to the store. */
   readonly spare: SpareSlabs
+  /** Whether the node starts, and has room on its disk. New values then take new slabs, which need no read. */
+  readonly isHurried?: boolean
   /** Copies a block into the store. Undefined if the disk has no room for it, or refuses it. */
   put(bytes: Uint8Array, shape: BlockShape): BlockId | undefined
   /**

@@ -365,7 +365,8 @@ export class ValueArena {
     const slotBytes = SLOT_BYTES[sizeClass] ?? 0
     const { first, count } = this.#regions.rangeOf(length, region)
     this.#cold?.adapt(this.#regions.isCramped)
-    const sparse = this.#cold?.chooseSparse(sizeClass, first, count)
+    const isHurried = this.#store?.isHurried === true && !this.#regions.isCramped
+    const sparse = isHurried ? undefined : this.#cold?.chooseSparse(sizeClass, first, count)
     this.#regainable = this.#warm.size > ROOMY_SLABS ? REGAINED_SLABS : 0
     this.#regions.adapt(length, this.#cold?.countOf(sizeClass) ?? 0, this.#warm.size)
     const slab =

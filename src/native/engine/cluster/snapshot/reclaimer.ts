@@ -36,6 +36,8 @@ const DRAINING = 1 / 16
 const USUAL_LOG = 32
 /** For how long such a log stays after the load has ended, unless data was deleted. */
 const CALM_MS: Millis = 30_000
+/** The longest time for which a node that starts leaves its cold files untidy, to catch up sooner. */
+const START_MS: Millis = 30_000
 /** The pause after a sweep that has not helped. It doubles with each further one. */
 const PAUSES: Pauses = { firstMs: 250, longestMs: 30_000 }
 
@@ -44,6 +46,7 @@ export class Reclaimer {
   readonly #log: LogRoom
   readonly #baseBytes: number
   readonly #blocks: BlockRoom | undefined
+  readonly #startEnds: Millis
   #earlier: Look | undefined
   #later: Look | undefined
   /** The largest size of the data since the last sweep. */
@@ -56,12 +59,13 @@ export class Reclaimer {
   constructor(clock: Clock, log: LogRoom, baseBytes: number, blocks?: BlockRoom) {
     this.#blocks = blocks
     this.#clock = clock
+    this.#startEnds = clock.now() + START_MS
     this.#log = log
     this.#baseBytes = baseBytes
   }
 
   /** Begins a sweep if it is worth its cost. */
-  review(holdings: readonly Holding[], use: DiskUse): void {
+  review(holdings: readonly Holding[], use: DiskUse, isStarting = false): void {
     const at = this.#clock.now()
     const { liveBytes } = use
     if (this.#later === undefined || at - this.#later.at >= PERIOD_MS) {
@@ -69,8 +73,12 @@ export class Reclaimer {
       this.#later = { at, loggedBytes: this.#log.loggedBytes, liveBytes }
     }
     this.#mostLiveBytes = Math.max(this.#mostLiveBytes, liveBytes)
+    const blocks = this.#blocks
+    if (blocks !== undefined)
+      blocks.isHurried =
+        isStarting && at < this.#startEnds && use.spareBytes > (blocks.storedBytes + blocks.unusedBytes) / 4
     if (holdings.some(({ isSaving }) => isSaving)) return
-    if (this.#blocks !== undefined) this.#freeBlocks(this.#blocks, holdings, use)
+    if (blocks?.isHurried === false) this.#freeBlocks(blocks, holdings, use)
     if (!this.isUrgent(use) && !this.#isDue(use, at)) {
       this.#last = undefined
       return

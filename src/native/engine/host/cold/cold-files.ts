@@ -56,6 +56,7 @@ const MOST_PARTS: number = (2 * SLAB_BYTES) / PART_BYTES
  */
 export class ColdFiles implements ColdStore, BlockRoom {
   readonly spare: SpareSlabs = new SpareSlabs()
+  isHurried = false
   readonly #disk: Disk
   readonly #files: (BlockFile | undefined)[] = []
   readonly #buffer = new Uint8Array(PART_BYTES)

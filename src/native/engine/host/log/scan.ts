@@ -91,6 +91,7 @@ export function findHeader(
   wanted: (header: BatchHeader) => boolean,
 ): { readonly header: BatchHeader; readonly at: number } | undefined {
   for (let at = from; at < segment.bytes.length; at += SECTOR) {
+    if (segmentNamedAt(segment.bytes, at) !== segment.number) continue
     const header = headerAt(segment, at, checksum)
     if (header !== undefined && wanted(header)) return { header, at }
   }

@@ -151,7 +151,7 @@ export class DiskBudget {
     const use = this.#measure(holdings)
     if (use === undefined) return
     this.#hold(use.neededBytes)
-    this.#own?.reclaimer.review(holdings, use)
+    this.#own?.reclaimer.review(holdings, use, !this.#parts.readiness.hasCaughtUp())
   }
 
   #holdings(): readonly Holding[] {
