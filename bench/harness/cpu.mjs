@@ -26,7 +26,7 @@ export async function idle(pids, seconds = 0.25) {
   for (let left = 40; left > 0; left--) {
     const before = cpuSeconds(pids)
     await sleep(1000 * seconds)
-    if (!(cpuSeconds(pids) - before > 0.08 * seconds)) return
+    if (!(cpuSeconds(pids) - before > Math.max(0.08, 0.025 * pids.length) * seconds)) return
   }
 }
 

@@ -95,6 +95,13 @@ export const CONSENSUS = [
     options: ['--nodes', '3', '--faults', 'partition'],
   },
   {
+    name: 'foresee a new revision for a repeated command',
+    file: 'native/engine/machine/shard/forecast.js',
+    find: '|| !sessions.areNew(head, last, time)',
+    replace: '',
+    seeds: 60,
+  },
+  {
     name: 'run a repeated command again',
     file: 'native/engine/machine/shard/sessions.js',
     find: 'admits(head.sequence, outcome) === true ? session : undefined',

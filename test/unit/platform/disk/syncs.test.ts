@@ -68,3 +68,12 @@ test('a sync that fails in another thread keeps the code of its error', async ()
   syncs.close()
   expect(error).toMatchObject({ code: 'EBADF' })
 })
+
+test.each([
+  [2, false],
+  [4, true],
+])('a disk that syncs 256 KiB in %s ms counts as slow: %s', (ms, isSlow) => {
+  const { syncs, pass } = start()
+  for (let count = 0; count < 100; count++) syncs.wait(() => pass(ms), 256 * 1024)
+  expect(syncs.isSlow).toBe(isSlow)
+})

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import { ASK } from '../../../../../src/native/client/route/body.ts'
 import { Link, type LinkHandler } from '../../../../../src/native/client/route/link.ts'
-import { detach, Operation } from '../../../../../src/native/client/route/operation.ts'
+import { type Asked, detach, Operation } from '../../../../../src/native/client/route/operation.ts'
 import { FRAME, OPERATION, REPLY, readRequest, writeReply } from '../../../../../src/native/format/wire/request.ts'
 import { VirtualTime } from '../world.ts'
 
@@ -18,7 +18,7 @@ const HANDLER: LinkHandler = {
 }
 
 /** Makes bursts of so many short calls, each after the answers to the last. Returns the calls in each frame of the last burst. */
-async function framesOf(bursts: readonly number[], isInProcess = true): Promise<number[]> {
+async function framesOf(bursts: readonly number[], isInProcess = true, asked: Asked = {}): Promise<number[]> {
   const time = new VirtualTime()
   const frames: number[][] = []
   let receive: (frame: Uint8Array) => void = IGNORED
@@ -40,7 +40,7 @@ async function framesOf(bursts: readonly number[], isInProcess = true): Promise<
     replies.u8(FRAME.replies)
     for (const id of frames.splice(0).flat()) writeReply(replies, id, REPLY.answered, new Uint8Array(0))
     receive(replies.take())
-    for (let at = 0; at < calls; at++) link.send(new Operation(ASK, { shard: 0 }))
+    for (let at = 0; at < calls; at++) link.send(new Operation(ASK, { shard: 0, ...asked }))
     await time.settle()
   }
   return frames.map(({ length }) => length)
@@ -60,4 +60,14 @@ test('the frames of a sudden burst double in size', async () => {
 
 test('a program sends few short calls, or those for another process, in one frame', async () => {
   expect([await framesOf([20, 20]), await framesOf([256, 256], false)]).toEqual([[20], [256]])
+})
+
+test('the bundles of all shards share a frame unless they are full or large', async () => {
+  const bundles = (calls: number, bytes: number): Promise<number[]> => {
+    const parts = Array.from({ length: calls }, () => new Operation(ASK, {}))
+    return framesOf([16, 16], false, { parts, callers: parts, value: new Uint8Array(bytes) })
+  }
+  expect(await bundles(16, 5000)).toEqual([16])
+  expect(await bundles(32, 5000)).toEqual([8, 8])
+  expect(await bundles(16, 10_000)).toEqual([13, 3])
 })

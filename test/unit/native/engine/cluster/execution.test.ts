@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
 import { ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { GroupId } from '../../../../../src/base/identity.ts'
@@ -39,6 +39,30 @@ test('followers execute committed entries within 30 ms, even if nobody reads fro
   expect(behind.map(({ isLeader }) => isLeader)).toEqual([false, false])
   await cluster.run(30)
   expect(behind.map(({ core, applied }) => core.commit - applied.index)).toEqual([0, 0])
+})
+
+test('a leader answers plain sets after their commit and before their execution, with the revisions that reads find', async () => {
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1)
+  await cluster.run(8000)
+  const driver = cluster.application(true)
+  const groups = cluster.nodes.map((node) => required(node.groups.get(1 as GroupId), 'the shard'))
+  const leader = required(
+    groups.find(({ isLeader }) => isLeader),
+    'a leader',
+  )
+  const { flush } = Source.prototype
+  const ahead: boolean[] = []
+  using _ = vi.spyOn(Source.prototype, 'flush').mockImplementation(function (this: Source) {
+    if (leader.applied.index < leader.core.last.index) ahead.push(leader.core.commit === leader.core.last.index)
+    return flush.call(this)
+  })
+  for (let value = 0; value < 20; value++) {
+    const written = driver.maps.set('m', 'k', Uint8Array.of(value), {})
+    const found = written.then(() => driver.maps.get('m', 'k', { read: 'linearizable' }))
+    await cluster.run(100)
+    expect(await found).toMatchObject({ value: Uint8Array.of(value), revision: (await written).revision })
+  }
+  expect(new Set(ahead)).toEqual(new Set([true]))
 })
 
 test('before a follower answers a local read, it executes all entries that it knows to be committed', async () => {

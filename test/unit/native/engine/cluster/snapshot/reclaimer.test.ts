@@ -15,3 +15,32 @@ test('a node with unused room in its cold files replaces only the snapshots of l
   expect(blocks.closeGaps).toHaveBeenCalledOnce()
   expect(holdings.map(({ save }) => save.mock.calls.length)).toEqual([1, 0, 0])
 })
+
+/** Reviews a node each second, and returns the second in which it begins to free its disk. */
+function firstTidying({ usedBytes = 0, unusedBytes = 0, deletedBytes = 0, spareBytes = 1e9, startsFor = 0 }): number {
+  let second = 0
+  const now = () => 1000 * second
+  const tidy = vi.fn<() => void>()
+  const log = { loggedBytes: 0, stagedBytes: 0, usedBytes, isBlocked: false, claim: () => true, shrink: tidy }
+  const blocks = { storedBytes: 8 * unusedBytes, unusedBytes, closeGaps: tidy }
+  const reclaimer = new Reclaimer({ now, wallTime: now }, log, 1000, blocks)
+  for (; second < 100 && tidy.mock.calls.length === 0; second++) {
+    const dataBytes = 100 + (second === 0 ? deletedBytes : 0)
+    const holdings = [{ dataBytes, saved: { bytes: 0, dataBytes: 0 }, isSaving: false, isWell: true, save() {} }]
+    reclaimer.review(holdings, { ...footprintOf(holdings), roomBytes: 1e9, spareBytes }, second < startsFor)
+  }
+  return second - 1
+}
+
+test('a node keeps a log of overwritten data through a short pause, but no deleted data, and nothing on a full disk', () => {
+  expect(firstTidying({ usedBytes: 20_000 })).toBe(35)
+  expect(firstTidying({ usedBytes: 20_000, deletedBytes: 5000 })).toBe(10)
+  expect(firstTidying({ usedBytes: 40_000 })).toBe(5)
+  expect(firstTidying({ usedBytes: 20_000, spareBytes: 1000 })).toBe(0)
+})
+
+test('a node that starts tidies its cold files once it has caught up, after 30 s, or if its disk is short of room', () => {
+  expect(firstTidying({ unusedBytes: 20_000, startsFor: 12 })).toBe(12)
+  expect(firstTidying({ unusedBytes: 20_000, startsFor: 100 })).toBe(30)
+  expect(firstTidying({ unusedBytes: 20_000, startsFor: 100, spareBytes: 30_000 })).toBe(5)
+})

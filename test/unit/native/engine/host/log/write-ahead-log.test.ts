@@ -181,6 +181,19 @@ describe('a write-ahead log', () => {
     expect(contents(await open(disk.clone()), 1, index - 12)).toHaveLength(12)
   })
 
+  test('a busy log prepares its next large file in a pause', { tags: 'long' }, async () => {
+    const disk = virtualDisk()
+    const log = await open(disk, { segmentBytes: 6 * FIRST_BYTES })
+    const files = (): number => disk.list().filter((name) => name.startsWith('log-')).length
+    for (let index = 1; index <= 22; index++) {
+      append(log, 1, entry(index, 1, 'x'.repeat(1_000_000)))
+      log.review?.(index)
+    }
+    expect(files()).toBe(3)
+    for (const now of [1000, 2000]) log.review?.(now)
+    expect(files()).toBe(4)
+  })
+
   /** Opens a log, and gives it eight spare files. */
   async function withSpares(disk: VirtualDisk): Promise<LogDevice> {
     const log = await open(disk)
