@@ -87,13 +87,17 @@ export class Acks {
   /** A command that gets an early answer will run. So the command after it need not wait for its commit either. */
   readonly willTake: WillTake = (session, sequence) => this.#promised.get(`${session} ${sequence}`)?.isInDoubt === false
 
-  /** Returns the target for a command whose success is told only once all voters have it. */
-  late(target: ReplyTarget): ReplyTarget {
+  /**
+   * Returns the target for a command whose success is told only once all voters have it.
+   *
+   * @param applied the last entry before the one that gives a reply
+   */
+  late(target: ReplyTarget, applied: () => LogIndex): ReplyTarget {
     this.needsAll = true
     return {
       reply: (id, status, bytes) => {
         if (status !== REPLY.answered || !isCommitted(bytes[0] ?? 0)) target.reply(id, status, bytes)
-        else this.#held.add({ index: this.#core.commit, target, id, reply: new Uint8Array(bytes) })
+        else this.#held.add({ index: applied() + 1, target, id, reply: new Uint8Array(bytes) })
       },
     }
   }

@@ -1,6 +1,6 @@
 /**
  * A leader's proposals: the commands of one turn of the event loop share a log entry, until that is full. Each is
- * answered once its entry is applied.
+ * answered once its entry is applied, or at its commit if the reply was foreseen.
  */
 
 import { assert } from '../../../../base/assert.ts'

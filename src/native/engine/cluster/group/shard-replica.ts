@@ -177,7 +177,12 @@ export class ShardReplica {
         this.machine.willRun(bytes, this.time.next(), this.#ports.level(), this.acks.willTake)
       this.add(isCertain ? this.acks.early(source, id, bytes) : source, id, bytes)
     } else if (this.acks.isFull) source.reply(id, REPLY.refused, TOO_MANY_HELD)
-    else this.add(this.acks.late(source), id, bytes)
+    else
+      this.add(
+        this.acks.late(source, () => this.#ports.applied()),
+        id,
+        bytes,
+      )
   }
 
   /** Handles a request that only a leader answers. Throws `malformed` if its bytes are not such a request. */

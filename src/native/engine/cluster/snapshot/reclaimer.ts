@@ -51,6 +51,7 @@ export class Reclaimer {
   #later: Look | undefined
   /** The largest size of the data since the last sweep. */
   #mostLiveBytes = 0
+  /** When a sweep was first worth its cost since then. */
   #wastefulSince: Millis | undefined
   /** The node as the last sweep found it, and how many sweeps in a row had not helped before it. */
   #last: (Look & { readonly usedBytes: number; readonly failures: number }) | undefined
@@ -91,11 +92,12 @@ export class Reclaimer {
     this.#sweep(holdings, use, last !== undefined)
   }
 
-  /** A log of the usual size that has only overwritten data waits for a longer calm: the next burst would need its files. */
+  /** A log of the usual size that has only overwritten data stays a little longer: the next burst would need its files. */
   #isDue(use: DiskUse, now: Millis): boolean {
     const waste = this.#log.usedBytes + use.savedBytes - use.liveBytes
     if (!this.#isWasteful(waste, use)) {
-      if (this.#last !== undefined) this.#mostLiveBytes = use.liveBytes
+      if (this.#last === undefined) return false
+      this.#mostLiveBytes = use.liveBytes
       this.#wastefulSince = undefined
       return false
     }

@@ -20,6 +20,7 @@ import {
 import type { FrozenState } from '../../machine/machine.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
+import { SPARED_BYTES } from '../../protocol/raft/spares.ts'
 import type { KeepBlock } from '../../records/cold-store.ts'
 import type { Group } from '../group/group.ts'
 import { activityOf, Drains, IdleWait, isRunning, logBytesOf, writable } from './load.ts'
@@ -310,7 +311,11 @@ export class Snapshotter {
       if (error !== undefined) throw error
       if (hasLeft()) return
       this.#taken.set(group, { index: position.index, bytes, dataBytes, isEarly })
-      const needed = this.#firstNeeded(group, Math.max(share, bytes + coldBytes + pieceBytesOf(group)))
+      // Even a group that must give up its log keeps the entries that a spare voter has not got yet.
+      const needed = this.#firstNeeded(
+        group,
+        Math.max(share || 2 * SPARED_BYTES, bytes + coldBytes + pieceBytesOf(group)),
+      )
       // The new snapshot replaces a damaged log completely.
       this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))
       next()

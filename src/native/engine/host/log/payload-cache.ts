@@ -52,8 +52,8 @@ export class PayloadCache implements Payloads {
   trim(): void {
     this.#large.trim()
     if (this.#untrimmedBytes < this.#stepBytes) return
-    this.#untrimmedBytes = 0
     this.#small.trim()
+    if (!this.#small.isOver()) this.#untrimmedBytes = 0
   }
 }
 
@@ -87,7 +87,7 @@ const SLAB_BYTES: number = 1024 * 1024
  * garbage.
  */
 class PayloadQueue {
-  readonly #isOver: () => boolean
+  readonly isOver: () => boolean
   readonly #slabBytes: number
   /** The slabs of the queue. The last one is being filled; those before it are full or empty. */
   readonly #slabs: PayloadSlab[] = []
@@ -100,7 +100,7 @@ class PayloadQueue {
    * @param slabBytes the usual size of a slab
    */
   constructor(isOver: () => boolean, slabBytes: number = SLAB_BYTES) {
-    this.#isOver = isOver
+    this.isOver = isOver
     this.#slabBytes = slabBytes
   }
 
@@ -123,7 +123,7 @@ class PayloadQueue {
     const table = this.#groups[this.#oldest]?.table
     const index = this.#indexes[this.#oldest] ?? 0
     if (!table?.has(index) || !table.isCached(index)) return true
-    if (!this.#isOver() || table.segment(index) === 0) return false
+    if (!this.isOver() || table.segment(index) === 0) return false
     table.evictPayload(index)
     return true
   }

@@ -37,6 +37,8 @@ const READY_PART = 7 / 8
 const MOST_SPARES = 8
 /** For how long a log counts as busy after it has filled a segment. */
 const BUSY_MS: Millis = 20_000
+/** A busy log pauses if it has no commit for this long. */
+const PAUSE_MS: Millis = 1000
 
 export function segmentName(number: number): string {
   return `log-${String(number).padStart(8, '0')}`
@@ -78,8 +80,8 @@ export class Segments {
   #duePart = 0
   /** Until when the log is busy; Infinity if it has filled a segment since the last review, and undefined if it is not busy. */
   #busyUntil: Millis | undefined
-  /** Whether the log has had no commit since the last review. */
-  #isPaused = false
+  /** The time of the first review after the last commit; undefined before that review. */
+  #pausedSince: Millis | undefined
   /** The last segment that keeps no spare files, because data was deleted. */
   #leanUntil = 0
   /** The number of the segment from which on files may be recycled. */
@@ -175,7 +177,7 @@ export class Segments {
     const { size } = this.current.file
     const begins = size < this.#usualBytes ? 1 / 8 : 1 / 2
     this.#duePart = (writtenBytes / size - begins) / (READY_PART - begins)
-    this.#isPaused = false
+    this.#pausedSince = undefined
     if (this.#duePart > 0) this.#prepareNext()
   }
 
@@ -201,8 +203,9 @@ export class Segments {
     this.#busyUntil &&= Math.min(this.#busyUntil, now + BUSY_MS)
     if (this.#busyUntil !== undefined && now < this.#busyUntil) {
       // In a pause between two bursts, the zeros of a large segment delay no commit.
-      if (this.#isPaused && !isLean && this.current.file.size > GROWTH * FIRST_BYTES) this.#prepareNext()
-      this.#isPaused = true
+      this.#pausedSince ??= now
+      if (now - this.#pausedSince >= PAUSE_MS && !isLean && this.current.file.size > GROWTH * FIRST_BYTES)
+        this.#prepareNext()
       return
     }
     this.#busyUntil = undefined

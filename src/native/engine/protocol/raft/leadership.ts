@@ -32,8 +32,9 @@ export class Leadership {
   checkQuorumAt: Millis
   /** When the spares get the news that they wait for; Infinity if there is none. See `spares.ts`. */
   sparesAt: Millis = Infinity
-  /** When they get it unless another entry is committed first; Infinity if no entry waits for that. */
+  /** When they get it unless the entry `awaited` is committed first; Infinity if no entry waits for that. */
   stalledAt: Millis = Infinity
+  awaited: LogIndex = 0
   /** Whether the spares get their news at the end of this turn of the event loop. */
   areSparesDue = false
 

@@ -79,7 +79,7 @@ export function commitByCounting(replica: Replica, leadership: Leadership): void
   const index = committedIndex(replica.configuration, (voter) => persistedBy(replica, leadership, voter))
   if (index > replica.commit && replica.log.termAt(index) === replica.term) {
     if (replica.ranking !== undefined) replica.ranking.isOwnDiskSlow = index > replica.persistedIndex
-    leadership.stalledAt = Infinity
+    if (index >= leadership.awaited) leadership.stalledAt = Infinity
     replica.commitTo(index)
   }
 }

@@ -12,7 +12,7 @@ import { type Ranking, SPARE_MS } from './ranking.ts'
 import type { Replica } from './replica.ts'
 
 /** How many bytes of entries a spare may lack before it gets them at once. A larger batch would save nothing. */
-const SPARED_BYTES = 64 * 1024
+export const SPARED_BYTES: number = 64 * 1024
 /** A spare gets committed entries with the next heartbeat, but at least this often. */
 const LONGEST_MS: Millis = 50
 
@@ -24,8 +24,10 @@ export function postpones(replica: Replica, leadership: Leadership, peer: Progre
   // All groups of a node have the same times, so that one frame has the news of all.
   if (leadership.sparesAt === Infinity)
     leadership.sparesAt = nextTick(now, Math.min(replica.timing.heartbeatMs, LONGEST_MS))
-  if (leadership.stalledAt === Infinity && replica.commit < replica.log.lastIndex)
+  if (leadership.stalledAt === Infinity && replica.commit < replica.log.lastIndex) {
     leadership.stalledAt = nextTick(now + SPARE_MS / 2, SPARE_MS / 2)
+    leadership.awaited = replica.log.lastIndex
+  }
   return true
 }
 

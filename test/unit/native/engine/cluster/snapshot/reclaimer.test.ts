@@ -17,7 +17,14 @@ test('a node with unused room in its cold files replaces only the snapshots of l
 })
 
 /** Reviews a node each second, and returns the second in which it begins to free its disk. */
-function firstTidying({ usedBytes = 0, unusedBytes = 0, deletedBytes = 0, spareBytes = 1e9, startsFor = 0 }): number {
+function firstTidying({
+  usedBytes = 0,
+  unusedBytes = 0,
+  deletedBytes = 0,
+  spareBytes = 1e9,
+  startsFor = 0,
+  burstAt = -1,
+}): number {
   let second = 0
   const now = () => 1000 * second
   const tidy = vi.fn<() => void>()
@@ -25,6 +32,7 @@ function firstTidying({ usedBytes = 0, unusedBytes = 0, deletedBytes = 0, spareB
   const blocks = { storedBytes: 8 * unusedBytes, unusedBytes, closeGaps: tidy }
   const reclaimer = new Reclaimer({ now, wallTime: now }, log, 1000, blocks)
   for (; second < 100 && tidy.mock.calls.length === 0; second++) {
+    if (second === burstAt) log.loggedBytes += usedBytes
     const dataBytes = 100 + (second === 0 ? deletedBytes : 0)
     const holdings = [{ dataBytes, saved: { bytes: 0, dataBytes: 0 }, isSaving: false, isWell: true, save() {} }]
     reclaimer.review(holdings, { ...footprintOf(holdings), roomBytes: 1e9, spareBytes }, second < startsFor)
@@ -34,6 +42,7 @@ function firstTidying({ usedBytes = 0, unusedBytes = 0, deletedBytes = 0, spareB
 
 test('a node keeps a log of overwritten data through a short pause, but no deleted data, and nothing on a full disk', () => {
   expect(firstTidying({ usedBytes: 20_000 })).toBe(35)
+  expect(firstTidying({ usedBytes: 20_000, burstAt: 20 })).toBe(35)
   expect(firstTidying({ usedBytes: 20_000, deletedBytes: 5000 })).toBe(10)
   expect(firstTidying({ usedBytes: 40_000 })).toBe(5)
   expect(firstTidying({ usedBytes: 20_000, spareBytes: 1000 })).toBe(0)

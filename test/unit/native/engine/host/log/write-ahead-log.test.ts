@@ -188,6 +188,7 @@ describe('a write-ahead log', () => {
     for (let index = 1; index <= 22; index++) {
       append(log, 1, entry(index, 1, 'x'.repeat(1_000_000)))
       log.review?.(index)
+      log.review?.(index)
     }
     expect(files()).toBe(3)
     for (const now of [1000, 2000]) log.review?.(now)

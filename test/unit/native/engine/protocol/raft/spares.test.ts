@@ -38,7 +38,8 @@ describe('spare voters', () => {
     cluster.now = cluster.core('a').wakeAt
     expect(cluster.now).toBe(550)
     cluster.wake('a')
-    expect(cluster.network).toMatchObject([{ to: 'c', message: { type: 'append', entries: { length: 5 } } }])
+    const appends = cluster.network.filter(({ message }) => message.type === 'append')
+    expect(appends).toMatchObject([{ to: 'c', message: { commit: cluster.core('a').commit, entries: { length: 5 } } }])
   })
 
   test('a busy leader asks all voters in its own round of reads', () => {
@@ -143,4 +144,15 @@ describe('spare voters', () => {
       expect(isCommitted(cluster)).toBe(true)
     }
   })
+})
+
+test('a spare gets its entries if the fastest voter confirms only older ones', () => {
+  const cluster = busy()
+  for (let count = 0; count < 5; count++) propose(cluster)
+  for (let count = 0; count < 5; count++) cluster.deliver(0)
+  cluster.deliver(0)
+  const { wakeAt } = cluster.core('a')
+  cluster.now = wakeAt - 1
+  cluster.deliver(0)
+  expect([isCommitted(cluster), cluster.core('a').wakeAt]).toEqual([false, wakeAt])
 })
