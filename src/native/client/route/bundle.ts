@@ -7,7 +7,7 @@ import type { TracedOptions } from '../../../contract/facet/call.ts'
 import { isSettled } from '../../format/command/command.ts'
 import { Bodies, type Done } from './body.ts'
 import type { Link } from './link.ts'
-import { afterAll, type Caller, Operation, SendAgain, Unbundled, type Verb } from './operation.ts'
+import { afterAll, BUNDLED_CALLS, type Caller, Operation, SendAgain, Unbundled, type Verb } from './operation.ts'
 
 /** A kind of call that can be a part of a bundle, such as the sending of a message. */
 export interface Bundling<Answer> {
@@ -40,10 +40,6 @@ export interface BundleName {
 
 /** A call with a larger payload is sent alone, because a bundle would save little. */
 export const BUNDLED_BYTES = 4096
-/**
- * The most calls in a bundle. Larger ones would save little more, and keep a link from sending half of its calls early.
- */
-export const BUNDLED_CALLS = 32
 
 /** Makes the verb throw `Unbundled` if the shard refuses the bundle. The driver then sends its calls one by one. */
 export function bundleVerb(verb: Verb<Done>): Verb<Done> {

@@ -18,9 +18,8 @@ import {
 } from '../../format/wire/request.ts'
 import { readTopology, type Topology } from '../../format/wire/topology.ts'
 import { readStageTimes, writeTracedKey } from '../../format/wire/trace.ts'
-import { BUNDLED_CALLS } from './bundle.ts'
 import { readRefusal } from './failure.ts'
-import { type Carrier, inOrder, type Operation } from './operation.ts'
+import { BUNDLED_CALLS, type Carrier, inOrder, type Operation } from './operation.ts'
 import { RequestTable } from './request-table.ts'
 
 /**

@@ -98,6 +98,11 @@ interface Settler<Answer> {
   resolve(answer: Answer): void
 }
 
+/**
+ * The most calls in a bundle. Larger ones would save little more, and keep a link from sending half of its calls early.
+ */
+export const BUNDLED_CALLS = 32
+
 /** A call in a bundle; see `Bundler`. It is a class for the reason that `youngCopy` gives. */
 export class Caller<Answer> {
   /** The token of the lease on which the call relies; 0 for none. */

@@ -14,8 +14,8 @@ import {
   STATUS,
 } from '../../format/command/command.ts'
 import { OPERATION } from '../../format/wire/request.ts'
-import { BUNDLED_BYTES, BUNDLED_CALLS } from './bundle.ts'
-import { Operation, type Verb } from './operation.ts'
+import { BUNDLED_BYTES } from './bundle.ts'
+import { BUNDLED_CALLS, Operation, type Verb } from './operation.ts'
 import type { OperationMeters } from './operation-meters.ts'
 import type { ShardRoute } from './shard-route.ts'
 

@@ -16,6 +16,7 @@ import { MIGRATION_COMMAND } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import { type TracedKey, writeStageTimes } from '../../../format/wire/trace.ts'
 import type { ReplySink } from '../../machine/machine.ts'
+import { writeOutcome } from '../../machine/shard/bundle.ts'
 import type { LogIndex, LogPosition } from '../../protocol/core.ts'
 import type { RaftOutput } from '../../protocol/raft/message.ts'
 import type { IntentKeeper } from '../leader/intents.ts'
@@ -203,8 +204,7 @@ export function replyAhead(waiters: Waiters, revisions: readonly number[]): void
   waiters.told = revisions
   for (let at = 0; at < revisions.length; at++) {
     FORESEEN.length = 0
-    FORESEEN.u8(STATUS.ok)
-    FORESEEN.u53(revisions[at] ?? 0)
+    writeOutcome(FORESEEN, { status: STATUS.ok, revision: revisions[at] ?? 0, extra: undefined })
     waiters.sources[at]?.reply(waiters.ids[at] ?? 0, REPLY.answered, FORESEEN.bytes)
   }
 }

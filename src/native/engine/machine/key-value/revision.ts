@@ -1,3 +1,5 @@
+/** The rule by which a shard numbers its changes. The execution of an entry and its forecast share it. */
+
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 
 /**

@@ -3,7 +3,7 @@
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 
-/** The longest time for which a call waits for a stalled peer, before the leader turns to a spare. */
+/** The longest time for which a leader waits for one answer of a stalled peer, before it turns to a spare. */
 export const SPARE_MS: Millis = 10
 
 export class Ranking {

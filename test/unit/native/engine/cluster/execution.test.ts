@@ -50,7 +50,7 @@ test('a leader answers plain sets after their commit and before their execution,
     groups.find(({ isLeader }) => isLeader),
     'a leader',
   )
-  const { flush } = Source.prototype
+  const flush = Reflect.get(Source.prototype, 'flush')
   const ahead: boolean[] = []
   using _ = vi.spyOn(Source.prototype, 'flush').mockImplementation(function (this: Source) {
     if (leader.applied.index < leader.core.last.index) ahead.push(leader.core.commit === leader.core.last.index)
