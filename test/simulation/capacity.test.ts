@@ -136,7 +136,7 @@ async function measure(nodes: number) {
   return figures
 }
 
-test('a write costs a large cluster at most a third more bytes and syncs than a small one', async () => {
+test('a write costs a large cluster at most a third more bytes than a small one, and about three syncs', async () => {
   const all: Awaited<ReturnType<typeof measure>>[] = []
   for (const nodes of SIZES) {
     const figures = await measure(nodes)
@@ -147,7 +147,8 @@ test('a write costs a large cluster at most a third more bytes and syncs than a 
   const [smallest] = all
   for (const { nodes, loneBytes, loneSyncs, idleFrames, idleSyncs, recoveryMs: pauseMs } of all) {
     expect(loneBytes / (smallest?.loneBytes ?? 0)).toBeLessThan(4 / 3)
-    expect(loneSyncs / (smallest?.loneSyncs ?? 0)).toBeLessThan(4 / 3)
+    // Each copy syncs once. A node that falls idle between two writes also marks the end of its log.
+    expect(loneSyncs).toBeLessThan(3 + nodes / 32)
     expect(idleFrames / (nodes - 1)).toBeLessThan(15)
     expect(idleSyncs).toBe(0)
     expect(pauseMs).toBeLessThan(3000)

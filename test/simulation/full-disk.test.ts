@@ -283,7 +283,8 @@ test('a node that waits for a majority does not grow, and frees its log when the
   for (const node of followers) scene.cluster.crash(node)
   // After its start, the node does not know which entries are committed. So it must keep them all.
   for (let times = 0; times < 2; times++) await scene.restart(leader, 10)
-  await scene.pass(30_000)
+  // The first sweep begins a new segment. Its repetitions must not.
+  await scene.pass(60_000)
   const before = dataBytes(scene, leader)
   await scene.pass(70_000)
   expect(dataBytes(scene, leader)).toBe(before)

@@ -225,7 +225,7 @@ export class Host<Message, Request, Output, Write, Event> {
   }
 
   #planExecution(slot: Slot<Message, Request, Output, Write, Event>): void {
-    if (slot.hosted.isAwaited) this.#awaited.push(slot)
+    if (slot.hosted.isAwaited || slot.hosted.isFarBehind) this.#awaited.push(slot)
     else if (!slot.isBehind) {
       slot.isBehind = true
       slot.rounds = 0
@@ -256,7 +256,7 @@ export class Host<Message, Request, Output, Write, Event> {
     const behind = this.#behind
     this.#behind = []
     for (const [at, slot] of behind.entries()) {
-      slot.isBehind = ++slot.rounds < LAZY_ROUNDS && at * LAZY_ROUNDS >= behind.length && !slot.hosted.isFarBehind
+      slot.isBehind = ++slot.rounds < LAZY_ROUNDS && at * LAZY_ROUNDS >= behind.length
       if (slot.isBehind) this.#behind.push(slot)
       else execute(slot)
     }

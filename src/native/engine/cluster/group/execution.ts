@@ -60,12 +60,10 @@ const APPLY_BYTES = 256 * 1024
 const APPLY_ENTRIES = 512
 /** The same limit in expired keys, which even an entry without commands removes. */
 const APPLY_EXPIRED = 256
-/** A follower gathers at most about a quarter of such a portion, so that one portion normally makes it current for a local read. */
-const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 4, APPLY_ENTRIES / 4]
+/** A follower gathers at most about half of such a portion, so that one portion normally makes it current for a local read. */
+const [LAZY_BYTES, LAZY_ENTRIES] = [APPLY_BYTES / 2, APPLY_ENTRIES / 4]
 /** How long after its proposal a leader may execute an entry before it counts as too slow. */
 const TIMELY_MS: Millis = 3000
-/** A follower that executes an entry later than this lags, and adds the wait to the entry's time. */
-const LAG_MS: Millis = 250
 
 export class Execution {
   readonly #ports: ExecutionPorts
@@ -295,11 +293,10 @@ export class Execution {
     return true
   }
 
-  /** How long ago the leader made an entry at least; 0 if that is unknown or short. */
+  /** How long ago the leader made an entry at least; 0 if that is unknown. */
   #lagOf({ term, index }: Entry): Millis {
     const heard = this.#heard
-    const lag = this.#begunAt - heard.at
-    return lag > LAG_MS && term === heard.term && index <= heard.index ? lag : 0
+    return term === heard.term && index <= heard.index ? this.#begunAt - heard.at : 0
   }
 }
 

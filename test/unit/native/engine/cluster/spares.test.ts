@@ -1,6 +1,8 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { required } from '../../../../../src/base/assert.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../src/base/identity.ts'
 import type { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.ts'
+import { Snapshotter } from '../../../../../src/native/engine/cluster/snapshot/snapshotter.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -76,4 +78,25 @@ test('a leadership returns to its preferred node while writes go on, although th
     leader = groupOf(preferred)?.leader
   })
   expect(leader).toBe(first)
+})
+
+test('a busy leader that frees its log keeps the entries that its spare has not got yet', async () => {
+  const review = vi.spyOn(Snapshotter.prototype, 'review')
+  onTestFinished(() => review.mockRestore())
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { delayMs: 0.1, snapshots: () => new MemorySnapshots() })
+  const { maps } = cluster.application(true)
+  await cluster.run(3000)
+  const { groups } = cluster.nodes.find((node) => node.groups.get(1 as GroupId)?.isLeader) as ClusterNode
+  const group = required(groups.get(1 as GroupId), 'the group')
+  const snapshotter = review.mock.contexts[review.mock.calls.findIndex(([seen]) => seen === groups)] as Snapshotter
+  await repeat(cluster, 300, async (count) => {
+    await maps.set('map', 'key', VALUE, {})
+    if (count % 70 < 69) return
+    snapshotter.holdingOf(group).save(false)
+    snapshotter.review(groups, [])
+  })
+  expect(group.core.first.index).toBeGreaterThan(50)
+  expect(cluster.events).not.toContainEqual(
+    expect.objectContaining({ event: expect.objectContaining({ state: 'snapshot' }) }),
+  )
 })

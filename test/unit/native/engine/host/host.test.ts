@@ -146,12 +146,11 @@ test('a replica can hold back messages, such as acknowledgements, until the disk
 })
 
 /** Lets replicas fall behind, and returns how many of them each of the next six rounds of 25 ms executes. */
-function lazyRounds(count: number, isFarBehind = false): number[] {
+function lazyRounds(count: number): number[] {
   const { journal, add, run } = setUp()
   const replicas = Array.from({ length: count }, () => add(false))
   run(1)
   for (const { replica, touch } of replicas) {
-    replica.isFarBehind = isFarBehind
     replica.tell({ outputs: ['commit'] })
     touch()
   }
@@ -169,8 +168,14 @@ test('replicas take turns in executing log entries that no caller waits for, and
   expect(lazyRounds(20)).toEqual([5, 4, 3, 8, 0, 0])
 })
 
-test('a replica with many log entries that no caller waits for executes them within 25 ms', () => {
-  expect(lazyRounds(20, true)).toEqual([20, 0, 0, 0, 0, 0])
+test('a replica with many log entries that no caller waits for executes them at once', () => {
+  const { journal, add, run } = setUp()
+  const { replica, touch } = add(false)
+  replica.isFarBehind = true
+  replica.tell({ outputs: ['commit'] })
+  touch()
+  run(1)
+  expect(journal).toContain('execute unawaited')
 })
 
 test('the end of a sync costs no work for replicas that have nothing to do after it', () => {
