@@ -175,7 +175,10 @@ export class InlineEngine implements Engine {
       scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
-      workedMs: workClock(() => storage.syncs?.waitedMs ?? 0),
+      workedMs: workClock(
+        () => storage.syncs?.waitedMs ?? 0,
+        () => storage.cold?.preloadedMs ?? 0,
+      ),
       unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,

@@ -5,18 +5,28 @@ import { performance } from 'node:perf_hooks'
 import type { Millis } from '../../base/time.ts'
 
 /**
- * Returns a clock that advances by the larger of two measures. The event loop misses the time in which a woken thread
- * waits for a processor, as under the CPU limit of a container. The kernel misses blocking reads of the disk.
+ * Returns a clock that advances by the largest of three measures. The event loop misses the time in which a woken thread
+ * waits for a processor, as under the CPU limit of a container. The kernel misses blocking reads of the disk. Both miss
+ * the reads for which other threads wait.
  *
  * @param waitedMs how long the thread has waited for syncs so far, which is no work
+ * @param preloadedMs see `ColdStore.preloadedMs`
  */
-export function workClock(waitedMs: () => Millis, runnableMs: () => Millis = readRunnableMs): () => Millis {
-  const read = () => ({ loop: performance.eventLoopUtilization().active - waitedMs(), kernel: runnableMs() })
+export function workClock(
+  waitedMs: () => Millis,
+  preloadedMs: () => Millis,
+  runnableMs: () => Millis = readRunnableMs,
+): () => Millis {
+  const read = () => ({
+    loop: performance.eventLoopUtilization().active - waitedMs(),
+    kernel: runnableMs(),
+    disk: preloadedMs(),
+  })
   let last = read()
   let total = 0
   return () => {
     const next = read()
-    total += Math.max(next.loop - last.loop, next.kernel - last.kernel || 0)
+    total += Math.max(next.loop - last.loop, next.kernel - last.kernel || 0, next.disk - last.disk)
     last = next
     return total
   }

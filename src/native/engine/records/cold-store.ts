@@ -63,6 +63,8 @@ export interface ColdStore {
    * never calls `done`, if the caller should read at once instead.
    */
   preload(block: BlockId, slot: number, shape: BlockShape, done: () => void): boolean
+  /** For how long the threads of preloads have been busy so far, on average. */
+  readonly preloadedMs?: number
   /** Adds a holder to a block. The caller of `put` is the first one. */
   hold(block: BlockId): void
   /** Removes a holder of a block. After the last one, the place of the block can be used again. */

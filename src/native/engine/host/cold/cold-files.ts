@@ -188,6 +188,10 @@ export class ColdFiles implements ColdStore, BlockRoom {
     return this.#preloads.overdueMs
   }
 
+  get preloadedMs(): number {
+    return this.#preloads.busyMs
+  }
+
   get isSlow(): boolean {
     return this.#preloads.isSlow
   }

@@ -17,6 +17,8 @@ const PATIENCE_MS: Millis = 10
 const SAMPLE_EVERY = 32
 /** Further reads wait in the node's thread, which slows their senders down. */
 const MOST_UNDER_WAY = 4096
+/** So many preloads run at a time with the default size of libuv's pool. */
+const THREADS = 3
 
 export interface PreloadPorts {
   readonly clock: Pick<Clock, 'now'>
@@ -28,6 +30,8 @@ export interface PreloadPorts {
  * node's own read is quick. That read checks them as usual, so no preload can cause a wrong answer.
  */
 export class Preloads {
+  /** See `ColdStore.preloadedMs`. */
+  busyMs: Millis = 0
   readonly #ports: PreloadPorts
   /** How much longer than cheap ones the recent reads have taken together. */
   #delayMs: Millis = 0
@@ -35,6 +39,7 @@ export class Preloads {
   #turnMs: Millis = 0
   #asked = 0
   #underWay = 0
+  #countedAt: Millis = 0
   /** Whether the present reads follow a preload, and so say nothing about the cache. */
   #isFollowing = false
   /** Takes the bytes of all preloads. */
@@ -77,9 +82,9 @@ export class Preloads {
   add(file: Pick<DiskFile, 'fetch'>, position: number, length: number, done: () => void): boolean {
     if (++this.#asked % SAMPLE_EVERY === 0 || this.#underWay === MOST_UNDER_WAY) return false
     if (this.#scratch.length < length) this.#scratch = new Uint8Array(2 * length)
-    this.#underWay++
+    this.#count(1)
     file.fetch(position, this.#scratch.subarray(0, length), () => {
-      this.#underWay--
+      this.#count(-1)
       this.#isFollowing = true
       try {
         done()
@@ -88,5 +93,12 @@ export class Preloads {
       }
     })
     return true
+  }
+
+  #count(change: number): void {
+    const now = this.#ports.clock.now()
+    this.busyMs += (now - this.#countedAt) * Math.min(1, this.#underWay / THREADS)
+    this.#countedAt = now
+    this.#underWay += change
   }
 }

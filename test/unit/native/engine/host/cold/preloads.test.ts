@@ -77,3 +77,15 @@ test('slow reads that follow a preload count towards the turn', () => {
   fetches[0]?.()
   expect(preloads.overdueMs).toBeGreaterThan(0)
 })
+
+test.each([
+  { count: 1, busyMs: 30 },
+  { count: 20, busyMs: 90 },
+])('$count preloads that wait for 90 ms keep the threads busy for $busyMs ms', ({ count, busyMs }) => {
+  const { preloads, fetches, read, add } = scene()
+  read(1, 500)
+  for (let left = count; left > 0; left--) add()
+  read(1, 90)
+  for (const end of fetches) end()
+  expect(preloads.busyMs).toBe(busyMs)
+})
