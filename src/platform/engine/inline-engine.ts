@@ -175,10 +175,7 @@ export class InlineEngine implements Engine {
       scheduler,
       random: new SeededRandom(randomSeed()),
       network: splitNetwork,
-      workedMs: workClock(
-        () => storage.syncs?.waitedMs ?? 0,
-        () => storage.cold?.preloadedMs ?? 0,
-      ),
+      workedMs: workClock(storage),
       unanswered: () => network.unanswered,
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,

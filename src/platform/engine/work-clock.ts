@@ -4,23 +4,22 @@ import { readFileSync } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import type { Millis } from '../../base/time.ts'
 
+interface DiskTimes {
+  /** Tells how long the thread has waited for syncs so far, which is no work. */
+  readonly syncs?: { readonly waitedMs: Millis } | undefined
+  readonly cold?: { readonly preloadedMs: Millis } | undefined
+}
+
 /**
  * Returns a clock that advances by the largest of three measures. The event loop misses the time in which a woken thread
  * waits for a processor, as under the CPU limit of a container. The kernel misses blocking reads of the disk. Both miss
  * the reads for which other threads wait.
- *
- * @param waitedMs how long the thread has waited for syncs so far, which is no work
- * @param preloadedMs see `ColdStore.preloadedMs`
  */
-export function workClock(
-  waitedMs: () => Millis,
-  preloadedMs: () => Millis,
-  runnableMs: () => Millis = readRunnableMs,
-): () => Millis {
+export function workClock({ syncs, cold }: DiskTimes, runnableMs: () => Millis = readRunnableMs): () => Millis {
   const read = () => ({
-    loop: performance.eventLoopUtilization().active - waitedMs(),
+    loop: performance.eventLoopUtilization().active - (syncs?.waitedMs ?? 0),
     kernel: runnableMs(),
-    disk: preloadedMs(),
+    disk: cold?.preloadedMs ?? 0,
   })
   let last = read()
   let total = 0

@@ -225,7 +225,8 @@ export class Host<Message, Request, Output, Write, Event> {
   }
 
   #planExecution(slot: Slot<Message, Request, Output, Write, Event>): void {
-    if (slot.hosted.isAwaited || slot.hosted.isFarBehind) this.#awaited.push(slot)
+    if (slot.hosted.isAwaited) this.#awaited.push(slot)
+    else if (slot.hosted.isFarBehind) this.#ports.scheduler.defer(() => this.#guard(() => execute(slot)))
     else if (!slot.isBehind) {
       slot.isBehind = true
       slot.rounds = 0

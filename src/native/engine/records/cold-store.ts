@@ -64,7 +64,7 @@ export interface ColdStore {
    */
   preload(block: BlockId, slot: number, shape: BlockShape, done: () => void): boolean
   /** For how long the threads of preloads have been busy so far, on average. */
-  readonly preloadedMs?: number
+  readonly preloadedMs: number
   /** Adds a holder to a block. The caller of `put` is the first one. */
   hold(block: BlockId): void
   /** Removes a holder of a block. After the last one, the place of the block can be used again. */

@@ -13,11 +13,10 @@ test.each([
   let seconds = 5
   const loop = () => ({ active: seconds * second.active, idle: 0, utilization: 0 })
   vi.spyOn(performance, 'eventLoopUtilization').mockImplementation(loop)
-  const workedMs = workClock(
-    () => seconds * second.synced,
-    () => seconds * second.preloaded,
-    () => seconds * second.runnable,
-  )
+  const disk = { waitedMs: 7, preloadedMs: 7 }
+  const workedMs = workClock({ syncs: disk, cold: disk }, () => seconds * second.runnable)
   seconds++
+  disk.waitedMs += second.synced
+  disk.preloadedMs += second.preloaded
   expect([workedMs(), workedMs()]).toEqual([expected, expected])
 })

@@ -30,8 +30,6 @@ export interface PreloadPorts {
  * node's own read is quick. That read checks them as usual, so no preload can cause a wrong answer.
  */
 export class Preloads {
-  /** See `ColdStore.preloadedMs`. */
-  busyMs: Millis = 0
   readonly #ports: PreloadPorts
   /** How much longer than cheap ones the recent reads have taken together. */
   #delayMs: Millis = 0
@@ -39,6 +37,7 @@ export class Preloads {
   #turnMs: Millis = 0
   #asked = 0
   #underWay = 0
+  #busyMs: Millis = 0
   #countedAt: Millis = 0
   /** Whether the present reads follow a preload, and so say nothing about the cache. */
   #isFollowing = false
@@ -51,6 +50,12 @@ export class Preloads {
 
   get overdueMs(): Millis {
     return Math.max(0, this.#turnMs - PATIENCE_MS)
+  }
+
+  /** See `ColdStore.preloadedMs`. */
+  get busyMs(): Millis {
+    this.#count(0)
+    return this.#busyMs
   }
 
   get isSlow(): boolean {
@@ -97,7 +102,7 @@ export class Preloads {
 
   #count(change: number): void {
     const now = this.#ports.clock.now()
-    this.busyMs += (now - this.#countedAt) * Math.min(1, this.#underWay / THREADS)
+    this.#busyMs += (now - this.#countedAt) * Math.min(1, this.#underWay / THREADS)
     this.#countedAt = now
     this.#underWay += change
   }

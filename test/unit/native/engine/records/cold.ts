@@ -8,6 +8,7 @@ import {
 } from '../../../../../src/native/engine/records/cold-store.ts'
 
 export class MemoryCold implements ColdStore {
+  readonly preloadedMs = 0
   readonly spare = new SpareSlabs()
   readonly blocks = new Map<BlockId, Uint8Array>()
   isSlow = false

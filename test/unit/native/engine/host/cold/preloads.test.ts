@@ -86,6 +86,8 @@ test.each([
   read(1, 500)
   for (let left = count; left > 0; left--) add()
   read(1, 90)
+  expect(preloads.busyMs).toBe(busyMs)
   for (const end of fetches) end()
+  read(1, 500)
   expect(preloads.busyMs).toBe(busyMs)
 })
