@@ -148,7 +148,7 @@ test('a write costs a large cluster at most a third more bytes than a small one,
   for (const { nodes, loneBytes, loneSyncs, idleFrames, idleSyncs, recoveryMs: pauseMs } of all) {
     expect(loneBytes / (smallest?.loneBytes ?? 0)).toBeLessThan(4 / 3)
     // Each copy syncs once. A node that falls idle between two writes also marks the end of its log.
-    expect(loneSyncs).toBeLessThan(3 + nodes / 32)
+    expect(loneSyncs).toBeLessThan(3 + nodes / 64)
     expect(idleFrames / (nodes - 1)).toBeLessThan(15)
     expect(idleSyncs).toBe(0)
     expect(pauseMs).toBeLessThan(3000)
