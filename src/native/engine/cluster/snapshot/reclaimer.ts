@@ -151,14 +151,28 @@ export class Reclaimer {
 
   /** Without room for all snapshots the log stays, and only those that shrink are worth their room. */
   #sweep(holdings: readonly Holding[], { neededBytes, roomBytes }: DiskUse, isRepeated: boolean): void {
-    const isWhole = neededBytes <= roomBytes && holdings.every(({ isWell }) => isWell)
+    const sized = holdings
+      .map((holding) => ({ holding, live: liveBytesOf(holding), saved: holding.saved.bytes }))
+      .sort((a, b) => a.live - a.saved - (b.live - b.saved))
+    // The need is that of the worst order. A node that has caught up on a full disk may have room only for this one.
+    const fits = Math.min(neededBytes, peakOf(sized) + this.#baseBytes / 8) <= roomBytes
+    const isWhole = fits && holdings.every(({ isWell }) => isWell)
     if (isWhole) this.#log.shrink(isRepeated)
-    const sized = holdings.map((holding) => ({ holding, live: liveBytesOf(holding), saved: holding.saved.bytes }))
-    for (const { holding, live, saved } of sized.toSorted((a, b) => a.live - a.saved - (b.live - b.saved))) {
+    for (const { holding, live, saved } of sized) {
       const hasShrunk = live < saved * (1 - WORTHWHILE.tight)
       if (isWhole || (hasShrunk && holding.isWell && live <= roomBytes)) holding.save(hasShrunk)
     }
   }
+}
+
+/** Returns the most room that new snapshots take while they replace the saved ones in this order. */
+function peakOf(sizes: readonly { readonly live: number; readonly saved: number }[]): number {
+  let [peak, grown] = [0, 0]
+  for (const { live, saved } of sizes) {
+    peak = Math.max(peak, grown + live)
+    grown += live - saved
+  }
+  return peak
 }
 
 interface Footprint {

@@ -53,3 +53,24 @@ test('a node that starts tidies its cold files once it has caught up, after 30 s
   expect(firstTidying({ unusedBytes: 20_000, startsFor: 100 })).toBe(30)
   expect(firstTidying({ unusedBytes: 20_000, startsFor: 100, spareBytes: 30_000 })).toBe(5)
 })
+
+test.each([
+  { roomBytes: 1200, order: ['received', 'unsaved'] },
+  { roomBytes: 900, order: [] },
+])(
+  'a full node with $roomBytes bytes of room saves these of two groups of 1,000 bytes: $order',
+  ({ roomBytes, order }) => {
+    const log = { loggedBytes: 0, stagedBytes: 0, usedBytes: 3000, isBlocked: false, claim: () => true, shrink() {} }
+    const saves: string[] = []
+    const holdings = Object.entries({ unsaved: 0, received: 1000 }).map(([name, bytes]) => ({
+      dataBytes: 1000,
+      saved: { bytes, dataBytes: bytes },
+      isSaving: false,
+      isWell: true,
+      save: () => void saves.push(name),
+    }))
+    const reclaimer = new Reclaimer({ now: () => 0, wallTime: () => 0 }, log, 1000)
+    reclaimer.review(holdings, { ...footprintOf(holdings), roomBytes, spareBytes: -1 })
+    expect(saves).toEqual(order)
+  },
+)
