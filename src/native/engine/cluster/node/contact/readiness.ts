@@ -20,6 +20,7 @@ const KEEPS_DATA = 4
 const LEADS_META = 8
 const HAS_RANGES = 16
 const DISK_FULL = 32
+const ASIDE = 64
 
 /** The facts that a node reports about itself. */
 interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
@@ -77,6 +78,14 @@ export class Readiness implements NodePart {
   /** Whether a peer has reported that it has caught up since its start. Without a peer: whether this node has. */
   hasCaughtUp(peer?: NodeId): boolean {
     return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & CAUGHT_UP) !== 0
+  }
+
+  /**
+   * Whether a connected peer stands aside: its disk is full, or it still lacks writes that it has missed because of that.
+   * It answers, but no majority can rely on it. Without a peer: whether this node does.
+   */
+  standsAside(peer?: NodeId): boolean {
+    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & (DISK_FULL | ASIDE)) !== 0
   }
 
   /** Whether a peer is connected, and has reported data that it has not handed over to the members that stay. */
