@@ -21,6 +21,7 @@ function serve(engine: InlineEngine, log: Log): void {
     else if (message.type === 'deputy')
       runDeputy(engine, message.port).catch((error) => failDeputy(message.port, log, error))
     else if (message.type === 'event') engine.record(message.event)
+    else if (message.type === 'announce-stop') engine.announceStop(message.timeout)
     else if (message.type === 'drain') void engine.drain(message.timeout).then(() => tell({ type: 'drained' }))
     else void engine.close().finally(() => parent.close())
   })

@@ -203,6 +203,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     workflows,
     namespace,
     troupes: household?.troupes,
+    announceStop: (timeout) => node.own?.engine.announceStop(timeout),
     drain: (timeout) => node.drain(timeout),
     retire: () => node.own?.telemetry?.retire() ?? false,
     close: keepAlive(log, counting, node),

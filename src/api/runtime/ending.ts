@@ -22,6 +22,8 @@ interface Running {
 }
 
 export interface EndingPorts extends TimePorts {
+  /** Tells the node in this process when it must stop, so that its data can move while handlers finish. */
+  readonly announceStop?: ((timeout: Millis) => void) | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
   readonly drain?: ((timeout: Millis) => Promise<void>) | undefined
   /** Ends the engine and the threads that were started together with the driver. Called when the driver has closed. */
@@ -90,6 +92,7 @@ export class Ending {
   async #finish(timeout: Millis): Promise<void> {
     const { drain, clock } = this.#ports
     const { driver } = this.#running()
+    this.#ports.announceStop?.(timeout)
     const end = clock.now() + timeout
     const left = (): Millis => Math.max(0, end - clock.now())
     const handled = [...this.workers].map((worker) => worker.drain({ timeout: Math.min(timeout, LONGEST_MS) }))

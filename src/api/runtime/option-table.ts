@@ -89,6 +89,7 @@ export interface Defaults {
   readonly namespace: string
   readonly durability: Durability
   readonly shards: number
+  readonly roles: Trigger
   readonly rejoin: Trigger
   readonly activation: Trigger
   readonly balancing: Trigger
@@ -111,6 +112,7 @@ export const DEFAULTS: Defaults = {
   namespace: '',
   durability: 'disk',
   shards: 16,
+  roles: 'manual',
   rejoin: 'manual',
   activation: 'automatic',
   balancing: 'automatic',
@@ -169,7 +171,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
   advertise: {
     kind: 'text',
     type: 'address',
-    default: 'the `listen` address',
+    default: 'the `listen` address; with automatic `roles` and 0.0.0.0, the address of the machine',
     variable: 'TROUPE_ADVERTISE',
     meaning: 'The address under which others reach this node, if it differs from `listen` (containers, NAT).',
     cost: 'With a wrong address the node starts, but no other node can reach it.',
@@ -189,7 +191,7 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     kind: 'number',
     type: 'integer, 1 to 64',
     unit: 'nodes',
-    default: 'as many as `join` names; 0 if this node is not among them',
+    default: 'as many as `join` names; 0 if this node is not among them; 3 with automatic `roles`',
     variable: 'TROUPE_FOUNDERS',
     meaning:
       'How many new nodes at least create a cluster together. Set it if `join` names a service behind which all nodes are, such as a headless service of Kubernetes.',
@@ -336,16 +338,26 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     cost: 'Five copies need more disk, memory and network, and nothing reduces them to three again. You can change the option while the cluster serves: restart one node with it.',
     read: copies,
   },
+  roles: {
+    kind: 'text',
+    type: "'manual' | 'automatic'",
+    default: "'manual'",
+    variable: 'TROUPE_ROLES',
+    meaning:
+      "With 'manual', each node keeps a share of the data. With 'automatic', the cluster chooses as many nodes as `copies` says. The others forward calls, and take the place of a node that is gone or has lost its disk. Set it on all nodes.",
+    cost: "With 'automatic', replicas can come and go without an operator, but each must have room for all data.",
+    read: oneOf('manual', 'automatic'),
+  },
   takeOverAfterMs: {
     kind: 'number',
-    type: 'number, 60000 to 2592000000',
+    type: 'number, 10000 to 2592000000',
     unit: 'ms',
-    default: 'none (never)',
+    default: '30000 with automatic `roles`; otherwise 300000 after an orderly stop, and never after a crash',
     variable: 'TROUPE_TAKE_OVER_AFTER_MS',
     meaning:
-      'How long a node may stay away before the others take over its copies of the data: one node at a time, never during an upgrade, and only if there are enough others. The node gets its share again when it is back. Set it on all nodes.',
+      'How long a node may stay away before the others take over its copies of the data, if there are enough others. The node can still return. Set it on all nodes.',
     cost: 'Lower: the data has all its copies again sooner, but also moves when a machine is only restarted.',
-    read: number(60_000, 2_592_000_000),
+    read: number(10_000, 2_592_000_000),
   },
   rejoin: {
     kind: 'text',

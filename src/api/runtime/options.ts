@@ -100,8 +100,13 @@ export interface OpenOptions extends LogOptions {
    */
   readonly copies?: number
   /**
-   * How long a node may stay away before the others take over its copies of the data, in milliseconds. Default: for
-   * ever.
+   * Whether each node keeps a share of the data, or the cluster chooses some nodes and replaces them by itself. Default
+   * `'manual'`.
+   */
+  readonly roles?: Trigger
+  /**
+   * How long a node may stay away before the others take over its copies of the data, in milliseconds. Default: 30 s with
+   * automatic `roles`; otherwise five minutes after an orderly stop, and for ever after a crash.
    */
   readonly takeOverAfterMs?: Millis
   /**
@@ -383,6 +388,7 @@ function settle(given: Given): Settings {
   const defaults: Given = {
     ...DEFAULTS,
     ...(given.join && { listen: parseAddress(DEFAULT_LISTEN) }),
+    ...(given.roles === 'automatic' && (given.join ?? []).length > 0 && { founders: 3 }),
     ...(given.dataDir === undefined && { durability: 'memory' }),
   }
   const { memory, ...values } = Object.fromEntries(NAMES.map((name) => [name, given[name] ?? defaults[name]]))
@@ -453,7 +459,7 @@ function checkReach({ listen, advertise, http, secret, secretFile, tlsCertificat
 }
 
 /** Checks the list of members, in which nodes recognise themselves by their address. */
-function checkMembers({ join, founders, listen, advertise }: Settings): void {
+function checkMembers({ join, founders, listen, advertise, roles }: Settings): void {
   if (founders !== undefined && join.length === 0)
     throw invalidArgument('`founders` needs `join`, without which this node is a cluster by itself: set `join` too')
   if (founders === 2) throw badArgument('founders', '1, or at least 3', founders)
@@ -468,7 +474,7 @@ function checkMembers({ join, founders, listen, advertise }: Settings): void {
   if (texts.includes(formatAddress(own))) {
     if (join.length === 2 && founders === undefined)
       throw invalidArgument('`join` must name 1 node, or at least 3, got 2: add a third node')
-  } else if (isWildcard(own)) {
+  } else if (isWildcard(own) && (roles === 'manual' || advertise !== undefined)) {
     throw invalidArgument(
       `others cannot reach this node at ${formatAddress(own)}: set \`advertise\` to its own address, as \`join\` names it`,
     )

@@ -23,6 +23,8 @@ export interface TroupeParts extends TimePorts {
   readonly troupes?: Set<Predecessor> | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
   readonly drain?: (timeout: Millis) => Promise<void>
+  /** Tells that node when it must stop, so that its data can move while handlers finish. */
+  readonly announceStop?: (timeout: Millis) => void
   /** Lets the health checks of this process fail. Returns whether somebody uses them. */
   readonly retire?: () => boolean
   /** Ends the engine and the threads that were started together with the driver. Called when the driver has closed. */

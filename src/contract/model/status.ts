@@ -85,6 +85,11 @@ export interface MemberStatus {
   readonly state: 'up' | 'down' | 'starting' | 'recovering'
   /** How many times the node has started; 0 if the answering node has not heard from it. */
   readonly generation: number
+  /**
+   * `'spare'`: the node is to keep no shard, and forwards calls. `'standby'`: it keeps its shards, but has no vote until
+   * it is back. Undefined for a node with data and a vote.
+   */
+  readonly role?: 'spare' | 'standby'
   /** Whether the node leaves the cluster, as soon as other nodes have its data. Undefined means no. */
   readonly isLeaving?: boolean
   /** Whether the disk of the node is full, so that writes which add data to it are refused. Undefined means no. */

@@ -41,6 +41,8 @@ export interface StorageSettings {
    * The name of the node. Default: the name that the data directory stores, or a random one if the directory is new.
    */
   readonly node: NodeId | undefined
+  /** With `'automatic'`, `node` names only a new directory: the platform may give a disk to another replica. */
+  readonly roles?: string
   /** The addresses of other members, from which the node can get what its disk has damaged. Default: none. */
   readonly join?: readonly unknown[]
   /** Whether this process runs nothing but a node. */
@@ -144,7 +146,8 @@ async function diskStorage(
   const reserve = new Reserve(disk)
   const small = reserve.diskFor('charter')
   const found = readIdentity(disk, report)
-  const node = settings.node ?? found?.node ?? randomNodeName()
+  const wanted = settings.roles === 'automatic' && found !== undefined ? undefined : settings.node
+  const node = wanted ?? found?.node ?? randomNodeName()
   const charter = new CharterFile(small)
   // A damaged charter of a node without others must be refused before the start is counted.
   const damaged = await replaceDamagedCharter(charter, (settings.join ?? []).length > 0)

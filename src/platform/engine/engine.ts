@@ -20,7 +20,9 @@ export interface Engine {
   admit(door: MessagePort): void
   /** Runs a program's deputy in the engine's thread. Absent if the engine has no thread of its own. */
   runDeputy?(port: MessagePort): void
-  /** Transfers leaderships to other nodes. Takes at most `timeout` milliseconds. */
+  /** Lets the cluster prepare for the stop of this node within `timeout` milliseconds. The node goes on serving. */
+  announceStop(timeout: Millis): void
+  /** Waits until the stop costs no majority, and transfers leaderships. Takes at most `timeout` milliseconds. */
   drain(timeout: Millis): Promise<void>
   close(): Promise<void>
   /** Aborts with the error when the engine stops by itself, because its disk failed or it found a contradiction. */

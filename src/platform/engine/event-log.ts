@@ -95,7 +95,10 @@ function reportOf(event: NodeEvent, self: string): LogReport {
       return report('warn', 'cluster', 'JOINING', `${message} ${remedy}`)
     }
     case 'removed':
-      return reportOfRemoval(event.node, self)
+    case 'dismissed':
+    case 'roles':
+    case 'stop':
+      return reportOfMembers(event, self)
     case 'registers-copied':
       return reportOfCopy(event)
     case 'keys-moved':
@@ -154,6 +157,26 @@ function reportOfDisk(event: Extract<NodeEvent, { readonly type: 'disk-full' | '
   const message = 'the disk is full: writes that add data fail with OVERLOADED, while reads and deletions go on.'
   const remedy = `Delete data, or make room for at least ${Math.ceil(event.lackingBytes / 2 ** 20)} MB`
   return report('error', 'disk', 'DISK_FULL', `${message} ${remedy}`)
+}
+
+const STEPS_OF_STOP = {
+  copies: 'It waits until other members have the data, or these return',
+  votes: 'It gives up its votes, so writes have fewer copies until other members have the data',
+  late: 'Its time is up. Start it again with its data directory, and give the next stop a longer timeout',
+}
+
+function reportOfMembers(
+  event: Extract<NodeEvent, { type: 'removed' | 'dismissed' | 'roles' | 'stop' }>,
+  self: string,
+): LogReport {
+  if (event.type === 'removed') return reportOfRemoval(event.node, self)
+  if (event.type === 'roles') return report('info', 'cluster', 'ROLES', `${event.keepers.join(', ')} keep the data now`)
+  if (event.type === 'stop') {
+    const cause = `the stop of this node costs a majority (missing or stopping members: ${event.missing.join(', ') || 'none'})`
+    return report(event.step === 'late' ? 'error' : 'warn', 'cluster', 'STOPPING', `${cause}. ${STEPS_OF_STOP[event.step]}`)
+  }
+  if (event.node !== self) return report('info', 'cluster', 'REMOVED', `node ${event.node} is gone, and no member any more`)
+  return report('info', 'cluster', 'JOINING', 'other members have taken the place of this node, so it joins anew')
 }
 
 function reportOfRemoval(node: string, self: string): LogReport {

@@ -28,6 +28,7 @@ import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
 import { CredentialFiles } from '../network/credentials.ts'
 import { openDoor } from '../network/door.ts'
 import { MeteredNetwork } from '../network/metered-network.ts'
+import { advertisedAddress } from '../network/own-address.ts'
 import { SplitNetwork } from '../network/split-network.ts'
 import { TcpNetwork } from '../network/tcp-network.ts'
 import { measureThread } from '../otel/thread-meters.ts'
@@ -52,6 +53,9 @@ const NO_DATA_DIR =
 /** How often this thread reports how much of its log it has executed, until it has executed everything. */
 const PROGRESS_MS: Millis = 250
 
+/** How long a node that closes without `drain` may wait until the others have a majority without it. */
+const RELEASE_MS: Millis = 3000
+
 /** The cluster's name when none is given. */
 const DEFAULT_CLUSTER = 'troupe'
 
@@ -72,12 +76,13 @@ export async function startInlineEngine(
   ownsProcess = false,
 ): Promise<InlineEngine> {
   const warn: Warn = (module, code, message) => log.add({ level: 'warn', module, code, message })
+  const advertise = advertisedAddress(settings)
   const credentials = await CredentialFiles.load(settings, log)
   const scheduler = new EagerScheduler(new RealScheduler(new RealClock()))
   const reclaimer = ownsProcess ? new BufferReclaimer() : undefined
   const network = await TcpNetwork.bind({
     listen: optionalAddress(settings.listen),
-    advertise: optionalAddress(settings.advertise),
+    advertise: optionalAddress(advertise),
     credentials,
     random: new SeededRandom(randomSeed()),
     refused: (address, error) =>
@@ -249,6 +254,10 @@ export class InlineEngine implements Engine {
     this.#events.add({ node: this.node, ...event })
   }
 
+  announceStop(timeout: Millis): void {
+    this.#node.announceStop(timeout)
+  }
+
   drain(timeout: Millis): Promise<void> {
     return new Promise((resolve) => this.#node.drain(timeout, resolve))
   }
@@ -260,6 +269,11 @@ export class InlineEngine implements Engine {
   }
 
   close(): Promise<void> {
+    this.#closed ??= new Promise((resolve) => this.#node.release(RELEASE_MS, () => resolve(this.#stop())))
+    return this.#closed
+  }
+
+  #stop(): Promise<void> {
     clearInterval(this.#alive)
     this.#closeDoor?.()
     this.#processEvents.close()
@@ -267,8 +281,7 @@ export class InlineEngine implements Engine {
     this.#memory.close()
     this.#credentials.close()
     this.#node.stop()
-    this.#closed ??= this.#storage.close()
-    return this.#closed
+    return this.#storage.close()
   }
 }
 
@@ -284,6 +297,7 @@ function nodeSettings(settings: EngineSettings, { identity }: Storage, address: 
     zone: settings.zone,
     copies: settings.copies,
     takeOverAfterMs: settings.takeOverAfterMs,
+    choosesRoles: settings.roles === 'automatic',
     replacesEmptied: settings.rejoin === 'automatic',
     balance: settings.balancing === 'automatic' ? BALANCE_LIMITS : undefined,
     holdsLevel: settings.activation === 'manual',

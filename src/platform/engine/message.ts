@@ -11,6 +11,7 @@ export type ToEngine =
   | { readonly type: 'connect'; readonly end: PortEnd }
   | { readonly type: 'admit'; readonly door: MessagePort }
   | { readonly type: 'deputy'; readonly port: MessagePort }
+  | { readonly type: 'announce-stop'; readonly timeout: Millis }
   | { readonly type: 'drain'; readonly timeout: Millis }
   /** An event of the application, for the log of the node. */
   | { readonly type: 'event'; readonly event: LogEvent }

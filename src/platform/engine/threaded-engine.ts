@@ -12,8 +12,8 @@ import { engineEntry, startOwnThread } from '../thread/thread-file.ts'
 import type { Engine, EngineSettings } from './engine.ts'
 import { type FromEngine, revivedError, type ToEngine } from './message.ts'
 
-/** How long a thread may take to close, including its last frames and writes to disk. */
-const CLOSE_MS = 5_000
+/** How long a thread may take to close, including the handover of its votes, its last frames and writes to disk. */
+const CLOSE_MS = 8_000
 
 /**
  * Starts an engine in a thread. Rejects with the error that prevented the start.
@@ -81,6 +81,10 @@ class ThreadedEngine implements Engine {
 
   runDeputy(port: MessagePort): void {
     this.#worker.postMessage({ type: 'deputy', port } satisfies ToEngine, [port])
+  }
+
+  announceStop(timeout: Millis): void {
+    this.#tell({ type: 'announce-stop', timeout })
   }
 
   async drain(timeout: Millis): Promise<void> {

@@ -32,6 +32,8 @@ export class Dialer {
   readonly address: string
   /** The node that answered last at this address; undefined before the first answer. */
   node: NodeId | undefined
+  /** The address that this node has named as its own. It may be another name of the dialled one. */
+  announced: string | undefined
   /** Whether the last attempt has shown that no node of this cluster runs at the address. Silence does not show that. */
   isVacant = false
   /** How often the node has answered since the last lasting connection. */

@@ -33,7 +33,8 @@ export class Dialers {
 
   /** Dials a node that has knocked. */
   dialBack(node: NodeId, address: string): void {
-    if (this.of(node).length === 0 && this.#all.size < MOST_DIALERS && isAddress(address)) {
+    const hasMoved = this.of(node).every((dialer) => dialer.announced !== address)
+    if (hasMoved && this.#all.size < MOST_DIALERS && isAddress(address)) {
       const isNew = !this.#all.has(address)
       const dialer = this.#keepDialing(address)
       dialer.node = node

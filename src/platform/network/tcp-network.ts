@@ -267,6 +267,7 @@ export class TcpNetwork implements Network {
     if (own !== peer.node || peer.address === this.#self?.address) this.lastErrors.delete(dialer.address)
     this.#refusedSince.delete(dialer.address)
     dialer.node = peer.node as NodeId
+    dialer.announced = peer.address
     if (this.#isDuplicate(dialer.node, peer.start)) {
       hangUp(socket)
       return

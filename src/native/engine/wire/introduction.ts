@@ -6,18 +6,18 @@ import type { GroupId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
 import { FIRST_LEVEL, type Level } from '../../format/command/level.ts'
 import {
-  hasZones,
+  hasDetails,
   listOf,
   type Member,
   type MemberList,
   readMember,
   readMemberList,
   readZone,
-  readZones,
+  readDetails,
   writeMember,
   writeMemberList,
   writeZone,
-  writeZones,
+  writeDetails,
 } from './member.ts'
 
 export interface Introduction {
@@ -88,15 +88,15 @@ export function writeIntroduction(writer: ByteWriter, introduction: Introduction
   writer.u8(introduction.levels.agreed)
   writePast(writer, introduction)
   const { damaged = [], members = listOf(introduction.founders), zone } = introduction
-  const isZoned = zone !== undefined || hasZones(members)
-  if (introduction.members === undefined && damaged.length === 0 && !isZoned) return
+  const isDetailed = zone !== undefined || hasDetails(members)
+  if (introduction.members === undefined && damaged.length === 0 && !isDetailed) return
   writeMemberList(writer, members)
-  if (damaged.length === 0 && !isZoned) return
+  if (damaged.length === 0 && !isDetailed) return
   writer.u32(damaged.length)
   for (const group of damaged) writer.u32(group)
-  if (!isZoned) return
+  if (!isDetailed) return
   writeZone(writer, zone)
-  writeZones(writer, members)
+  writeDetails(writer, members)
 }
 
 export function readIntroduction(reader: ByteReader): Introduction {
@@ -113,7 +113,7 @@ export function readIntroduction(reader: ByteReader): Introduction {
   const members = reader.remaining === 0 ? undefined : readMemberList(reader)
   const damaged = reader.remaining === 0 ? undefined : readGroups(reader)
   const zone = reader.remaining === 0 ? undefined : readZone(reader)
-  return { self, founders, ...rest, levels, ...past, members: members && readZones(reader, members), damaged, zone }
+  return { self, founders, ...rest, levels, ...past, members: members && readDetails(reader, members), damaged, zone }
 }
 
 function readGroups(reader: ByteReader): readonly GroupId[] {

@@ -1,6 +1,7 @@
 /** Encodes the members of a cluster: in introductions, in the charter, and in the data of the meta group. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import type { NodeId } from '../../../base/identity.ts'
 import { MEMBERS_LIMIT } from '../../../base/limit.ts'
 import type { Zones } from '../../format/sharding/zones.ts'
 
@@ -24,8 +25,15 @@ export interface ListedMember extends ZonedMember {
    * a node with the same name may join.
    */
   readonly departure: 'removed' | 'replaced' | undefined
+  /** Whether the node is to have no shard and no vote. This and the next two fields need level 5. */
+  readonly isSpare?: true | undefined
+  /** Whether the node loses its votes even where no other node is ready to take them. */
+  readonly isMuted?: true | undefined
+  /** The generation in which the node has announced its stop; undefined once it has started again. */
+  readonly stoppedIn?: number | undefined
 }
 
+const [IS_SPARE, IS_MUTED] = [1, 2]
 const DEPARTURES = [undefined, 'removed', 'replaced'] as const
 
 /** The members on which the meta group has agreed. */
@@ -35,6 +43,8 @@ export interface MemberList {
   readonly members: readonly ListedMember[]
   /** The names of the last nodes that an operator has removed: they do not join again by themselves. */
   readonly removed: readonly string[]
+  /** The data directories of the last nodes that the cluster has dropped by itself. They may return. Default: none. */
+  readonly dismissed?: readonly string[] | undefined
   /** How many replicas each group should have, if there are as many members. */
   readonly copies: number
 }
@@ -57,6 +67,35 @@ export function zonesOf({ members }: MemberList): Zones {
 
 export function hasZones({ members }: MemberList): boolean {
   return members.some(({ zone }) => zone !== undefined)
+}
+
+/** The members that are to keep shards. */
+export function keepersOf({ members }: MemberList): readonly NodeId[] {
+  return members.filter(isKeeper).map(({ node }) => node as NodeId)
+}
+
+export function isKeeper({ departure, isSpare }: ListedMember): boolean {
+  return departure === undefined && !isSpare
+}
+
+export function mutedOf({ members }: MemberList): readonly NodeId[] {
+  return members.filter(({ isMuted }) => isMuted).map(({ node }) => node as NodeId)
+}
+
+/** Leaves out the nodes that are to have no vote, unless none would be left. */
+export function unmuted(list: MemberList, nodes: readonly NodeId[]): readonly NodeId[] {
+  const muted = mutedOf(list)
+  const others = nodes.filter((node) => !muted.includes(node))
+  return others.length > 0 ? others : nodes
+}
+
+/** Whether `writeDetails` writes anything. */
+export function hasDetails(list: MemberList): boolean {
+  return hasZones(list) || hasRoles(list)
+}
+
+function hasRoles({ members, dismissed = [] }: MemberList): boolean {
+  return dismissed.length > 0 || members.some((one) => one.isSpare || one.isMuted || one.stoppedIn !== undefined)
 }
 
 export function writeMember(writer: ByteWriter, member: Member): void {
@@ -88,15 +127,30 @@ export function readMemberList(reader: ByteReader): MemberList {
   return { version, members, removed, copies: reader.u8() }
 }
 
-/** Writes the zones of a list, if it has any. They must end a file or frame: earlier versions ignore them there. */
-export function writeZones(writer: ByteWriter, list: MemberList): void {
-  if (hasZones(list)) for (const { zone } of list.members) writeZone(writer, zone)
+/** Writes the zones and roles of a list, if it has any. They must end a file or frame: earlier versions ignore them there. */
+export function writeDetails(writer: ByteWriter, list: MemberList): void {
+  const { members, dismissed = [] } = list
+  if (hasDetails(list)) for (const { zone } of members) writeZone(writer, zone)
+  if (!hasRoles(list)) return
+  for (const { isSpare, isMuted, stoppedIn = 0 } of members) {
+    writer.u8((isSpare ? IS_SPARE : 0) | (isMuted ? IS_MUTED : 0))
+    writer.u53(stoppedIn)
+  }
+  writer.u32(dismissed.length)
+  for (const directory of dismissed) writer.text(directory)
 }
 
-/** Adds the zones that `writeZones` has written to their list. */
-export function readZones(reader: ByteReader, list: MemberList): MemberList {
+/** Adds to a list what `writeDetails` has written. */
+export function readDetails(reader: ByteReader, list: MemberList): MemberList {
   if (reader.remaining === 0) return list
-  return { ...list, members: list.members.map((member) => ({ ...member, zone: readZone(reader) })) }
+  const zoned = list.members.map((member) => ({ ...member, zone: readZone(reader) }))
+  if (reader.remaining === 0) return { ...list, members: zoned }
+  const members = zoned.map((member): ListedMember => {
+    const flags = reader.u8()
+    const has = (flag: number): true | undefined => (flags & flag) !== 0 || undefined
+    return { ...member, isSpare: has(IS_SPARE), isMuted: has(IS_MUTED), stoppedIn: reader.u53() || undefined }
+  })
+  return { ...list, members, dismissed: readUpTo(reader, 'dismissed nodes', () => reader.text(64)) }
 }
 
 export function writeZone(writer: ByteWriter, zone: string | undefined): void {

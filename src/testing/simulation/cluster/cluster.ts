@@ -13,6 +13,7 @@ import type { BalanceLimits } from '../../../native/engine/cluster/member/balanc
 import { ClusterNode } from '../../../native/engine/cluster/node/node.ts'
 import { sizesOf } from '../../../native/engine/cluster/node/serve/measures.ts'
 import type { NodeEvent } from '../../../native/engine/cluster/node/shared/ports.ts'
+import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
 import type { Level } from '../../../native/format/command/level.ts'
 import type { Meters } from '../../../telemetry/metric/meters.ts'
 import type { NodeQuestion } from '../../../telemetry/node/facts.ts'
@@ -52,6 +53,8 @@ export class SimulatedCluster implements Victim {
   onEvent: (event: NodeEvent) => void = () => undefined
   /** When the nodes that start from now on split and merge range shards. */
   balance: BalanceLimits | undefined
+  /** Further settings of the nodes that start from now on. */
+  settings: Partial<NodeSettings> = {}
   /** Called when a node has started and when it has stopped. */
   onNode: { started(node: NodeId): void; stopped(node: NodeId): void } = { started() {}, stopped() {} }
   /**
@@ -279,6 +282,11 @@ export class SimulatedCluster implements Victim {
   }
 
   redeploy(node: NodeId, absenceMs: Millis): void {
+    this.shutDown(node, DRAIN_MS, () => this.queue.at(this.queue.now() + absenceMs, () => this.restart(node)))
+  }
+
+  /** Stops a running node in order. */
+  shutDown(node: NodeId, timeoutMs: Millis, stopped: () => void): void {
     const site = this.#site(node)
     const { computer, running } = site
     if (running === undefined) return
@@ -287,10 +295,10 @@ export class SimulatedCluster implements Victim {
       running.log.close(() => {
         running.pieces.close()
         this.#crash(site)
-        this.queue.at(this.queue.now() + absenceMs, () => this.restart(node))
+        stopped()
       })
     }
-    computer.defer(() => running.node.drain(DRAIN_MS, close))
+    computer.defer(() => running.node.drain(timeoutMs, close))
   }
 
   breakReplica(node: NodeId): void {
@@ -352,13 +360,19 @@ export class SimulatedCluster implements Victim {
     return this.roster.present.some((site) => site.isOutdated || site.isReplaced || site.hasTwin)
   }
 
-  replace(node: NodeId): void {
+  /** Stops a node at once, and gives it an empty disk. */
+  wipe(node: NodeId): void {
     const site = this.#site(node)
     this.crash(node)
     this.#invariants.erased(node)
     site.storage.erase()
-    const lost = { node, directory: directoryOf(site) }
     site.losses++
+  }
+
+  replace(node: NodeId): void {
+    const site = this.#site(node)
+    const lost = { node, directory: directoryOf(site) }
+    this.wipe(node)
     site.isReplaced = true
     replaceMember(
       this.queue,
@@ -417,7 +431,7 @@ export class SimulatedCluster implements Victim {
       },
     }
     const settings = settingsOf(site, storage, { scenario: this.scenario, nodes: this.nodes })
-    const node = new ClusterNode(ports, { ...settings, balance: this.balance })
+    const node = new ClusterNode(ports, { ...settings, balance: this.balance, ...this.settings })
     site.running = { node, log: storage.log, pieces: storage.pieces }
     site.isBroken = false
     this.#invariants.started({ id, node, log: storage.log })

@@ -31,7 +31,7 @@ export interface Site {
   /** The name of the node in its cluster. Only the name of a twin differs from its `id`. */
   readonly name: NodeId
   readonly number: number
-  /** A site that is `'gone'` never starts again. */
+  /** A site that is `'gone'` starts again only if a `Fleet` takes it back. */
   stage: 'joining' | 'member' | 'leaving' | 'twin' | 'gone'
   /** Whether a twin of the node runs, or some nodes may still take the twin for this node. */
   hasTwin: boolean

@@ -38,6 +38,7 @@ import { topicWorkload } from '../workload/topic.ts'
 import { transactionWorkload } from '../workload/transaction.ts'
 import { transferWorkload } from '../workload/transfer.ts'
 import { turnsWorkload } from '../workload/turns.ts'
+import { unattendedWorkload, withPlatform } from '../workload/unattended/unattended.ts'
 import { watchWorkload } from '../workload/watch.ts'
 import { workflowsWorkload } from '../workload/workflows/workflows.ts'
 import type { Workload, WorkloadPorts } from '../workload/workload.ts'
@@ -94,6 +95,7 @@ export const WORKLOADS = [
   'conversion',
   'migration',
   'clocks',
+  'unattended',
 ] as const
 /** The name of a workload. */
 export type WorkloadName = (typeof WORKLOADS)[number]
@@ -131,6 +133,7 @@ const MAKERS: Readonly<Record<WorkloadName, (ports: WorkloadPorts) => Workload>>
   conversion: conversionWorkload,
   migration: migrationWorkload,
   clocks: clocksWorkload,
+  unattended: unattendedWorkload,
 }
 
 /** The workload and the seed of a simulated run, and settings that replace those drawn from the seed. */
@@ -170,6 +173,7 @@ export interface WorkloadResult {
 const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Scenario>> = {
   space: withSmallDisks,
   clocks: withWrongStarts,
+  unattended: withPlatform,
 }
 
 /** The workloads whose programs expect refused calls. */

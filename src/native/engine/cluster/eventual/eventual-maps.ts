@@ -71,6 +71,8 @@ export interface EventualPorts extends TimePorts {
   /** Sends a frame to another node. False if there is no room for it. */
   send(to: NodeId, frame: Uint8Array): boolean
   members(): readonly NodeId[]
+  /** The members whose majority stands for the cluster. Default: all. */
+  electorate?(): readonly NodeId[]
   /** Whether this node has founded the cluster, and so has never lacked the data of the others. */
   isFounder(): boolean
   /** Whether the log was damaged, and has begun empty. */
@@ -193,7 +195,8 @@ export class EventualMaps {
     const members = this.#ports.members()
     const isCompared = (node: NodeId): boolean => node === self || this.isConfirmedBy([node], this.#startedAt)
     // One comparison does not suffice, because the other node may be new too.
-    const hasMajority = members.includes(self) && members.filter(isCompared).length * 2 > members.length
+    const voters = this.#ports.electorate?.() ?? members
+    const hasMajority = members.includes(self) && voters.filter(isCompared).length * 2 > voters.length
     if (!hasMajority || members.some((node) => this.#ports.isAlive(node) && !isCompared(node))) return true
     this.#makeHome()
     return false
@@ -207,6 +210,20 @@ export class EventualMaps {
   /** Whether these nodes have every change that this one had at a time. */
   isConfirmedBy(nodes: readonly NodeId[], at: Millis): boolean {
     return this.#exchange.confirmedAt(nodes) >= at
+  }
+
+  /** Sends these nodes every change that this one had at a time. Returns whether they have them. */
+  handOver(heirs: readonly NodeId[], since: Millis): boolean {
+    if (this.isEmpty || this.isConfirmedBy(heirs, since)) return true
+    this.#compareSince(since, this.#ports.clock.now())
+    return false
+  }
+
+  #compareSince(since: Millis, now: Millis): void {
+    if (now < this.#hurriedAt + REVIEW_MS && since <= this.#hurriedAt) return
+    this.#hurriedAt = now
+    this.#exchange.compareSince(since, now)
+    this.#ports.schedule()
   }
 
   connected(node: NodeId): void {
@@ -417,10 +434,7 @@ export class EventualMaps {
     else if (time.now >= one.deadline) one.source.reply(one.id, REPLY.refused, neededForBackup(missing, without))
     else {
       this.#waiting.push(one)
-      if (time.now < this.#hurriedAt + REVIEW_MS && one.since <= this.#hurriedAt) return
-      this.#hurriedAt = time.now
-      this.#exchange.compareSince(one.since, time.now)
-      this.#ports.schedule()
+      this.#compareSince(one.since, time.now)
     }
   }
 

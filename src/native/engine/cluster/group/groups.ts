@@ -24,7 +24,7 @@ import { Raft } from '../../protocol/raft/raft.ts'
 import { Ranking } from '../../protocol/raft/ranking.ts'
 import type { ColdStore, Spare } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
-import { listOf, type MemberList } from '../../wire/member.ts'
+import { keepersOf, listOf, type MemberList, unmuted } from '../../wire/member.ts'
 import { type Evict, newEvictor } from './eviction.ts'
 import { Group, type GroupPorts } from './group.ts'
 import {
@@ -179,6 +179,16 @@ export class Groups {
 
   get members(): readonly NodeId[] {
     return this.#members.members.map(({ node }) => node as NodeId)
+  }
+
+  /** The members that are to keep shards and vote. */
+  get voters(): readonly NodeId[] {
+    return unmuted(this.#members, keepersOf(this.#members))
+  }
+
+  /** The members whose majority stands for the cluster: all but those that the cluster has taken the vote from. */
+  get electorate(): readonly NodeId[] {
+    return unmuted(this.#members, this.placed(META_GROUP)?.replicas ?? [])
   }
 
   get memberList(): MemberList {
@@ -369,7 +379,7 @@ export class Groups {
 
   #follow(members: MemberList): void {
     this.#members = members
-    const replicas = this.members
+    const replicas = members.members.filter(({ isSpare }) => !isSpare).map(({ node }) => node as NodeId)
     const leader = replicas.find((node) => this.#founders.includes(node)) ?? replicas[0]
     if (leader !== undefined) this.#add({ group: META_GROUP, replicas, leader })
   }
@@ -412,7 +422,8 @@ export class Groups {
   #add(placed: Placed): void {
     const { group: id, replicas } = placed
     this.#placed.set(id, placed)
-    const isNeeded = replicas.includes(this.#settings.node) || this.#mayVote(id) || this.#isOnDisk(id)
+    const isPlaced = id === META_GROUP || replicas.includes(this.#settings.node)
+    const isNeeded = isPlaced || this.#mayVote(id) || this.#isOnDisk(id)
     if (!isNeeded || this.#all.has(id)) return
     const ports: GroupPorts = {
       self: this.#settings.node,

@@ -9,7 +9,7 @@ import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import { decodeShardMap, encodeShardMap, type ShardMap } from '../../../format/sharding/shard-map.ts'
 import { NO_SHARD, OPERATION } from '../../../format/wire/request.ts'
 import type { Acceptors } from '../../protocol/paxos/acceptors.ts'
-import { type MemberList, readMemberList, readZones, writeMemberList, writeZones } from '../../wire/member.ts'
+import { type MemberList, readMemberList, readDetails, writeMemberList, writeDetails } from '../../wire/member.ts'
 import { readAcceptors, writeAcceptors } from '../../wire/paxos.ts'
 import { Source } from '../stream/source.ts'
 import type { Group } from './group.ts'
@@ -59,7 +59,7 @@ export function appliedMembers(meta: Group): MemberList | undefined {
   const { value } = get(meta, MEMBERS_KEY)
   if (value === undefined) return
   const reader = new ByteReader(value)
-  return readZones(reader, readMemberList(reader))
+  return readDetails(reader, readMemberList(reader))
 }
 
 /** Proposes a list of members. Has no effect unless it follows the present one. */
@@ -69,7 +69,7 @@ export function proposeMembers(meta: Group, list: MemberList): void {
   if (list.version !== present + 1) return
   const writer = new ByteWriter()
   writeMemberList(writer, list)
-  writeZones(writer, list)
+  writeDetails(writer, list)
   propose(meta, MEMBERS_KEY, { value: writer.take(), ifRevision: revision })
 }
 

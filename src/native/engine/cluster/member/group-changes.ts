@@ -9,12 +9,11 @@ import type { ShardMap } from '../../../format/sharding/shard-map.ts'
 import { chooseVoters } from '../../../format/sharding/zones.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import type { Configuration } from '../../protocol/raft/message.ts'
-import { hasZones, type MemberList, zonesOf } from '../../wire/member.ts'
+import { hasZones, type MemberList, mutedOf, unmuted, zonesOf } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedReplicas, proposeReplicas } from '../group/meta.ts'
 import { mayCopyOf } from './moves.ts'
-import { staying } from './plan.ts'
 import { isSettled, nextChange, type WantedMembers } from './replica-change.ts'
 import type { MemberRequests } from './request.ts'
 
@@ -22,8 +21,6 @@ export interface GroupChangesPorts {
   readonly self: NodeId
   readonly groups: Groups
   readonly isAlive: (node: NodeId) => boolean
-  /** Whether a member is away, and others have taken over its replicas. */
-  readonly isAbandoned: (node: NodeId) => boolean
   /** Whether a member has been silent for a while. Only the leader of the meta group knows that. */
   readonly isAway: (node: NodeId) => boolean
   readonly requests: MemberRequests
@@ -108,10 +105,10 @@ export class GroupChanges {
     const added = wanted.voters.filter((node) => !incoming.includes(node) && !learners.includes(node))
     const waiting = added.filter((node) => !mayCopy || (isThrottled(node) && receivers.has(node)))
     if (mayCopy) for (const node of added.filter(isThrottled)) receivers.add(node)
-    const isPaused = id !== META_GROUP && this.#ports.groups.pace.rules.isPaused
-    const hasCaughtUp = (node: NodeId): boolean => !isPaused && this.#lagOf(group, node) <= LAG_BYTES
-    const zones = zonesOf(this.#ports.groups.memberList)
-    const change = nextChange(core.configuration, wanted, { hasCaughtUp, isAlive, waiting, zones })
+    const hasCaughtUp = (node: NodeId): boolean => this.#mayGetVote(id, node) && this.#lagOf(group, node) <= LAG_BYTES
+    const { memberList: list } = this.#ports.groups
+    const peers = { hasCaughtUp, isAlive, waiting, muted: mutedOf(list), zones: zonesOf(list) }
+    const change = nextChange(core.configuration, wanted, peers)
     if (change !== undefined) group.submit({ type: 'change-members', ...change })
     const isCopying = waiting.length > 0 || this.#receiversOf(group).some(isAlive)
     if (change !== undefined || isCopying || !isComplete || !isCommitted(core)) return true
@@ -119,6 +116,13 @@ export class GroupChanges {
     for (const replica of this.#goals.keys()) if (replica.startsWith(`${id} `)) this.#goals.delete(replica)
     this.#pending.delete(id)
     return false
+  }
+
+  /** A node that stops gets no further vote. While moves are paused, a node only gets back a vote that it had. */
+  #mayGetVote(id: GroupId, name: NodeId): boolean {
+    const { groups } = this.#ports
+    if (groups.memberList.members.some(({ node, stoppedIn }) => node === name && stoppedIn !== undefined)) return false
+    return id === META_GROUP || !groups.pace.rules.isPaused || groups.holders(id).includes(name)
   }
 
   /** Returns the nodes that are copying a shard's group from this node. */
@@ -147,19 +151,16 @@ export class GroupChanges {
 
   #wantedFor({ id, core }: Group): WantedMembers {
     if (id !== META_GROUP) return this.#wantedForShards(id, core.configuration)
-    const { members, memberList } = this.#ports.groups
+    const { members, memberList, voters: nodes } = this.#ports.groups
     const { incoming } = core.configuration
-    const all = staying(memberList)
-    const able = all.filter((node) => !this.#ports.isAbandoned(node))
-    const nodes = able.length >= incoming.length ? able : all
-    // A node that leaves follows the meta group to the end, because the shard map tells it what to hand over.
-    const leaving = members.filter((node) => !nodes.includes(node))
+    
     const present = nodes.filter((node) => incoming.includes(node))
     const others = nodes.filter((node) => !present.includes(node))
     const voters = hasZones(memberList)
       ? this.#spreadVoters(present, others)
       : [...present, ...others].slice(0, Math.max(META_VOTERS, present.length))
-    return { voters, learners: [...nodes.filter((node) => !voters.includes(node)), ...leaving] }
+    // A node that leaves follows the meta group to the end, because the shard map tells it what to hand over.
+    return { voters, learners: members.filter((node) => !voters.includes(node)) }
   }
 
   /** Chooses the voters of the meta group from several zones. It prefers this node, and then the present voters. */
@@ -182,11 +183,17 @@ export class GroupChanges {
    */
   #wantedForShards(id: GroupId, present: Configuration): WantedMembers {
     const { groups, isAlive } = this.#ports
-    const wanted = { voters: groups.placed(id)?.replicas ?? [], learners: [] }
+    const replicas = groups.placed(id)?.replicas ?? []
+    const voters = unmuted(groups.memberList, replicas)
+    // A muted node follows the log until the move ends, so that it learns that it may stop.
+    const isMoving = !isSettled(present, { voters, learners: [] })
+    const followers = isMoving ? [...replicas, ...present.incoming, ...present.learners] : replicas
+    const learners = mutedOf(groups.memberList).filter((node) => followers.includes(node) && !voters.includes(node))
+    const wanted = { voters, learners }
     const idle = wanted.voters.find((node) => !present.incoming.includes(node))
     if (idle === undefined || !isSettled(present, wanted) || !isAlive(idle)) return wanted
     if (homesOf(groups.shardMap?.ranges).get(id) !== idle) return wanted
-    return { voters: [idle, ...present.incoming.slice(1)], learners: present.incoming.slice(0, 1) }
+    return { voters: [idle, ...present.incoming.slice(1)], learners: [...learners, ...present.incoming.slice(0, 1)] }
   }
 
   /** Reports the replicas of a group, until the meta group has noted them. Returns whether it has. */

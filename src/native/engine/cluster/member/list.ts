@@ -15,6 +15,10 @@ export function sameMembers(some: readonly Member[], others: readonly Member[]):
   )
 }
 
+export function isListed({ members }: MemberList, node: Member): boolean {
+  return members.some((member) => sameMember(member, node))
+}
+
 /** Why a node without a cluster may not join this one; undefined if it may. */
 export function refusalOfCandidate(list: MemberList, candidate: Member): string | undefined {
   const { node } = candidate
@@ -23,7 +27,7 @@ export function refusalOfCandidate(list: MemberList, candidate: Member): string 
   const namesake = list.members.find((member) => member.node === node)
   if (namesake === undefined)
     return list.members.length < MEMBERS_LIMIT ? undefined : `a cluster has at most ${MEMBERS_LIMIT} members`
-  if (namesake.departure === 'replaced' || sameMember(namesake, candidate)) return
+  if (namesake.departure === 'replaced' || namesake.isSpare || sameMember(namesake, candidate)) return
   return `${node} has returned with another data directory: if the old one is lost, run \`troupe replace ${node}\``
 }
 
@@ -40,10 +44,12 @@ export function removalOf({ members, removed }: MemberList, node: string): strin
 }
 
 /** Adds a node. Returns undefined if the list has its name: the earlier node of this name must have left. */
-export function withMember(list: MemberList, { node, directory, address, zone }: ZonedMember): MemberList | undefined {
-  if (list.members.some((member) => member.node === node) || list.members.length >= MEMBERS_LIMIT) return
-  const members = [...list.members, { node, directory, address, zone, departure: undefined }]
-  return changed(list, { members: members.sort((one, other) => (one.node < other.node ? -1 : 1)) })
+export function withMember(list: MemberList, member: Omit<ListedMember, 'departure'>): MemberList | undefined {
+  const { node, directory, address, zone, isSpare } = member
+  if (list.members.some((other) => other.node === node) || list.members.length >= MEMBERS_LIMIT) return
+  const members = [...list.members, { node, directory, address, zone, isSpare, departure: undefined }]
+  const dismissed = list.dismissed?.filter((other) => other !== directory)
+  return changed(list, { members: members.sort((one, other) => (one.node < other.node ? -1 : 1)), dismissed })
 }
 
 /**
@@ -78,6 +84,11 @@ export function withoutMember(list: MemberList, { node, departure }: ListedMembe
   })
 }
 
+/** Drops a member that is gone. Unlike one that an operator has removed, it may return by itself. */
+export function withDismissal(list: MemberList, member: ListedMember): MemberList {
+  return { ...withoutMember(list, member), dismissed: [...(list.dismissed ?? []), member.directory].slice(-MEMBERS_LIMIT) }
+}
+
 /** Raises the number of replicas of each group. */
 export function withCopies(list: MemberList, copies: number): MemberList | undefined {
   return copies > list.copies ? changed(list, { copies }) : undefined
@@ -85,8 +96,20 @@ export function withCopies(list: MemberList, copies: number): MemberList | undef
 
 /** Gives the members these zones. Returns undefined if they have them. */
 export function withZones(list: MemberList, zones: Zones): MemberList | undefined {
-  if (list.members.every(({ node, zone }) => zone === zones.get(node))) return
-  return changed(list, { members: list.members.map((member) => ({ ...member, zone: zones.get(member.node) })) })
+  return withMembers(list, ({ node }) => ({ zone: zones.get(node) }))
+}
+
+/** Changes some fields of each member. Returns undefined if all have these values. */
+export function withMembers(
+  list: MemberList,
+  fieldsOf: (member: ListedMember) => Partial<ListedMember>,
+): MemberList | undefined {
+  const members = list.members.map((member) => {
+    const fields = fieldsOf(member)
+    const isSame = Object.entries(fields).every(([name, value]) => member[name as keyof ListedMember] === value)
+    return isSame ? member : { ...member, ...fields }
+  })
+  return members.every((member, at) => member === list.members[at]) ? undefined : changed(list, { members })
 }
 
 function changed(list: MemberList, change: Partial<MemberList>): MemberList {

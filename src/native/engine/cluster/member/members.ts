@@ -15,24 +15,28 @@ import type { Member, MemberList, ZonedMember } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, proposeShardMap } from '../group/meta.ts'
-import { Absences, abandonedMember } from './absences.ts'
+import { Absences } from './absences.ts'
 import { Bridge, type BridgePorts } from './bridge.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
-import { sameMember, withCopies, withDeparture, withRemovals, withZones } from './list.ts'
+import { sameMember, withCopies, withDeparture, withMembers, withRemovals, isListed } from './list.ts'
 import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
-import { isRangeReport, type MemberRequest } from './request.ts'
+import { isRangeReport, type MemberRequest, type StopRequest } from './request.ts'
+import { type Attendance, type RoleSettings, withoutGone, withRoles } from './roles.ts'
 
 export interface MembersPorts
-  extends Omit<GroupChangesPorts & RangeChangesPorts & BridgePorts, 'isAbandoned' | 'isAway' | 'isAlive' | 'leaderOf'> {
+  extends RoleSettings, Omit<GroupChangesPorts & RangeChangesPorts & BridgePorts, 'isAway' | 'isAlive' | 'leaderOf'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
-  /** How long a member may stay away before the others take over its replicas; undefined for any time. */
-  readonly takeOverAfterMs?: Millis | undefined
-  readonly introductions: { readonly isMixed: boolean; readonly zones: Zones }
+  readonly introductions: {
+    readonly isMixed: boolean
+    readonly zones: Zones
+    readonly addresses: ReadonlyMap<string, string>
+  }
+  readonly transport: { readonly generations: ReadonlyMap<string, number> }
   readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }
-  readonly readiness: BridgePorts['readiness'] & { keepsData(node: NodeId): boolean }
+  readonly readiness: BridgePorts['readiness'] & { keepsData(node: NodeId): boolean; standsAside(peer?: NodeId): boolean }
   readonly gathering: { readonly hub: NodeId | undefined; preferred(group: GroupId): NodeId | undefined }
   readonly leaders: RangeChangesPorts['leaders'] & {
     leaderOf(group: GroupId): NodeId | undefined
@@ -71,7 +75,6 @@ export class Members {
     this.#bridge = new Bridge(this.#ports)
     this.#groupChanges = new GroupChanges({
       ...this.#ports,
-      isAbandoned: (node) => this.#isAbandoned(node),
       isAway: (node) => this.#absences.isAway(node),
     })
   }
@@ -92,8 +95,7 @@ export class Members {
   /** Whether the connected node of this name only asks to join. It has none of the data of a member with its name. */
   #isOutside(node: NodeId): boolean {
     const candidate = this.#candidates.get(node)
-    const { members } = this.#ports.groups.memberList
-    return candidate !== undefined && !members.some((member) => sameMember(member, candidate))
+    return candidate !== undefined && !isListed(this.#ports.groups.memberList, candidate)
   }
 
   /** Forgets the candidate that has joined, so that it cannot join again after it was replaced. */
@@ -111,11 +113,12 @@ export class Members {
     for (const member of list.members) this.#joined(member)
     if (list.copies < this.#ports.copies) this.#askForCopies(meta)
     const isCut = this.#bridge.review(meta)
-    const hasNewZones = this.#listZones(meta)
-    const isUntouched = list.version === 0 && shardMap.epoch === 1 && this.#ports.takeOverAfterMs === undefined
-    if (isUntouched && this.#candidates.size === 0) return isCut || hasNewZones
+    const hasNews = this.#listFacts(meta)
+    const actsAlone = this.#ports.choosesRoles === true || this.#ports.takeOverAfterMs !== undefined
+    const isUntouched = list.version === 0 && shardMap.epoch === 1 && !actsAlone
+    if (isUntouched && this.#candidates.size === 0) return isCut || hasNews
     // Plan nothing by the former zones, because the replicas would have to move again.
-    const isPlanning = hasNewZones || this.#plan(meta, shardMap)
+    const isPlanning = hasNews || this.#plan(meta, shardMap)
     const isDividing = this.#rangeChanges.review(shardMap)
     return this.#groupChanges.review(shardMap) || isPlanning || isDividing || isCut
   }
@@ -128,11 +131,16 @@ export class Members {
     )
   }
 
-  /** Stores the zones that the members name, if this node leads the meta group. Returns whether any of them is new. */
-  #listZones(meta: Group): boolean {
-    const { groups, introductions } = this.#ports
+  /** Stores the zones, addresses and starts of the members, if this node leads. Returns whether any of them is new. */
+  #listFacts(meta: Group): boolean {
+    const { groups, introductions, transport, isAlive } = this.#ports
     if (!meta.isLeader || groups.level < LOSSLESS_LEVEL) return false
-    const next = withZones(groups.memberList, introductions.zones)
+    const { zones, addresses } = introductions
+    const next = withMembers(groups.memberList, ({ node, address, stoppedIn }) => ({
+      zone: zones.get(node),
+      address: addresses.get(node) ?? address,
+      stoppedIn: isAlive(node as NodeId) && transport.generations.get(node) !== stoppedIn ? undefined : stoppedIn,
+    }))
     if (next !== undefined) proposeMembers(meta, next)
     return next !== undefined
   }
@@ -160,6 +168,7 @@ export class Members {
       this.#bridge.handle(request, meta)
       return { isDone: true, replicas: 0 }
     }
+    if (request.type === 'stop') return this.#letStop(request, { meta, shardMap })
     if (request.type === 'plan') return this.#tellPlan(request, { meta, shardMap })
     if (isRangeReport(request)) {
       this.#rangeChanges.reported(request, { meta, shardMap })
@@ -180,7 +189,7 @@ export class Members {
       return { isDone: next === undefined, replicas: 0 }
     }
     if (request.type === 'moves') return changeMoves(meta, this.#stateOf(meta, shardMap), request)
-    if (request.type === 'place') this.#checkMember(request.node)
+    if (request.type === 'place') this.#checkKeeper(request.node)
     if (request.type === 'ranges' || request.type === 'split' || request.type === 'merge' || request.type === 'place')
       return this.#rangeChanges.handle(request, { meta, shardMap })
     return request.type === 'lead'
@@ -201,7 +210,9 @@ export class Members {
     const room = { present: [...present, ...(adding as NodeId[])], copies: state.list.copies, fewerCopies: false }
     const isAlive = (node: NodeId): boolean => adding.includes(node) || this.#ports.isAlive(node)
     if (removing.length > 0) checkDeparture(removing, { ...room, isAlive })
-    return { isDone: true, replicas: 0, plan: planOf(meta, state, request) }
+    const attendance = { ...this.#attendance, isAble: isAlive }
+    const cast = (list: MemberList): MemberList => withRoles({ ...state, list }, attendance) ?? list
+    return { isDone: true, replicas: 0, plan: planOf(meta, state, request, cast) }
   }
 
   #changeLeaders(change: LeaderChange, { meta, shardMap }: Leading): MemberProgress {
@@ -232,6 +243,23 @@ export class Members {
   #checkMember(node: string | undefined): void {
     const { members } = this.#ports.groups
     if (node !== undefined && !members.includes(node as NodeId)) throw unknownNode(node, members)
+  }
+
+  #checkKeeper(name: string | undefined): void {
+    const { memberList, voters } = this.#ports.groups
+    this.#checkMember(name)
+    if (memberList.members.some(({ node, isSpare }) => node === name && isSpare))
+      throw new TroupeError('CONFLICT', `${name} is a spare, which keeps no data: choose one of ${voters.join(', ')}`)
+  }
+
+  /** Notes that a member stops, and then lets others take over what it asks for. */
+  #letStop({ node, generation, need }: StopRequest, { meta, shardMap }: Leading): MemberProgress {
+    const state = this.#stateOf(meta, shardMap)
+    const next =
+      withMembers(state.list, (member) => (member.node === node ? { stoppedIn: generation } : {})) ??
+      withRoles(state, { ...this.#attendance, need })
+    if (next !== undefined && this.#ports.groups.level >= STRICT_LEVEL) proposeMembers(meta, next)
+    return { isDone: next === undefined, replicas: 0 }
   }
 
   /** Lets a node leave, or lets a new one take its name. */
@@ -286,13 +314,19 @@ export class Members {
     if (this.#absences.review(groups.members, isAlive, clock.now())) this.#planned = undefined
     const isLeaving = list.members.some(({ departure }) => departure !== undefined)
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
-    const known = this.#stateOf(meta, shardMap)
-    const abandoned = this.#abandoned(known)
-    if (isPlanned && !isLeaving && this.#candidates.size === 0 && abandoned === undefined) return false
-    const state = { ...known, abandoned }
+    const state = this.#stateOf(meta, shardMap)
+    const attendance = this.#attendance
+    const hasRoles = groups.level >= STRICT_LEVEL
+    const recast = hasRoles ? (withRoles(state, attendance) ?? withoutGone(state, attendance)) : undefined
+    if (recast !== undefined) {
+      proposeMembers(meta, recast)
+      return true
+    }
+    if (isPlanned && !isLeaving && this.#candidates.size === 0) return false
+    const isSpare = (hasRoles && attendance.choosesRoles) || undefined
     // An earlier version would store the list without its zones.
     const candidates = Array.from(this.#candidates.values(), (candidate) =>
-      groups.level >= LOSSLESS_LEVEL ? candidate : { ...candidate, zone: undefined },
+      groups.level >= LOSSLESS_LEVEL ? { ...candidate, isSpare } : { ...candidate, zone: undefined },
     )
     const members = nextList(state, candidates) ?? listWithoutEmptied(state, candidates, isAlive)
     const { isPaused } = groups.pace.rules
@@ -301,19 +335,19 @@ export class Members {
     if (map !== undefined) proposeShardMap(meta, map)
     const isChanging = members !== undefined || map !== undefined
     this.#planned = isChanging || isPaused ? undefined : { list, shardMap }
-    return isChanging || isLeaving
+    return isChanging || isLeaving || (isSpare === true && candidates.length > 0)
   }
 
-  #isAbandoned(node: NodeId): boolean {
-    const { shardMap } = this.#ports.groups
-    return this.#absences.isAway(node) && shardMap?.groups.every(({ replicas }) => !replicas.includes(node)) === true
-  }
-
-  #abandoned(state: ClusterState): NodeId | undefined {
-    const { takeOverAfterMs: limitMs, introductions, clock } = this.#ports
-    if (limitMs === undefined) return
-    const silentMs = (node: NodeId): Millis => this.#absences.silentMs(node, clock.now())
-    return abandonedMember(state, { limitMs, silentMs, isUpgrading: introductions.isMixed })
+  get #attendance(): Attendance {
+    const { self, choosesRoles, takeOverAfterMs, introductions, readiness, clock, isAlive } = this.#ports
+    return {
+      choosesRoles,
+      takeOverAfterMs,
+      isUpgrading: introductions.isMixed,
+      isAble: (node) => isAlive(node) && !readiness.standsAside(node === self ? undefined : node),
+      isEmptied: (node) => this.#isOutside(node),
+      silentMs: (node) => this.#absences.silentMs(node, clock.now()),
+    }
   }
 
   #stateOf(meta: Group, shardMap: ShardMap): ClusterState {

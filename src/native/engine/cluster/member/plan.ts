@@ -4,7 +4,7 @@ import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import { place } from '../../../format/sharding/placement.ts'
 import { homesOf } from '../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../format/sharding/shard-map.ts'
-import { type ListedMember, type Member, type MemberList, type ZonedMember, zonesOf } from '../../wire/member.ts'
+import { keepersOf, type ListedMember, type Member, type MemberList, type ZonedMember, zonesOf } from '../../wire/member.ts'
 import { isEmptied, refusalOfCandidate, withDeparture, withMember, withoutMember } from './list.ts'
 
 export interface ClusterState {
@@ -22,8 +22,6 @@ export interface ClusterState {
   readonly acceptors?: readonly NodeId[]
   /** Whether a member is up, and has not handed over its eventually consistent maps. Default: none is. */
   readonly keepsData?: (node: NodeId) => boolean
-  /** A member that stays away for so long that the others take over its replicas. */
-  readonly abandoned?: NodeId | undefined
 }
 
 /**
@@ -54,7 +52,9 @@ export function listWithoutEmptied(
   isAlive: (node: NodeId) => boolean,
 ): MemberList | undefined {
   const { list } = state
-  const [emptied, another] = candidates.filter((candidate) => isEmptied(list, candidate))
+  const [emptied, another] = candidates.filter(
+    (candidate) => isEmptied(list, candidate) && keepersOf(list).includes(candidate.node as NodeId),
+  )
   if (emptied === undefined || another !== undefined) return
   const others = list.members.filter(({ node }) => node !== emptied.node)
   const areWell = others.every(({ node, departure }) => departure === undefined && isAlive(node as NodeId))
@@ -93,14 +93,14 @@ export function countReplicas(state: ClusterState, { node }: ListedMember): numb
  * no new ones if there is another place for them. If only leaders differ, an operator has chosen them.
  */
 export function nextShardMap(state: ClusterState): ShardMap | undefined {
-  const { list, shardMap, isAway, holders, abandoned } = state
-  const nodes = staying(list)
+  const { list, shardMap, isAway, holders } = state
+  const nodes = keepersOf(list)
   const isFirst = list.version === 0 && shardMap.epoch === 1
-  if ((isFirst && abandoned === undefined) || nodes.length === 0) return
+  if (isFirst || nodes.length === 0) return
   const present = new Map(shardMap.groups.map((placed) => [placed.group, placed]))
   const isFit = (node: NodeId, group: GroupId): boolean =>
     !isAway(node) ||
-    (node !== abandoned && present.get(group)?.replicas.includes(node) === true && holders(group).includes(node))
+    (present.get(group)?.replicas.includes(node) === true && holders(group).includes(node))
   const homes = homesOf(shardMap.ranges)
   const homeOf = (group: GroupId): NodeId | undefined => homes.get(group)
   const count = Math.min(list.copies, nodes.length)

@@ -24,7 +24,7 @@ import {
 } from '../../../format/sharding/range-plan.ts'
 import { allRanges, intervalsOf, NO_RANGES, type RangeShard, type Ranges } from '../../../format/sharding/ranges.ts'
 import { encodeShardMap, type ShardMap } from '../../../format/sharding/shard-map.ts'
-import { zonesOf } from '../../wire/member.ts'
+import { isKeeper, zonesOf } from '../../wire/member.ts'
 import type { Group } from '../group/group.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedMoveRules, proposeFinishedMove, proposeMoveRules, proposeShardMap } from '../group/meta.ts'
@@ -206,9 +206,10 @@ export class RangeChanges {
   #room(): Room {
     const { groups, isAlive } = this.#ports
     const { members, copies } = groups.memberList
-    const staying = members.filter(({ departure }) => departure === undefined)
-    const present = staying.filter(({ node }) => isAlive(node as NodeId))
-    const nodes = present.length >= Math.min(copies, staying.length) ? present : staying
+    const staying = members.filter(isKeeper)
+    const present = staying.filter(({ node, stoppedIn }) => stoppedIn === undefined && isAlive(node as NodeId))
+    const voters = staying.filter(({ node }) => groups.voters.includes(node as NodeId))
+    const nodes = present.length >= Math.min(copies, voters.length) ? present : voters
     const zones = zonesOf(groups.memberList)
     return { copies, zones, nodes: nodes.map(({ node, directory }) => ({ node: node as NodeId, directory })) }
   }

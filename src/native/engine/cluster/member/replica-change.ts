@@ -20,6 +20,8 @@ export interface Peers {
   readonly isAlive: (node: NodeId) => boolean
   /** The nodes that must not begin to copy this group yet. Default: none. */
   readonly waiting?: readonly NodeId[]
+  /** The nodes that lose their votes without waiting for successors. Default: none. */
+  readonly muted?: readonly NodeId[]
   /** Default: none. */
   readonly zones?: Zones
 }
@@ -28,7 +30,7 @@ export interface Peers {
 export function nextChange(
   present: Configuration,
   wanted: WantedMembers,
-  { hasCaughtUp, isAlive, waiting = [], zones = new Map<string, string>() }: Peers,
+  { hasCaughtUp, isAlive, waiting = [], muted = [], zones = new Map<string, string>() }: Peers,
 ): WantedMembers | undefined {
   if (present.outgoing.length > 0) return
   const voters = present.incoming
@@ -39,7 +41,9 @@ export function nextChange(
     missing: missing.length,
     ready: missing.filter(hasCaughtUp),
   }
-  const candidates = nextVoters(voters, wanted.voters, votes, zones)
+  const others = voters.filter((node) => !muted.includes(node))
+  const isShrinking = others.length < voters.length && 2 * others.filter(isAlive).length > others.length
+  const candidates = isShrinking ? others : nextVoters(voters, wanted.voters, votes, zones)
   // Give the new members their votes only if a majority of them answers: otherwise the group would stop.
   const next = 2 * candidates.filter(isAlive).length > candidates.length ? candidates : voters
   const learners = [...missing, ...wanted.learners].filter((node) => !next.includes(node) && !waiting.includes(node))

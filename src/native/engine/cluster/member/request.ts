@@ -45,7 +45,20 @@ export interface BridgeRequest {
   readonly digest: number
 }
 
+/** What the others must take over from all members that are missing or stop: their copies, or at once their votes. */
+export type StopNeed = 'copies' | 'votes'
+
+/** Says that a node is about to stop. Only nodes send it. */
+export interface StopRequest {
+  readonly type: 'stop'
+  readonly node: NodeId
+  readonly generation: number
+  /** Undefined while the stop costs no majority. */
+  readonly need: StopNeed | undefined
+}
+
 export type MemberRequest =
+  | StopRequest
   | MemberChange
   /** Asks for more replicas of each group. Only nodes send it. */
   | { readonly type: 'copies'; readonly copies: number }
@@ -62,7 +75,8 @@ const MOST_COPIES = 5
 export function readMemberRequest(bytes: Uint8Array, isFromNode: boolean): MemberRequest {
   const { type, node, group, epoch, nodes, fewerCopies, directory, copies, shard, to, ...rest } = parse(bytes)
   const { life, scanned, floor, isUsed, map, key, tenant, isWaiting, others, without, cancelled, digest } = rest
-  const known = (isFromNode ? readRangeReport({ type, shard, ...rest }) : undefined) ?? readMoves({ type, ...rest })
+  const ofNode = readRangeReport({ type, shard, ...rest }) ?? readStop({ type, node, ...rest })
+  const known = (isFromNode ? ofNode : undefined) ?? readMoves({ type, ...rest })
   if (known !== undefined) return known
   if ((type === 'remove' || type === 'replace') && typeof node === 'string') {
     const leaving = { node, ...(typeof directory === 'string' ? { directory } : {}) }
@@ -106,6 +120,11 @@ function readRangeReport({
   if (type === 'idle' && isNumber(shard) && isNumber(size)) return { type, shard, size }
   const isDivision = type === 'divide' && isNumber(shard) && typeof map === 'string' && typeof key === 'string'
   return isDivision ? { type, shard, map, key } : undefined
+}
+
+function readStop({ type, node, generation, need }: Readonly<Record<string, unknown>>): StopRequest | undefined {
+  if (type !== 'stop' || typeof node !== 'string' || !isNumber(generation)) return undefined
+  return { type, node: node as NodeId, generation, need: need === 'copies' || need === 'votes' ? need : undefined }
 }
 
 function readMoves({ type, ...fields }: Readonly<Record<string, unknown>>): MemberChange | undefined {

@@ -27,6 +27,7 @@ import { Readiness } from './contact/readiness.ts'
 import { Transport } from './contact/transport.ts'
 import { StoredCharter } from './join/charter.ts'
 import { Introductions } from './join/introductions.ts'
+import { OrderlyStop } from './join/orderly-stop.ts'
 import { NodeRecovery } from './join/recovery.ts'
 import { Inspection, type Measured } from './serve/inspection.ts'
 import { NodeRouter } from './serve/router.ts'
@@ -98,9 +99,21 @@ export class ClusterNode {
     this.#parts.inspection.measure(sampleMs, done)
   }
 
-  /** Transfers each leadership to another node that can take it. Calls `done` after that, or after `timeoutMs`. */
+  /** Lets the cluster prepare for the stop of this node within `timeoutMs`. The node goes on serving. */
+  announceStop(timeoutMs: Millis): void {
+    this.#parts.stop.announce(timeoutMs)
+  }
+
+  /** Calls `done` when the stop of this node costs no majority, or after `timeoutMs`. */
+  release(timeoutMs: Millis, done: () => void): void {
+    this.#parts.stop.release(timeoutMs, done)
+  }
+
+  /** Like `release`, and then transfers each leadership to another node that can take it. */
   drain(timeoutMs: Millis, done: () => void): void {
-    this.#parts.leaders.drain(this.#context, timeoutMs, done)
+    const { clock } = this.#context.ports
+    const deadline = clock.now() + timeoutMs
+    this.release(timeoutMs, () => this.#parts.leaders.drain(this.#context, deadline - clock.now(), done))
   }
 
   /** Stops the node at once, without handing over leaderships: call `drain` before. */
@@ -179,7 +192,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const { liveness } = transport
   const majority = new MajorityClock({
     clock: ports.clock,
-    members: () => groups.members,
+    members: () => [...new Set([settings.node, ...groups.electorate])],
     jumped() {
       for (const group of groups.all.values()) group.reviewTime()
     },
@@ -207,6 +220,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const announcer = new Announcer(context, { ...core, gathering, leaderless })
   const replicas = new Replicas(context, { ...core, disk, announcer })
   const members = new Members({ ...settings, ...ports, ...core, gathering, copies })
+  const stop = new OrderlyStop(context, { ...core, members, leaderless })
   const inspection = new Inspection(context, core)
   const router = new NodeRouter(context, { ...core, settings, gathering, disk, leaderless, members, inspection })
 
@@ -214,5 +228,5 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   context.add([transport, introductions, readiness, health, router, storage, comparisons])
   context.add([recovery, gathering, announcer, members, leaderless, rounds, replicas])
 
-  return { ...core, storage, leaderless, recovery, members, inspection, rounds, router }
+  return { ...core, storage, leaderless, recovery, members, stop, inspection, rounds, router }
 }

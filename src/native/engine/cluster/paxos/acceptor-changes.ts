@@ -14,7 +14,6 @@ import { type Acceptors, allAcceptors, firstFloor, hasLife } from '../../protoco
 import { zonesOf } from '../../wire/member.ts'
 import type { Groups } from '../group/groups.ts'
 import { appliedAcceptors, proposeAcceptors } from '../group/meta.ts'
-import { staying } from '../member/plan.ts'
 import type { AcceptorReport, MemberRequests } from '../member/request.ts'
 import { nextAcceptors } from './acceptor-plan.ts'
 import type { PaxosRegisters } from './registers.ts'
@@ -74,7 +73,7 @@ export class AcceptorChanges {
     const isLate = clock.now() - this.#since > FIRST_MS
     const { members, memberList } = groups
     const places = {
-      nodes: staying(memberList),
+      nodes: groups.voters,
       members,
       zones: zonesOf(memberList),
       copies: memberList.copies,

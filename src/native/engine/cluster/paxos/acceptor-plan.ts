@@ -9,7 +9,7 @@ import type { AcceptorReport } from '../member/request.ts'
 export interface AcceptorView {
   /** The acceptors of the present epoch; undefined before the first. */
   readonly acceptors: Acceptors | undefined
-  /** The members that do not leave. */
+  /** The members that are to vote. */
   readonly nodes: readonly NodeId[]
   /** All members, those that leave included. */
   readonly members: readonly NodeId[]

@@ -93,6 +93,7 @@ async function* start(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
     await telemetry?.announce()
     await aborted(stop, engine.failed)
     if (engine.failed.aborted) throw engine.failed.reason
+    engine.announceStop(DEFAULT_DRAIN_MS)
     // Go on serving requests until load balancers have noticed that this node stops.
     if (telemetry?.retire() === true) await sleep(NOTICE_MS)
     await engine.drain(DEFAULT_DRAIN_MS)

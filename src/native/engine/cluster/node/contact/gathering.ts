@@ -82,11 +82,11 @@ export class Gathering implements NodePart {
 
   /** Measures the load, and chooses the hub. Returns whether that has changed. */
   choose(): boolean {
-    const { shardMap, meta, level, members } = this.#groups
+    const { shardMap, meta, level, electorate } = this.#groups
     const { self, clock, workedMs } = this.#context.ports
     if (shardMap !== this.#layout.shardMap) this.#layout = layoutOf(shardMap)
     const { leaders } = this.#layout
-    const isEverywhere = (shardMap?.groups[0]?.replicas.length ?? 0) >= members.length
+    const isEverywhere = (shardMap?.groups[0]?.replicas.length ?? 0) >= electorate.length
     const mayGather = workedMs !== undefined && level >= STRICT_LEVEL && isEverywhere && leaders.length > 1
     if (mayGather) this.#measure(workedMs())
     this.isInDoubt = mayGather && meta?.isLeader !== true && clock.now() - this.#heardAt > DECISION_MS

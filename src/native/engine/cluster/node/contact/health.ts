@@ -74,7 +74,8 @@ export class Health implements NodePart {
   }
 
   #reviewNodes(): void {
-    const all = this.#parts.groups.members
+    const all = this.#parts.groups.electorate
+    for (const known of [this.#met, this.#lost]) for (const node of known) if (!all.includes(node)) known.delete(node)
     const up = all.filter((node) => node === this.#context.ports.self || this.#parts.transport.isTrusted(node))
     const reach = { reached: up.length, members: all.length }
     const hasMajority = up.length * 2 > all.length

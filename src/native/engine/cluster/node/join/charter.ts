@@ -20,16 +20,16 @@ import { describeLoss, type LogDevice, type Loss } from '../../../host/log-devic
 import { toPromise } from '../../../host/port.ts'
 import { type LogPosition, ORIGIN } from '../../../protocol/core.ts'
 import {
-  hasZones,
+  hasDetails,
   listOf,
   type Member,
   type MemberList,
   readMember,
   readMemberList,
-  readZones,
+  readDetails,
   writeMember,
   writeMemberList,
-  writeZones,
+  writeDetails,
 } from '../../../wire/member.ts'
 import type { PartPorts } from '../shared/context.ts'
 import type { CharterStore } from '../shared/ports.ts'
@@ -240,11 +240,11 @@ export function encodeCharter(charter: Charter): Uint8Array {
   }
   writer.u8(charter.mayHavePromised ? 1 : 0)
   writer.u8(charter.foundingLevel)
-  // All zones end the file, so that an earlier version can read the level, and says that it is too old.
-  const isZoned = hasZones(members) || shardMap?.firstZones !== undefined
-  if (charter.hasMetCluster || isZoned) writer.u8(charter.hasMetCluster ? 1 : 0)
-  if (isZoned) writeFirstZones(writer, shardMap?.firstZones ?? new Map<string, string>())
-  writeZones(writer, members)
+  // Zones and roles end the file, so that an earlier version can read the level, and says that it is too old.
+  const isDetailed = hasDetails(members) || shardMap?.firstZones !== undefined
+  if (charter.hasMetCluster || isDetailed) writer.u8(charter.hasMetCluster ? 1 : 0)
+  if (isDetailed) writeFirstZones(writer, shardMap?.firstZones ?? new Map<string, string>())
+  writeDetails(writer, members)
   return writer.take()
 }
 
@@ -273,7 +273,7 @@ export function decodeCharter(bytes: Uint8Array): Charter {
     shardMap: shardMap && firstZones.size > 0 ? { ...shardMap, firstZones } : shardMap,
     ...levels,
     ...rest,
-    members: readZones(reader, members),
+    members: readDetails(reader, members),
     ...groups,
     damaged,
     mayHavePromised,

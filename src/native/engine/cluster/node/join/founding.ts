@@ -2,8 +2,8 @@
 
 import { MEMBERS_LIMIT } from '../../../../../base/limit.ts'
 import type { Introduction as Whole } from '../../../wire/introduction.ts'
-import { listOf, type Member, type MemberList } from '../../../wire/member.ts'
-import { isEmptied, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../../member/list.ts'
+import { isKeeper, listOf, type Member, type MemberList } from '../../../wire/member.ts'
+import { isEmptied, isListed, refusalOfCandidate, removalOf, sameMember, sameMembers } from '../../member/list.ts'
 
 /** The fields of a node's introduction (its first message to a peer) that matter for the members of a cluster. */
 export type Introduction = Omit<Whole, 'levels' | 'past' | 'damaged'> & Partial<Pick<Whole, 'past'>>
@@ -42,6 +42,8 @@ export interface Expectation {
   readonly shards: number
   /** Whether a member with an empty directory may ask to join. */
   readonly replacesEmptied?: boolean | undefined
+  /** Whether each former member may return, unless an operator has removed it. Default: only the last dismissed ones. */
+  readonly choosesRoles?: boolean | undefined
   /** Whether this node has met a cluster before this start. */
   readonly hasMetCluster?: boolean | undefined
   /**
@@ -121,6 +123,8 @@ export class Founding {
       return { type: 'stranger', reason: `it calls itself ${self.node}, like this node; give each node its own name` }
     }
     if (this.#membership.founded && founders.length === 0) return this.#meetCandidate(introduction)
+    const ofDismissed = this.#meetDismissed(introduction)
+    if (ofDismissed !== undefined) return ofDismissed
     if (this.#hasLostTo(introduction)) this.#agreeTo([], false)
     if (this.#isRival(introduction)) {
       if (!founded) this.#met.set(self.node, introduction)
@@ -135,6 +139,24 @@ export class Founding {
     }
     this.#met.set(self.node, introduction)
     return this.#decide()
+  }
+
+  /** Whether a former member may join again with its data directory. */
+  mayReturn({ node, directory }: Member, list: MemberList = this.members): boolean {
+    const isDismissed = this.#settings.choosesRoles === true || list.dismissed?.includes(directory) === true
+    return isDismissed && removalOf(list, node) === undefined
+  }
+
+  /**
+   * Decides about a peer of this cluster that was dismissed; undefined for other peers. It is a candidate once its own
+   * list lacks it, because it has then given up its votes.
+   */
+  #meetDismissed({ self, founders, founded, members = listOf(founders) }: Introduction): Verdict | undefined {
+    if (!founded || !this.#membership.founded || !sameMembers(founders, this.#membership.founders)) return
+    const newest = members.version > this.members.version ? members : this.members
+    if (!isListed(newest, self) && !this.mayReturn(self, newest)) return
+    if (isListed(members, self)) return isListed(newest, self) ? undefined : { type: 'aside' }
+    return this.#admit(self)
   }
 
   leave(node: string): void {
@@ -261,7 +283,7 @@ export class Founding {
     const removal = removalOf(members, node)
     if (removal !== undefined) return { type: 'stranger', reason: removal }
     if (this.#hasLostCharter) return { type: 'excluded', reason: foreignData(node) }
-    if (namesake !== undefined && namesake.departure === undefined && !this.#settings.replacesEmptied) {
+    if (namesake !== undefined && isKeeper(namesake) && !this.#settings.replacesEmptied) {
       const reason =
         `node ${node} was a member with another data directory. This one is new, or was emptied. If the old directory ` +
         `is lost, run \`troupe replace ${node}\` on another machine, and start this node again: it then gets all data ` +
@@ -273,11 +295,14 @@ export class Founding {
 
   /** Decides about a peer without a cluster, while this node has one. */
   #meetCandidate({ self, past }: Introduction): Verdict {
-    const isKnown = this.members.members.some((member) => sameMember(member, self))
     // Only a node that has data can be outdated.
-    const isForeign = past?.isOutdated === true && !isKnown
-    if (!isForeign && this.#settings.replacesEmptied && isEmptied(this.members, self)) return { type: 'candidate' }
-    const reason = isForeign ? foreignData(self.node) : refusalOfCandidate(this.members, self)
+    const isForeign = past?.isOutdated === true && !isListed(this.members, self)
+    return isForeign ? { type: 'stranger', reason: foreignData(self.node) } : this.#admit(self)
+  }
+
+  #admit(peer: Member): Verdict {
+    if (this.#settings.replacesEmptied && isEmptied(this.members, peer)) return { type: 'candidate' }
+    const reason = refusalOfCandidate(this.members, peer)
     return reason === undefined ? { type: 'candidate' } : { type: 'stranger', reason }
   }
 

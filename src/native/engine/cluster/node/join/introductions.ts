@@ -13,13 +13,13 @@ import type { ShardMap } from '../../../../format/sharding/shard-map.ts'
 import type { Zones } from '../../../../format/sharding/zones.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { type Introduction, readIntroduction } from '../../../wire/introduction.ts'
-import { hasZones, type Member, type MemberList } from '../../../wire/member.ts'
+import { hasZones, keepersOf, type Member, type MemberList } from '../../../wire/member.ts'
 import type { Groups } from '../../group/groups.ts'
-import { sameMember } from '../../member/list.ts'
+import { isListed, sameMember } from '../../member/list.ts'
 import type { Transport } from '../contact/transport.ts'
 import { type NodeContext, type NodePart, type PartPorts, UNSETTLED_MS } from '../shared/context.ts'
 import type { NodeSettings } from '../shared/settings.ts'
-import { checkCharter, hasForgotten, type StoredCharter } from './charter.ts'
+import { type Charter, checkCharter, hasForgotten, type StoredCharter } from './charter.ts'
 import { Founding, type Verdict } from './founding.ts'
 import { type Incarnation, meetIncarnation } from './incarnation.ts'
 
@@ -69,12 +69,13 @@ export class Introductions implements NodePart {
     this.#groups = groups
     this.#level = settings.level ?? LEVEL
     expectLevel('this data directory is of a cluster', charter.facts.level, this.#level)
-    const { node, directory, address, shards, replacesEmptied, join } = settings
+    const { node, directory, address, shards, choosesRoles, join } = settings
+    const replacesEmptied = settings.replacesEmptied || choosesRoles
     const named = join.filter((other) => other !== address).length + 1
     const nodes = settings.founders ?? named
     const unanswered = (settings.founders ?? 0) > 0 ? () => this.#unanswered() : undefined
     const hasMetCluster = this.#charter.facts.hasMetCluster && named > 1
-    const expected = { nodes, shards, replacesEmptied, hasMetCluster, unanswered }
+    const expected = { nodes, shards, replacesEmptied, choosesRoles, hasMetCluster, unanswered }
     const isForgotten = hasForgotten(this.#charter.facts)
     checkCharter(isForgotten, expected.nodes)
     const membership = isForgotten ? 'forgotten' : this.#charter.facts.membership
@@ -128,16 +129,14 @@ export class Introductions implements NodePart {
     return [...(this.#ports.unanswered?.() ?? []), ...this.#mute]
   }
 
-  /** Whether this node was a member of the cluster, and is none any more. */
+  /** Whether this node was a member of the cluster, and cannot become one again. */
   get #hasLeft(): boolean {
-    return this.#charter.facts.membership.founded && !this.#isMember
+    return this.#charter.facts.membership.founded && !this.#isMember && !this.#founding.mayReturn(this.#settings)
   }
 
   /** Whether the present list of members has this node. */
   get #isMember(): boolean {
-    return this.#founding.members.members.some(
-      ({ node, directory }) => node === this.#settings.node && directory === this.#settings.directory,
-    )
+    return isListed(this.#founding.members, this.#settings)
   }
 
   connected(node: NodeId): void {
@@ -196,8 +195,8 @@ export class Introductions implements NodePart {
     if (members !== undefined && this.#isFounded && members.version > this.#founding.members.version) {
       this.#follow(members)
       this.#updateGroups(members)
-      if (!this.#isMember) return
     }
+    if (this.#isFounded && !this.#isMember) return
     if (introduction.past.isReceiverOutdated) for (const part of this.#context.parts) part.outdated?.()
     const incarnations = meetIncarnation(this.#charter.facts.incarnations, from, introduction.past)
     if (incarnations === undefined) {
@@ -242,8 +241,8 @@ export class Introductions implements NodePart {
   }
 
   #updateGroups(members: MemberList): void {
-    if (this.#isMember) this.#groups.follow(members)
-    else this.#groups.disband()
+    if (this.#hasLeft) this.#groups.disband()
+    else this.#groups.follow(members)
     this.#context.changeTopology()
   }
 
@@ -255,14 +254,34 @@ export class Introductions implements NodePart {
     const isKept = ({ node }: Incarnation): boolean =>
       members.members.some((member) => member.node === node && before.members.some((one) => sameMember(one, member)))
     const incarnations = this.#charter.facts.incarnations.filter(isKept)
-    this.#charter.remember({ members, incarnations }, () => this.introduceAgain())
+    const gone = before.members.filter((member) => !isListed(members, member))
+    const dismissed = gone.filter((member) => this.#founding.mayReturn(member)).map(({ node }) => node as NodeId)
+    if (dismissed.includes(this.#ports.self) && isListed(before, this.#settings)) this.#beginAnew({ members, incarnations })
+    else this.#charter.remember({ members, incarnations }, () => this.introduceAgain())
     this.#dial()
-    const { node } = this.#settings
-    for (const { node: gone } of before.members) {
-      const isPresent = members.members.some((member) => member.node === gone)
-      if (!isPresent && gone !== node) this.#ports.observe({ type: 'removed', node: gone as NodeId })
-    }
-    if (!this.#isMember) this.#ports.observe({ type: 'removed', node })
+    for (const node of dismissed) if (this.#transport.isTrusted(node)) this.#ports.network.disconnect(node)
+    for (const { node } of gone)
+      this.#ports.observe({ type: dismissed.includes(node as NodeId) ? 'dismissed' : 'removed', node: node as NodeId })
+    const keepers = keepersOf(members)
+    if (members.members.some(({ isSpare }) => isSpare) && keepers.join() !== keepersOf(before).join())
+      this.#ports.observe({ type: 'roles', keepers })
+  }
+
+  /**
+   * Deletes the replicas of this node, which the cluster has dismissed, before it asks to join again. Another node may
+   * have had its name meanwhile, so its votes must not count before it has caught up.
+   */
+  #beginAnew(facts: Partial<Charter>): void {
+    const replicas = [...this.#groups.all.values()]
+    const retired = replicas.map((group) => this.#groups.retire(group)).at(-1)
+    this.#transport.suspend()
+    this.#charter.remember({ ...facts, ...retired, damaged: [] }, () =>
+      this.#ports.later(() => {
+        for (const group of replicas) this.#groups.renew(group)
+        this.#transport.resume()
+        this.introduceAgain()
+      }),
+    )
   }
 
   /** Updates the message with which this node introduces itself, and sends it to the connected peers, too. */

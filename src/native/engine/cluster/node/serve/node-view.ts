@@ -6,6 +6,7 @@ import type { Millis } from '../../../../../base/time.ts'
 import type { Acceptance, MemberStatus } from '../../../../../contract/model/status.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
+import { unmuted } from '../../../wire/member.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { Leaders } from '../contact/leaders.ts'
@@ -98,7 +99,7 @@ function extentOf(owners: readonly GroupId[], isSo: (id: GroupId) => boolean): A
 }
 
 function votersOf(view: NodeView, id: GroupId): Voters {
-  return view.groups.get(id)?.core.configuration ?? { incoming: replicasOf(view, id), outgoing: [] }
+  return view.groups.get(id)?.core.configuration ?? { incoming: unmuted(view.groups.memberList, replicasOf(view, id)), outgoing: [] }
 }
 
 function replicasOf({ groups }: NodeView, id: GroupId): readonly NodeId[] {

@@ -10,6 +10,7 @@ import { NO_SHARD } from '../../../../format/wire/request.ts'
 import { type RangeOwner, type ShardOwner, writeTopology } from '../../../../format/wire/topology.ts'
 import type { Configuration } from '../../../protocol/raft/message.ts'
 import { majorityOf } from '../../../protocol/raft/quorum.ts'
+import { unmuted } from '../../../wire/member.ts'
 import type { Groups } from '../../group/groups.ts'
 import { type Electorate, exposureOf } from '../../member/exposure.ts'
 import { isSettled } from '../../member/replica-change.ts'
@@ -18,12 +19,13 @@ import { acceptanceOf, hasQuorums, memberState, type NodeView } from './node-vie
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
   const { addresses, zones } = view.introductions
-  const members = groups.memberList.members.map(({ node, departure }) => ({
+  const members = groups.memberList.members.map(({ node, departure, isSpare, isMuted }): MemberStatus => ({
     node,
     address: addresses.get(node) ?? '',
     ...defined({ zone: zones.get(node) }),
     state: stateOf(view, node as NodeId),
     generation: view.transport.generations.get(node) ?? 0,
+    ...(isSpare ? { role: 'spare' } : isMuted && { role: 'standby' }),
     ...(departure === undefined ? {} : { isLeaving: true }),
     ...(view.disk.isFullAt(node as NodeId) ? { isDiskFull: true } : {}),
   }))
@@ -110,7 +112,7 @@ function groupIds(groups: Groups): readonly GroupId[] {
 function ownerOf({ groups, leaders }: NodeView, id: GroupId): ShardOwner {
   const core = groups.get(id)?.core
   const replicas = groups.placed(id)?.replicas ?? []
-  const { incoming, outgoing } = core?.configuration ?? { incoming: replicas, outgoing: [] }
+  const { incoming, outgoing } = core?.configuration ?? { incoming: unmuted(groups.memberList, replicas), outgoing: [] }
   const copies = Math.max(majorityOf(incoming.length), outgoing.length === 0 ? 0 : majorityOf(outgoing.length))
   return { group: id, replicas, leader: leaders.leaderOf(id) ?? '', term: core?.term ?? 0, copies }
 }
@@ -122,7 +124,7 @@ function groupStatus({ groups, leaders }: NodeView, id: GroupId): ClusterStatus[
   const split = ranges.some((one) => one.group === id) ? undefined : moves.find((one) => one.group === id)
   const [range = split, ...others] = ranges.filter((one) => one.group === id)
   const replicas = groups.placed(id)?.replicas ?? []
-  const move = group === undefined ? undefined : moveOf(group.core.configuration, replicas)
+  const move = group === undefined ? undefined : moveOf(group.core.configuration, unmuted(groups.memberList, replicas))
   return groups.shardsOf(id).map((shard) => ({
     group: id,
     shard: shard === NO_SHARD ? 'meta' : shard,

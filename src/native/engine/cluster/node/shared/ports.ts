@@ -16,6 +16,7 @@ import type { GroupEvent } from '../../group/group.ts'
 import type { RecoveryRecord } from '../../group/meta.ts'
 import type { UnsplitEvent } from '../../member/balancer.ts'
 import type { MovedEvent } from '../../member/range-changes.ts'
+import type { StopNeed } from '../../member/request.ts'
 import type { CopiedEvent } from '../../paxos/registers.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 
@@ -89,6 +90,12 @@ export type NodeEvent =
   | { readonly type: 'waiting'; readonly node: NodeId }
   /** A node was removed from the cluster. */
   | { readonly type: 'removed'; readonly node: NodeId }
+  /** The cluster has dropped a node that was gone. If that is this node, it joins again. */
+  | { readonly type: 'dismissed'; readonly node: NodeId }
+  /** Other members keep the data from now on. */
+  | { readonly type: 'roles'; readonly keepers: readonly NodeId[] }
+  /** The stop of this node would cost a majority, because these members are missing or stop too. */
+  | { readonly type: 'stop'; readonly step: StopNeed | 'late'; readonly missing: readonly NodeId[] }
   /** The disk has damaged a snapshot of this node, which is written anew from memory. */
   | { readonly type: 'renewed'; readonly group: GroupId; readonly error: TroupeError }
   /** The replicas of this group have different states at an entry of the log, and no state has a majority. */

@@ -8,8 +8,9 @@ import type { MachineLimits } from '../../../machine/table/limits.ts'
 import type { RaftLimits, RaftTiming } from '../../../protocol/raft/config.ts'
 import type { HashSecret } from '../../../records/key-hash.ts'
 import type { BalanceLimits } from '../../member/balancer.ts'
+import type { RoleSettings } from '../../member/roles.ts'
 
-export interface NodeSettings {
+export interface NodeSettings extends RoleSettings {
   readonly node: NodeId
   /** A random id of the node's data directory. */
   readonly directory: string
@@ -43,8 +44,6 @@ export interface NodeSettings {
   readonly windowBytes?: number | undefined
   /** How long the only leader is busy before the work spreads. Only the simulation sets it. Default: 10 s. */
   readonly busyMs?: Millis | undefined
-  /** How long a member may stay away before the others take over its replicas. Default: any time. */
-  readonly takeOverAfterMs?: Millis | undefined
   /** Whether a member that returns with an empty directory is replaced without an operator. Default: false. */
   readonly replacesEmptied?: boolean | undefined
   /** Whether the level rises after an upgrade only when an operator asks for it. Default: false. */

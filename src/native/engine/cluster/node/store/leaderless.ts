@@ -87,6 +87,7 @@ export class Leaderless implements NodePart {
     this.eventual = new EventualMaps({
       ...shared,
       clock: parts.majority,
+      electorate: () => groups.electorate,
       life: starts.at(-1) ?? hashText(directory) * 2 ** 20 + generation,
       log: storage.eventualLog,
       hashSecret: settings.hashSecret,

@@ -1,0 +1,125 @@
+/**
+ * Chooses the members that keep data and vote, and dismisses those that are gone (decision 96). A role is only a goal:
+ * each group reaches it by steps of its own, so no choice made here loses data.
+ */
+
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Millis } from '../../../../base/time.ts'
+import { spread } from '../../../format/sharding/zones.ts'
+import { type ListedMember, type MemberList, zonesOf } from '../../wire/member.ts'
+import { withDismissal, withMembers } from './list.ts'
+import { type ClusterState, countReplicas } from './plan.ts'
+import type { StopNeed } from './request.ts'
+
+export interface RoleSettings {
+  /** Whether only as many members keep data as the data has copies. Default: all members do. */
+  readonly choosesRoles?: boolean | undefined
+  /** How long a member may stay away before the others take over its replicas. Default: see `patienceWith`. */
+  readonly takeOverAfterMs?: Millis | undefined
+}
+
+/** The members, as the leader of the meta group sees them. */
+export interface Attendance extends RoleSettings {
+  /** Whether a member answers, and has room on its disk. */
+  readonly isAble: (node: NodeId) => boolean
+  /** Whether a node with this member's name and another data directory asks to join. */
+  readonly isEmptied: (node: NodeId) => boolean
+  readonly silentMs: (node: NodeId) => Millis
+  /** Whether the members run different versions, so that one that is away is probably being upgraded. */
+  readonly isUpgrading: boolean
+  /** What the others must take over before a member can stop. Default: nothing. */
+  readonly need?: StopNeed | undefined
+}
+
+/** How long a spare waits for a member that may only restart. */
+const RESTART_MS: Millis = 30_000
+/** How long the cluster waits before it shrinks for a member that has stopped in order. */
+const SHRINK_MS: Millis = 300_000
+
+/** Whether a member can take data and votes now. */
+export function isFit({ node, stoppedIn, departure }: ListedMember, isAble: Attendance['isAble']): boolean {
+  return stoppedIn === undefined && departure === undefined && isAble(node as NodeId)
+}
+
+/** Returns the list with the roles that the members should have now; undefined if they have them. */
+export function withRoles(state: ClusterState, attendance: Attendance): MemberList | undefined {
+  const { isAble, need } = attendance
+  const keepers = chooseKeepers(state, attendance)
+  if (!keepers.some(({ node }) => isAble(node as NodeId))) return
+  const takesVotes = need === 'votes' && keepers.some((member) => isFit(member, isAble))
+  return withMembers(state.list, (member) => ({
+    isSpare: member.departure === undefined ? !keepers.includes(member) || undefined : member.isSpare,
+    isMuted: isFit(member, isAble) ? undefined : takesVotes || member.isMuted,
+  }))
+}
+
+/** Prefers the members that have the data, so that it moves only for a reason. */
+function chooseKeepers(state: ClusterState, attendance: Attendance): readonly ListedMember[] {
+  const { list, isAway } = state
+  const { isAble, choosesRoles, silentMs } = attendance
+  const members = list.members.filter((member) => member.departure === undefined && !isLost(member, attendance))
+  const fit = members.filter((member) => isFit(member, isAble))
+  const missing = members
+    .filter((member) => !member.isSpare && !fit.includes(member))
+    .sort((one, other) => silentMs(one.node as NodeId) - silentMs(other.node as NodeId))
+  const replaced = attendance.need === undefined ? overdue(missing, state, attendance) : missing
+  const wanted = [
+    ...fit.filter(({ isSpare }) => !isSpare),
+    ...missing.filter((member) => !replaced.includes(member)),
+    ...fit.filter(({ node, isSpare }) => isSpare && (choosesRoles || !isAway(node as NodeId))),
+  ].map(({ node }) => node)
+  // Without enough others, a missing member keeps its place. It may return with its data.
+  const chosen = [...spread(wanted, zonesOf(list)), ...replaced.map(({ node }) => node)]
+  chosen.splice(choosesRoles ? list.copies : Math.max(list.copies, wanted.length))
+  return members.filter(({ node }) => chosen.includes(node))
+}
+
+/** Whether a member loses its place even if no other can take it. */
+function isLost({ node, stoppedIn }: ListedMember, attendance: Attendance): boolean {
+  const { choosesRoles = false, takeOverAfterMs = 0, isEmptied, silentMs } = attendance
+  const hasShrunk = stoppedIn !== undefined && silentMs(node as NodeId) >= Math.max(SHRINK_MS, takeOverAfterMs)
+  return choosesRoles && (hasShrunk || isEmptied(node as NodeId))
+}
+
+/**
+ * Returns the members that have been away for too long. Where all members keep data, their share burdens the others. So
+ * these take over only one at a time, and not during an upgrade or another change.
+ *
+ * @param missing the member with the longest absence comes last
+ */
+function overdue(missing: readonly ListedMember[], state: ClusterState, attendance: Attendance): ListedMember[] {
+  const { list, shardMap, isAway, replicas } = state
+  const late = missing.filter((member) => isLate(member, attendance))
+  if (attendance.choosesRoles || late.length === 0) return late
+  const present = list.members.filter(({ node }) => !isAway(node as NodeId))
+  const isChanging =
+    list.members.some((one) => one.departure !== undefined || (one.isSpare && hasShards(state, one))) ||
+    shardMap.groups.some(({ group }) => replicas(group) === undefined)
+  return attendance.isUpgrading || isChanging || present.length < list.copies ? [] : late.slice(-1)
+}
+
+function hasShards({ shardMap }: ClusterState, { node }: ListedMember): boolean {
+  return shardMap.groups.some(({ replicas }) => replicas.includes(node as NodeId))
+}
+
+function isLate(member: ListedMember, attendance: Attendance): boolean {
+  return attendance.silentMs(member.node as NodeId) >= patienceWith(member, attendance)
+}
+
+function patienceWith({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfterMs }: RoleSettings): Millis {
+  return takeOverAfterMs ?? (choosesRoles ? RESTART_MS : stoppedIn === undefined ? Infinity : SHRINK_MS)
+}
+
+/** Returns the list without a spare that is gone, and that nothing depends on any more; undefined if there is none. */
+export function withoutGone(state: ClusterState, attendance: Attendance): MemberList | undefined {
+  const { list, isAway, acceptors = [] } = state
+  const { choosesRoles, isEmptied, silentMs } = attendance
+  const gone = list.members.find((member) => {
+    const node = member.node as NodeId
+    const hasStopped = member.stoppedIn !== undefined && isAway(node) && silentMs(node) > 0
+    const isGone = hasStopped || isEmptied(node) || (choosesRoles && isLate(member, attendance))
+    const isIdle = member.isSpare && member.departure === undefined && !acceptors.includes(node)
+    return isGone && isIdle && countReplicas(state, member) === 0
+  })
+  return gone && withDismissal(list, gone)
+}

@@ -1,0 +1,180 @@
+/**
+ * Delays the stop of this node until it costs no majority (decision 96). The list of members notes the stop first, so
+ * two nodes that stop at once never count on each other.
+ */
+
+import type { NodeId } from '../../../../../base/identity.ts'
+import type { Millis } from '../../../../../base/time.ts'
+import { STRICT_LEVEL } from '../../../../format/command/level.ts'
+import { majorityOf } from '../../../protocol/raft/quorum.ts'
+import type { ListedMember } from '../../../wire/member.ts'
+import type { Group } from '../../group/group.ts'
+import type { Groups } from '../../group/groups.ts'
+import { sameMember } from '../../member/list.ts'
+import type { Members } from '../../member/members.ts'
+import type { MemberRequests, StopNeed } from '../../member/request.ts'
+import { isFit } from '../../member/roles.ts'
+import type { PaxosRegisters } from '../../paxos/registers.ts'
+import type { Leaders } from '../contact/leaders.ts'
+import type { Readiness } from '../contact/readiness.ts'
+import type { Transport } from '../contact/transport.ts'
+import type { NodeContext } from '../shared/context.ts'
+
+interface StopParts {
+  readonly transport: Transport
+  readonly groups: Groups
+  readonly readiness: Readiness
+  readonly leaders: Leaders
+  readonly requests: MemberRequests
+  readonly members: Members
+  readonly leaderless: {
+    readonly registers: PaxosRegisters
+    readonly eventual: { handOver(heirs: readonly NodeId[], since: Millis): boolean }
+  }
+}
+
+/** How often the node asks the leader, and how often it looks whether it may stop. */
+const [ASK_MS, LOOK_MS] = [100, 10]
+/** How long the node waits before data moves: all others may be about to stop too. */
+const GRACE_MS: Millis = 1000
+/** How long before its deadline the node gives up its votes without successors. */
+const LAST_RESORT_MS: Millis = 5000
+
+export class OrderlyStop {
+  readonly #context: NodeContext
+  readonly #parts: StopParts
+  /** From when on the node asks the others to take over each of its duties. */
+  #asksFrom: Record<StopNeed, Millis> | undefined
+  #reported: StopNeed | undefined
+  #isReleased = false
+
+  constructor(context: NodeContext, parts: StopParts) {
+    this.#context = context
+    this.#parts = parts
+  }
+
+  /** Tells the cluster that this node stops within `timeoutMs`. The node goes on serving. */
+  announce(timeoutMs: Millis): void {
+    const now = this.#context.ports.clock.now()
+    const before = this.#asksFrom
+    const lastResort = now + Math.max(timeoutMs - LAST_RESORT_MS, timeoutMs / 3)
+    this.#asksFrom = {
+      copies: before?.copies ?? now + Math.min(GRACE_MS, timeoutMs / 10),
+      votes: Math.min(before?.votes ?? Infinity, lastResort),
+    }
+    if (before === undefined) this.#context.ports.guard(() => this.#ask())
+  }
+
+  /** Calls `done` when the others can go on without this node, when waiting cannot help, or after `timeoutMs`. */
+  release(timeoutMs: Millis, done: () => void): void {
+    const { clock, scheduler, observe } = this.#context.ports
+    const since = clock.now()
+    const look = (): void => {
+      const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
+      if (isAwaited && clock.now() < since + timeoutMs) {
+        scheduler.at(clock.now() + LOOK_MS, look)
+        return
+      }
+      if (isAwaited && this.#isNeededBy(this.#heirs)) observe({ type: 'stop', step: 'late', missing: this.#missing })
+      this.#isReleased = true
+      done()
+    }
+    this.announce(timeoutMs)
+    look()
+  }
+
+  #ask(): void {
+    const { ports, settings } = this.#context
+    const { groups, members, leaders, requests } = this.#parts
+    if (this.#isReleased) return
+    ports.scheduler.at(ports.clock.now() + ASK_MS, () => ports.guard(() => this.#ask()))
+    if (!this.#isSteered) return
+    const need = this.#need
+    if (need === undefined && this.#isAnnounced) return
+    if (need !== undefined && need !== this.#reported) ports.observe({ type: 'stop', step: need, missing: this.#missing })
+    this.#reported = need
+    const request = { type: 'stop', node: ports.self, generation: settings.generation, need } as const
+    const towards = leaders.towardsMeta()
+    if (groups.meta?.isLeader === true) members.handle(request)
+    else if (towards !== undefined) requests.tell(towards, request)
+  }
+
+  get #need(): StopNeed | undefined {
+    const now = this.#context.ports.clock.now()
+    const { copies = Infinity, votes = Infinity } = this.#asksFrom ?? {}
+    if (now < copies || !this.#hasHeirs || !this.#isNeededBy(this.#heirs)) return
+    return now >= votes || !this.#areHeirsMany ? 'votes' : 'copies'
+  }
+
+  /** Whether the cluster can change any role for this stop. */
+  get #isSteered(): boolean {
+    const { level, shardMap, meta, memberList: list } = this.#parts.groups
+    const { isStopped, settings } = this.#context
+    if (this.#isReleased || isStopped || level < STRICT_LEVEL || shardMap === undefined) return false
+    if (this.#listed === undefined || list.members.length <= (settings.choosesRoles ? 1 : list.copies)) return false
+    return meta !== undefined && votersOf(meta).every((voters) => this.#isServing(voters))
+  }
+
+  get #hasHeirs(): boolean {
+    return this.#isSteered && (this.#context.settings.choosesRoles ? this.#heirs.length > 0 : this.#areHeirsMany)
+  }
+
+  /** Whether the heirs can be a majority of all copies. */
+  get #areHeirsMany(): boolean {
+    return this.#heirs.length >= majorityOf(this.#parts.groups.memberList.copies)
+  }
+
+  /** The other members that are up, and stay. */
+  get #heirs(): readonly NodeId[] {
+    const { groups, transport, readiness } = this.#parts
+    const isAble = (node: NodeId): boolean => transport.isUp(node) && !readiness.standsAside(node)
+    return groups.memberList.members.filter((member) => isFit(member, isAble)).map(({ node }) => node as NodeId)
+  }
+
+  get #missing(): readonly NodeId[] {
+    const present = [this.#context.ports.self, ...this.#heirs]
+    return this.#parts.groups.members.filter((node) => !present.includes(node))
+  }
+
+  get #listed(): ListedMember | undefined {
+    return this.#parts.groups.memberList.members.find((member) => sameMember(member, this.#context.settings))
+  }
+
+  get #isAnnounced(): boolean {
+    return this.#listed?.stoppedIn === this.#context.settings.generation
+  }
+
+  #isDispensable(since: Millis): boolean {
+    const { readiness, leaderless } = this.#parts
+    const heirs = this.#heirs
+    const current = heirs.filter((node) => readiness.hasCaughtUp(node))
+    return leaderless.eventual.handOver(heirs, since) && this.#isAnnounced && !this.#isNeededBy(current)
+  }
+
+  /** Whether a group or the registers have a majority now, and would lose it if only these nodes were left. */
+  #isNeededBy(others: readonly NodeId[]): boolean {
+    const { groups, leaderless } = this.#parts
+    const { present = [], next = [] } = leaderless.registers.acceptors ?? {}
+    const working = [...groups.all.values()].filter(({ isStopped, failure }) => !isStopped && failure === undefined)
+    return [...working.flatMap(votersOf), ...[present, next].map((all) => all.map(({ node }) => node))].some(
+      (voters) =>
+        voters.includes(this.#context.ports.self) &&
+        this.#isServing(voters) &&
+        !isMajority(voters, (node) => others.includes(node)),
+    )
+  }
+
+  #isServing(voters: readonly NodeId[]): boolean {
+    return isMajority(voters, (node) => node === this.#context.ports.self || this.#parts.transport.isUp(node))
+  }
+}
+
+/** Lists each set of voters that a group may need. A change that is not committed can still be undone. */
+function votersOf({ core }: Group): readonly (readonly NodeId[])[] {
+  const configurations = [core.configuration, core.configurationAt(core.commit).configuration]
+  return configurations.flatMap(({ incoming, outgoing }) => (outgoing.length > 0 ? [incoming, outgoing] : [incoming]))
+}
+
+function isMajority(voters: readonly NodeId[], counts: (node: NodeId) => boolean): boolean {
+  return voters.filter(counts).length >= majorityOf(voters.length)
+}
