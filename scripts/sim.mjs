@@ -7,7 +7,7 @@
  *   --seeds N, --from N    the number of seeds (20), and the first one (1)
  *   --workload NAME        map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
  *                          entity, deploy, eventual, range, tenant, maps, transfer, accounts, expiry, backup, space, removal,
- *                          bookings, turns, workflows, conversion, migration, clocks,
+ *                          bookings, turns, workflows, conversion, migration, clocks, unattended,
  *                          register (like map, with Paxos registers), differing (a program of the campaign
  *                          differ) or emptied (on one node, unless --nodes says otherwise). Without this option, every second
  *                          seed is one of differing, and the others take the other workloads in turn

@@ -9,7 +9,15 @@ import { simulateFounding } from '../../src/testing/simulation/run/founding.ts'
 const SEEDS = [1, 3]
 const SECONDS = 12
 /** These workloads add groups as they move keys. They get one short run, of a seed that begins with one shard. */
-const COSTLY: readonly WorkloadName[] = ['accounts', 'turns', 'bookings', 'expiry', 'conversion', 'migration']
+const COSTLY: readonly WorkloadName[] = [
+  'accounts',
+  'turns',
+  'bookings',
+  'expiry',
+  'conversion',
+  'migration',
+  'unattended',
+]
 
 // Leave out the workload `workflows`, whose shortest run takes seconds.
 describe.each(WORKLOADS.filter((name) => name !== 'workflows'))('the workload %s', (workload) => {

@@ -130,8 +130,11 @@ export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
 /** The problems that stop all calls of a shard. */
 export function shardProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
   const down = new Set(members.filter((member) => !isServing(member)).map(({ node }) => node))
-  const hasQuorum = ({ replicas }: GroupStatus): boolean =>
-    replicas.length === 0 || replicas.filter((node) => !down.has(node)).length * 2 > replicas.length
+  const standby = new Set(members.filter(({ role }) => role === 'standby').map(({ node }) => node))
+  const hasQuorum = ({ replicas }: GroupStatus): boolean => {
+    const voters = replicas.filter((node) => !standby.has(node))
+    return replicas.length === 0 || voters.filter((node) => !down.has(node)).length * 2 > voters.length
+  }
   const lost = groups.filter((group) => !hasQuorum(group))
   const leaderless = groups.filter((group) => hasQuorum(group) && group.leader === undefined)
   const failed = groups.filter(({ failure }) => failure !== undefined)

@@ -86,8 +86,8 @@ export interface MemberStatus {
   /** How many times the node has started; 0 if the answering node has not heard from it. */
   readonly generation: number
   /**
-   * `'spare'`: the node is to keep no shard, and forwards calls. `'standby'`: it keeps its shards, but has no vote until
-   * it is back. Undefined for a node with data and a vote.
+   * `'spare'`: the node is to keep no shard, and forwards calls. `'standby'`: it is away, and has no vote until it
+   * is back. Undefined for a node with data and a vote.
    */
   readonly role?: 'spare' | 'standby'
   /** Whether the node leaves the cluster, as soon as other nodes have its data. Undefined means no. */

@@ -86,14 +86,9 @@ function reportOf(event: NodeEvent, self: string): LogReport {
     case 'founded':
       return report('debug', 'cluster', 'FOUNDED', `the cluster has begun with ${event.members.join(', ')}`)
     case 'joining':
-      return report('info', 'cluster', 'JOINING', `this node asks the cluster of ${event.node} to take it in`)
     case 'unfounded':
-      return report('warn', 'cluster', 'JOINING', `this node has no cluster yet: ${event.reason}`)
-    case 'waiting': {
-      const message = `the cluster of ${event.node} takes no new members until all its nodes run this version: upgrade them.`
-      const remedy = 'This node tries again by itself'
-      return report('warn', 'cluster', 'JOINING', `${message} ${remedy}`)
-    }
+    case 'waiting':
+      return reportOfJoining(event)
     case 'removed':
     case 'dismissed':
     case 'roles':
@@ -159,6 +154,15 @@ function reportOfDisk(event: Extract<NodeEvent, { readonly type: 'disk-full' | '
   return report('error', 'disk', 'DISK_FULL', `${message} ${remedy}`)
 }
 
+function reportOfJoining(event: Extract<NodeEvent, { type: 'joining' | 'unfounded' | 'waiting' }>): LogReport {
+  if (event.type === 'unfounded')
+    return report('warn', 'cluster', 'JOINING', `this node has no cluster yet: ${event.reason}`)
+  if (event.type === 'joining')
+    return report('info', 'cluster', 'JOINING', `this node asks the cluster of ${event.node} to take it in`)
+  const message = `the cluster of ${event.node} takes no new members until all its nodes run this version: upgrade them.`
+  return report('warn', 'cluster', 'JOINING', `${message} This node tries again by itself`)
+}
+
 const STEPS_OF_STOP = {
   copies: 'It waits until other members have the data, or these return',
   votes: 'It gives up its votes, so writes have fewer copies until other members have the data',
@@ -173,9 +177,15 @@ function reportOfMembers(
   if (event.type === 'roles') return report('info', 'cluster', 'ROLES', `${event.keepers.join(', ')} keep the data now`)
   if (event.type === 'stop') {
     const cause = `the stop of this node costs a majority (missing or stopping members: ${event.missing.join(', ') || 'none'})`
-    return report(event.step === 'late' ? 'error' : 'warn', 'cluster', 'STOPPING', `${cause}. ${STEPS_OF_STOP[event.step]}`)
+    return report(
+      event.step === 'late' ? 'error' : 'warn',
+      'cluster',
+      'STOPPING',
+      `${cause}. ${STEPS_OF_STOP[event.step]}`,
+    )
   }
-  if (event.node !== self) return report('info', 'cluster', 'REMOVED', `node ${event.node} is gone, and no member any more`)
+  if (event.node !== self)
+    return report('info', 'cluster', 'REMOVED', `node ${event.node} is gone, and no member any more`)
   return report('info', 'cluster', 'JOINING', 'other members have taken the place of this node, so it joins anew')
 }
 

@@ -10,14 +10,14 @@ import {
   listOf,
   type Member,
   type MemberList,
+  readDetails,
   readMember,
   readMemberList,
   readZone,
-  readDetails,
+  writeDetails,
   writeMember,
   writeMemberList,
   writeZone,
-  writeDetails,
 } from './member.ts'
 
 export interface Introduction {

@@ -42,7 +42,9 @@ export class Fleet {
     const nodes = cluster.nodes.toSorted()
     for (const node of nodes) {
       const { members = [], groups = [] } = cluster.status(node) ?? {}
-      const listed = members.map(({ node: name, state, isDiskFull }) => (state === 'up' && !isDiskFull ? name : `(${name})`))
+      const listed = members.map(({ node: name, state, isDiskFull }) =>
+        state === 'up' && !isDiskFull ? name : `(${name})`,
+      )
       if (listed.join() !== nodes.join()) return `${node} lists the members ${listed.join()} instead of ${nodes.join()}`
       const restless = groups.find((group) => {
         const { leader, replicas, shard } = group

@@ -153,7 +153,7 @@ export class GroupChanges {
     if (id !== META_GROUP) return this.#wantedForShards(id, core.configuration)
     const { members, memberList, voters: nodes } = this.#ports.groups
     const { incoming } = core.configuration
-    
+
     const present = nodes.filter((node) => incoming.includes(node))
     const others = nodes.filter((node) => !present.includes(node))
     const voters = hasZones(memberList)

@@ -2,7 +2,7 @@
 
 import { MEMBERS_LIMIT } from '../../../../base/limit.ts'
 import type { Zones } from '../../../format/sharding/zones.ts'
-import type { ListedMember, Member, MemberList, ZonedMember } from '../../wire/member.ts'
+import type { ListedMember, Member, MemberList } from '../../wire/member.ts'
 
 export function sameMember(one: Member, other: Member): boolean {
   return one.node === other.node && one.directory === other.directory
@@ -86,7 +86,10 @@ export function withoutMember(list: MemberList, { node, departure }: ListedMembe
 
 /** Drops a member that is gone. Unlike one that an operator has removed, it may return by itself. */
 export function withDismissal(list: MemberList, member: ListedMember): MemberList {
-  return { ...withoutMember(list, member), dismissed: [...(list.dismissed ?? []), member.directory].slice(-MEMBERS_LIMIT) }
+  return {
+    ...withoutMember(list, member),
+    dismissed: [...(list.dismissed ?? []), member.directory].slice(-MEMBERS_LIMIT),
+  }
 }
 
 /** Raises the number of replicas of each group. */

@@ -5,7 +5,6 @@
 
 import { TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
-import type { Millis } from '../../../../base/time.ts'
 import type { LeaderChange, MemberProgress, PlanRequest } from '../../../../contract/model/member.ts'
 import { CORRECTED_LEVEL, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import type { Placed } from '../../../format/sharding/placement.ts'
@@ -18,7 +17,7 @@ import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, pro
 import { Absences } from './absences.ts'
 import { Bridge, type BridgePorts } from './bridge.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
-import { sameMember, withCopies, withDeparture, withMembers, withRemovals, isListed } from './list.ts'
+import { isListed, sameMember, withCopies, withDeparture, withMembers, withRemovals } from './list.ts'
 import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
@@ -26,7 +25,8 @@ import { isRangeReport, type MemberRequest, type StopRequest } from './request.t
 import { type Attendance, type RoleSettings, withoutGone, withRoles } from './roles.ts'
 
 export interface MembersPorts
-  extends RoleSettings, Omit<GroupChangesPorts & RangeChangesPorts & BridgePorts, 'isAway' | 'isAlive' | 'leaderOf'> {
+  extends RoleSettings,
+    Omit<GroupChangesPorts & RangeChangesPorts & BridgePorts, 'isAway' | 'isAlive' | 'leaderOf'> {
   /** How many replicas of each group this node asks for. */
   readonly copies: number
   readonly introductions: {
@@ -36,7 +36,10 @@ export interface MembersPorts
   }
   readonly transport: { readonly generations: ReadonlyMap<string, number> }
   readonly liveness: BridgePorts['liveness'] & { hasAnswered(node: NodeId): boolean }
-  readonly readiness: BridgePorts['readiness'] & { keepsData(node: NodeId): boolean; standsAside(peer?: NodeId): boolean }
+  readonly readiness: BridgePorts['readiness'] & {
+    keepsData(node: NodeId): boolean
+    standsAside(peer?: NodeId): boolean
+  }
   readonly gathering: { readonly hub: NodeId | undefined; preferred(group: GroupId): NodeId | undefined }
   readonly leaders: RangeChangesPorts['leaders'] & {
     leaderOf(group: GroupId): NodeId | undefined

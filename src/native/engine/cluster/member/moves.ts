@@ -21,7 +21,12 @@ type Holders = ClusterState['holders']
  *
  * @param cast gives the members of a list their roles
  */
-export function planOf(meta: Group, state: ClusterState, request: PlanRequest, cast: (list: MemberList) => MemberList): MovePlan {
+export function planOf(
+  meta: Group,
+  state: ClusterState,
+  request: PlanRequest,
+  cast: (list: MemberList) => MemberList,
+): MovePlan {
   const { adding = [], removing = [] } = request
   const { cancelled, ...rules } = appliedMoveRules(meta)
   const joined = adding.reduce(

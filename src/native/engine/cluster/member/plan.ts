@@ -4,7 +4,14 @@ import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import { place } from '../../../format/sharding/placement.ts'
 import { homesOf } from '../../../format/sharding/ranges.ts'
 import type { ShardMap } from '../../../format/sharding/shard-map.ts'
-import { keepersOf, type ListedMember, type Member, type MemberList, type ZonedMember, zonesOf } from '../../wire/member.ts'
+import {
+  keepersOf,
+  type ListedMember,
+  type Member,
+  type MemberList,
+  type ZonedMember,
+  zonesOf,
+} from '../../wire/member.ts'
 import { isEmptied, refusalOfCandidate, withDeparture, withMember, withoutMember } from './list.ts'
 
 export interface ClusterState {
@@ -99,8 +106,7 @@ export function nextShardMap(state: ClusterState): ShardMap | undefined {
   if (isFirst || nodes.length === 0) return
   const present = new Map(shardMap.groups.map((placed) => [placed.group, placed]))
   const isFit = (node: NodeId, group: GroupId): boolean =>
-    !isAway(node) ||
-    (present.get(group)?.replicas.includes(node) === true && holders(group).includes(node))
+    !isAway(node) || (present.get(group)?.replicas.includes(node) === true && holders(group).includes(node))
   const homes = homesOf(shardMap.ranges)
   const homeOf = (group: GroupId): NodeId | undefined => homes.get(group)
   const count = Math.min(list.copies, nodes.length)

@@ -208,8 +208,8 @@ export class RangeChanges {
     const { members, copies } = groups.memberList
     const staying = members.filter(isKeeper)
     const present = staying.filter(({ node, stoppedIn }) => stoppedIn === undefined && isAlive(node as NodeId))
-    const voters = staying.filter(({ node }) => groups.voters.includes(node as NodeId))
-    const nodes = present.length >= Math.min(copies, voters.length) ? present : voters
+    const voters = staying.filter(({ isMuted }) => !isMuted)
+    const nodes = present.length >= Math.min(copies, voters.length || 1) ? present : staying
     const zones = zonesOf(groups.memberList)
     return { copies, zones, nodes: nodes.map(({ node, directory }) => ({ node: node as NodeId, directory })) }
   }

@@ -181,7 +181,8 @@ function fillWindow(replica: Replica, peer: Progress): void {
  * catches up however far away it is.
  */
 function owedTo({ configuration, log }: Replica, { node, next, offered }: Progress): LogIndex {
-  if (!configuration.learners.includes(node)) return log.lastIndex
+  // A voter that becomes a learner is both until the change ends, and the change needs its answers.
+  if (!configuration.learners.includes(node) || configuration.outgoing.includes(node)) return log.lastIndex
   return Math.min(log.lastIndex, next - 1 + 2 * (log.lastIndex - offered))
 }
 

@@ -1,7 +1,7 @@
 /** A replica of the application in the `unattended` workload, and the ledger of all its requests. */
 
 import { defineMap } from '../../../../api/data/map/map.ts'
-import { defineQueue } from '../../../../api/message/queue.ts'
+import { defineQueue, type QueueDefinition } from '../../../../api/message/queue.ts'
 import { createTroupe } from '../../../../api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import type { NodeId } from '../../../../base/identity.ts'
@@ -10,7 +10,7 @@ import type { SimulatedCluster } from '../../cluster/cluster.ts'
 import { Computer } from '../../world/computer.ts'
 import { attempt } from '../workload.ts'
 
-export const JOBS: ReturnType<typeof defineQueue<string>> = defineQueue<string>('jobs', { order: 'none', maxAttempts: 100 })
+export const JOBS: QueueDefinition<string> = defineQueue<string>('jobs', { order: 'none', maxAttempts: 100 })
 const COUNTS = defineMap<number>('counts')
 const RANGED = defineMap<number>('ranged', { sharding: 'range' })
 const REGISTERS = defineMap<number>('registers', { consensus: 'paxos' })
@@ -20,7 +20,7 @@ const PAUSE_MS: Millis = 1000
 interface Kind {
   make(troupe: Troupe, key: string): Promise<unknown>
   /** Returns how often the request has taken effect in each place. */
-  effects(troupe: Troupe, key: string): readonly Promise<number | undefined>[]
+  effects(troupe: Troupe, key: string): readonly Promise<{ readonly value: number } | undefined>[]
 }
 
 const KINDS = {
@@ -59,7 +59,7 @@ export interface Request {
 /** Says what is wrong with the effects of a request; undefined if it has taken effect as its outcome promises. */
 export async function audit(troupe: Troupe, request: Request): Promise<string | undefined> {
   const { kind, key, outcome } = request
-  const counts = (await Promise.all(KINDS[kind].effects(troupe, key))).map((value) => value ?? 0)
+  const counts = (await Promise.all(KINDS[kind].effects(troupe, key))).map((entry) => entry?.value ?? 0)
   const allowed = { ok: [1], failed: [0], unknown: [0, 1] }[outcome]
   if (allowed.some((times) => counts.every((count) => count === times))) return undefined
   return `${JSON.stringify(request)} has taken effect ${counts.join(' and ')} times`
@@ -102,9 +102,10 @@ export class Replica {
   async #run(): Promise<void> {
     const { troupe } = this
     const random = this.#cluster.fork()
-    while (!(await troupe.health()).isReady) await this.#sleep(PAUSE_MS / 4)
+    while (!(await troupe.health()).isWritable || (await troupe.cluster.status()).groups.length < 2)
+      await this.#sleep(PAUSE_MS / 4)
     troupe.queue(JOBS).work(async ({ value: key }, changes) => {
-      changes.set(COUNTS, key, ((await changes.get(COUNTS, key)) ?? 0) + 1)
+      changes.set(COUNTS, key, ((await troupe.map(COUNTS).get(key))?.value ?? 0) + 1)
     })
     for (this.state = 'serving'; this.state === 'serving'; await this.#sleep(PAUSE_MS * random.next()))
       if (this.hasLoad) await this.#request(NAMES[random.below(NAMES.length)] ?? 'job')

@@ -104,7 +104,8 @@ class Platform {
   }
 
   async #deploy(): Promise<void> {
-    const ways = this.#replicas.size < 3 ? ['surge'] : ['restart', 'surge', ...(this.#choosesRoles ? ['rename', 'wipe'] : [])]
+    const ways =
+      this.#replicas.size < 3 ? ['surge'] : ['restart', 'surge', ...(this.#choosesRoles ? ['rename', 'wipe'] : [])]
     const way = this.#anyOf(ways)
     for (const node of [...this.#replicas.keys()]) {
       if (this.#context.closing.aborted) return

@@ -24,12 +24,12 @@ import {
   listOf,
   type Member,
   type MemberList,
+  readDetails,
   readMember,
   readMemberList,
-  readDetails,
+  writeDetails,
   writeMember,
   writeMemberList,
-  writeDetails,
 } from '../../../wire/member.ts'
 import type { PartPorts } from '../shared/context.ts'
 import type { CharterStore } from '../shared/ports.ts'

@@ -91,7 +91,8 @@ export class OrderlyStop {
     if (!this.#isSteered) return
     const need = this.#need
     if (need === undefined && this.#isAnnounced) return
-    if (need !== undefined && need !== this.#reported) ports.observe({ type: 'stop', step: need, missing: this.#missing })
+    if (need !== undefined && need !== this.#reported)
+      ports.observe({ type: 'stop', step: need, missing: this.#missing })
     this.#reported = need
     const request = { type: 'stop', node: ports.self, generation: settings.generation, need } as const
     const towards = leaders.towardsMeta()
@@ -102,7 +103,7 @@ export class OrderlyStop {
   get #need(): StopNeed | undefined {
     const now = this.#context.ports.clock.now()
     const { copies = Infinity, votes = Infinity } = this.#asksFrom ?? {}
-    if (now < copies || !this.#hasHeirs || !this.#isNeededBy(this.#heirs)) return
+    if (now < copies || !this.#hasHeirs || !this.#isNeededBy(this.#heirs)) return undefined
     return now >= votes || !this.#areHeirsMany ? 'votes' : 'copies'
   }
 

@@ -99,7 +99,12 @@ function extentOf(owners: readonly GroupId[], isSo: (id: GroupId) => boolean): A
 }
 
 function votersOf(view: NodeView, id: GroupId): Voters {
-  return view.groups.get(id)?.core.configuration ?? { incoming: unmuted(view.groups.memberList, replicasOf(view, id)), outgoing: [] }
+  return (
+    view.groups.get(id)?.core.configuration ?? {
+      incoming: unmuted(view.groups.memberList, replicasOf(view, id)),
+      outgoing: [],
+    }
+  )
 }
 
 function replicasOf({ groups }: NodeView, id: GroupId): readonly NodeId[] {

@@ -19,16 +19,18 @@ import { acceptanceOf, hasQuorums, memberState, type NodeView } from './node-vie
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
   const { addresses, zones } = view.introductions
-  const members = groups.memberList.members.map(({ node, departure, isSpare, isMuted }): MemberStatus => ({
-    node,
-    address: addresses.get(node) ?? '',
-    ...defined({ zone: zones.get(node) }),
-    state: stateOf(view, node as NodeId),
-    generation: view.transport.generations.get(node) ?? 0,
-    ...(isSpare ? { role: 'spare' } : isMuted && { role: 'standby' }),
-    ...(departure === undefined ? {} : { isLeaving: true }),
-    ...(view.disk.isFullAt(node as NodeId) ? { isDiskFull: true } : {}),
-  }))
+  const members = groups.memberList.members.map(
+    ({ node, departure, isSpare, isMuted }): MemberStatus => ({
+      node,
+      address: addresses.get(node) ?? '',
+      ...defined({ zone: zones.get(node) }),
+      state: stateOf(view, node as NodeId),
+      generation: view.transport.generations.get(node) ?? 0,
+      ...(isMuted ? { role: 'standby' } : isSpare && { role: 'spare' }),
+      ...(departure === undefined ? {} : { isLeaving: true }),
+      ...(view.disk.isFullAt(node as NodeId) ? { isDiskFull: true } : {}),
+    }),
+  )
   return {
     cluster: settings.cluster,
     answeredBy: settings.node,

@@ -114,6 +114,7 @@ export class NodeStorage implements NodePart {
 function snapshotPace(pace: MovePace, group: Group | undefined, to: NodeId): SnapshotPace | undefined {
   if (group === undefined || group.id === META_GROUP || !group.core.configuration.learners.includes(to)) return
   const { core } = group
+  if (core.configuration.outgoing.includes(to)) return
   const begun = core.last.index
   return { pace, owed: () => (pace.rules.isPaused ? 0 : 2 * core.bytes(begun, core.last.index)) }
 }

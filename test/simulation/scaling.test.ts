@@ -1,0 +1,197 @@
+/** Replicas come and go, and nobody tells the cluster. The workload `unattended` mixes these events at random. */
+
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
+import { Scene } from './scene.ts'
+
+const USERS = defineMap<string>('users')
+const FLAGS = defineMap<string>('flags', { consensus: 'paxos' })
+const NOTES = defineMap<string>('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
+const KEYS = Array.from({ length: 40 }, (_, at) => `user-${at}`)
+const [N1, N2, N3, N4, N5] = ['n1', 'n2', 'n3', 'n4', 'n5'] as [NodeId, NodeId, NodeId, NodeId, NodeId]
+
+/** Starts three nodes, writes keys, and grows to `count` nodes. */
+async function begin(roles: string, count: number) {
+  const value = 'first'
+  const scene = Scene.unfounded({ shards: 6 })
+  onTestFinished(() => scene.close())
+  const { cluster } = scene
+  cluster.settings = { choosesRoles: roles === 'automatic' }
+  const fleet = new Fleet(cluster)
+  const status = () => cluster.status(cluster.nodes[0] ?? N1)
+  const helpers = {
+    members: () => status()?.members.map(({ node, role }) => (role === undefined ? node : `${node} ${role}`)),
+    places: () => status()?.groups.map(({ replicas }) => replicas.join()),
+    async rest(patienceMs = 60_000) {
+      const end = scene.now + patienceMs
+      do await scene.pass(2000)
+      while (fleet.unrest !== undefined && scene.now < end)
+      expect(fleet.unrest).toBeUndefined()
+    },
+    /** Stops these nodes at the same time, and returns how long that took. */
+    async stop(...nodes: NodeId[]) {
+      const begun = scene.now
+      for (const node of nodes) fleet.stop(node)
+      await scene.until(begun + 30_000, () => !nodes.some((node) => cluster.isRunning(node)))
+      return scene.now - begun
+    },
+    async expectServing() {
+      for (const node of cluster.nodes) {
+        const { troupe } = scene.application([node])
+        const read = await scene.settled(
+          Promise.all([...KEYS.map((key) => troupe.map(USERS).get(key)), troupe.map(FLAGS).get('a')]),
+        )
+        expect(read.filter((entry) => entry?.value === value)).toHaveLength(KEYS.length + 1)
+        await scene.settled(troupe.map(USERS).setMany(KEYS.map((key) => [`of-${key}`, node])))
+        expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: true })
+        await scene.settled(troupe.close())
+      }
+    },
+  }
+  await helpers.rest()
+  const { troupe } = scene.application()
+  await scene.settled(
+    Promise.all([...KEYS.map((key) => troupe.map(USERS).set(key, value)), troupe.map(FLAGS).set('a', value)]),
+  )
+  while (cluster.nodes.length < count) fleet.start()
+  await helpers.rest()
+  return { scene, cluster, fleet, troupe, ...helpers }
+}
+
+describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
+  test('a cluster that has shrunk from five nodes to three lists only these, and survives a crash', async () => {
+    const { fleet, stop, rest, members, expectServing } = await begin(roles, 5)
+    await stop(N1)
+    await stop(N2)
+    await expectServing()
+    await rest()
+    expect(members()).toEqual([N3, N4, N5])
+    fleet.kill(N3)
+    await expectServing()
+  })
+
+  test('two nodes that stop at once do not count on each other, and join again with their old or a new disk', async () => {
+    const { cluster, fleet, stop, rest, expectServing } = await begin(roles, 5)
+    await stop(N1, N2)
+    await expectServing()
+    await rest()
+    cluster.wipe(N2)
+    for (const node of [N1, N2]) fleet.start(node)
+    await rest()
+    await stop(N3, N4)
+    await expectServing()
+  })
+
+  test('a rolling restart moves no data, and no node waits', async () => {
+    const { scene, fleet, stop, rest, places } = await begin(roles, 5)
+    const before = places()
+    for (const node of [N1, N2, N3, N4, N5]) {
+      expect(await stop(node)).toBeLessThan(500)
+      await scene.pass(15_000)
+      expect(places()).toEqual(before)
+      fleet.start(node)
+      await rest()
+    }
+    expect(places()).toEqual(before)
+  })
+
+  test('a cluster whose nodes all stop at once neither waits nor moves data', async () => {
+    const { cluster, fleet, stop, rest, places, expectServing } = await begin(roles, 5)
+    const [before, { nodes }] = [places(), cluster]
+    expect(await stop(...nodes)).toBeLessThan(3000)
+    for (const node of nodes) fleet.start(node)
+    await rest()
+    expect(places()).toEqual(before)
+    await expectServing()
+  })
+
+  test('a node whose data cannot move in time gives up its votes, so that its stop costs no majority', async () => {
+    const { scene, troupe, stop, rest, expectServing } = await begin(roles, 5)
+    await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
+    await stop(N1)
+    expect(await stop(N2)).toBeGreaterThan(19_000)
+    expect(scene.events.flatMap((event) => (event.type === 'stop' ? event.step : []))).toEqual(['copies', 'votes'])
+    await expectServing()
+    await scene.settled(troupe.cluster.changeMoves({ action: 'resume' }))
+    await rest()
+  })
+
+  test('a node that an operator has removed does not join again by itself', async () => {
+    const { scene, troupe, members } = await begin(roles, 4)
+    await scene.settled(troupe.cluster.removeNode(N3, { timeout: 60_000 }))
+    await scene.restart(N3, 1000)
+    await scene.pass(15_000)
+    expect(members()).toEqual([N1, N2, N4])
+  })
+})
+
+test('further nodes are spares without shards, and a plan says that another one would move nothing', async () => {
+  const { scene, cluster, troupe, members, expectServing } = await begin('automatic', 5)
+  expect(members()).toEqual([N1, N2, N3, 'n4 spare', 'n5 spare'])
+  expect(cluster.roster.site(N4).running?.node.groups.size).toBe(1)
+  expect((await scene.settled(troupe.cluster.moves({ adding: ['n6'] }))).moves).toEqual([])
+  await expectServing()
+})
+
+test('a cluster shrinks to any one of its nodes, and grows again', async () => {
+  const { fleet, stop, rest, members, expectServing } = await begin('automatic', 4)
+  for (const node of [N1, N2, N3]) {
+    await stop(node)
+    await expectServing()
+  }
+  await rest(330_000)
+  expect(members()).toEqual([N4])
+  for (const node of [N1, undefined]) fleet.start(node)
+  await rest()
+  fleet.kill(N4)
+  await expectServing()
+})
+
+test('a node that was cut off until a spare took its place joins again, and brings its eventual writes', async () => {
+  const { scene, troupe, rest, members, expectServing } = await begin('automatic', 4)
+  const beside = scene.application([N3]).troupe
+  await scene.settled(beside.map(NOTES).set('deleted', 'old'))
+  await scene.pass(1000)
+  scene.split([N3])
+  await scene.settled(beside.map(NOTES).set('written', 'apart'))
+  await scene.settled(scene.application([N1]).troupe.map(NOTES).delete('deleted'))
+  await scene.pass(60_000)
+  expect(members()).toEqual([N1, N2, N4])
+  scene.split([N3], false)
+  await rest()
+  expect(members()).toEqual([N1, N2, 'n3 spare', N4])
+  await expectServing()
+  for (const { map } of [troupe, beside].map((one) => ({ map: one.map(NOTES) })))
+    expect(await scene.settled(Promise.all([map.get('written'), map.get('deleted')]))).toMatchObject([
+      { value: 'apart' },
+      undefined,
+    ])
+})
+
+test('a node joins again with its old disk after it has been a member with another one', async () => {
+  const { cluster, fleet, rest, expectServing } = await begin('automatic', 3)
+  const site = cluster.roster.site(N3)
+  fleet.kill(N3)
+  const unmounted = site.storage.copy(() => {})
+  cluster.wipe(N3)
+  fleet.start(N3)
+  await rest()
+  cluster.wipe(N3)
+  Object.assign(site, { storage: unmounted, losses: 0 })
+  fleet.start(N3)
+  await rest()
+  fleet.kill(N1)
+  await expectServing()
+})
+
+test('spares never go on without the data when most of its copies are lost', async () => {
+  const { scene, cluster, fleet, troupe } = await begin('automatic', 5)
+  for (const node of [N1, N2]) cluster.wipe(node)
+  for (const node of [N1, N2]) fleet.start(node)
+  await scene.pass(60_000)
+  expect(cluster.leader()).toBeUndefined()
+  await expect(scene.settled(troupe.map(USERS).get('user-1'))).rejects.toMatchObject({ code: 'NO_QUORUM' })
+  expect(cluster.roster.site(N3).running?.node.groups.size).toBeGreaterThan(1)
+})

@@ -1,0 +1,104 @@
+import { expect, test } from 'vitest'
+import { ByteReader, ByteWriter } from '../../../../../../src/base/binary/bytes.ts'
+import type { NodeId } from '../../../../../../src/base/identity.ts'
+import type { ClusterState } from '../../../../../../src/native/engine/cluster/member/plan.ts'
+import { type Attendance, withoutGone, withRoles } from '../../../../../../src/native/engine/cluster/member/roles.ts'
+import {
+  keepersOf,
+  type ListedMember,
+  listOf,
+  mutedOf,
+  readDetails,
+  readMemberList,
+  writeDetails,
+  writeMemberList,
+} from '../../../../../../src/native/engine/wire/member.ts'
+import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
+
+/** A member, which has been silent for so many seconds. */
+type Seen = Partial<ListedMember> & { readonly away?: number }
+type Cluster = Readonly<Record<string, Seen>>
+
+const [UP, SPARE] = [{}, { isSpare: true }] as const
+const [AUTOMATIC, AFTER_A_MINUTE] = [{ choosesRoles: true }, { takeOverAfterMs: 60_000 }]
+
+function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partial<ClusterState> = {}) {
+  const members = Object.entries(cluster).map(([node, { away: _, ...member }]) => ({
+    ...{ node, directory: `of-${node}`, address: '', departure: undefined },
+    ...member,
+  }))
+  const list = { ...listOf([]), members }
+  const nodes = keepersOf(list)
+  const silentMs = (node: NodeId) => 1000 * (cluster[node]?.away ?? 0)
+  const places = { metaVoters: nodes, metaLearners: [], replicas: () => nodes, holders: () => nodes }
+  const isAway = (node: NodeId) => silentMs(node) >= 10_000
+  const state = { list, shardMap: createShardMap({ shards: 8 }, nodes), ...places, isAway, ...more }
+  const isAble = (node: NodeId) => silentMs(node) === 0
+  return [state, { silentMs, isAble, isEmptied: () => false, isUpgrading: false, ...settings }] as const
+}
+
+function keepers(...given: Parameters<typeof view>): string {
+  const [state, attendance] = view(...given)
+  return keepersOf(withRoles(state, attendance) ?? state.list).join('')
+}
+
+test('if several members are away for long, the others first take over the data of the one that has been away longest', () => {
+  expect(keepers({ a: UP, b: { away: 120 }, c: { away: 180 }, d: UP, e: UP }, AFTER_A_MINUTE)).toBe('abde')
+  expect(keepers({ a: UP, b: { away: 30 }, c: UP, d: UP, e: UP }, AFTER_A_MINUTE)).toBe('abcde')
+})
+
+test('nobody takes over the data of a lost member while it would leave a group with fewer voters', () => {
+  expect(keepers({ a: UP, b: { away: 120 }, c: UP }, AFTER_A_MINUTE)).toBe('abc')
+  expect(keepers({ a: UP, b: { away: 120 }, c: { away: 30 }, d: UP }, AFTER_A_MINUTE)).toBe('abcd')
+})
+
+test('while the cluster is upgraded, or other data still moves, nobody takes over the data of a lost member', () => {
+  const cluster = { a: UP, b: { away: 120 }, c: UP, d: UP }
+  expect(keepers(cluster, AFTER_A_MINUTE)).toBe('acd')
+  expect(keepers(cluster, { ...AFTER_A_MINUTE, isUpgrading: true })).toBe('abcd')
+  expect(keepers(cluster, AFTER_A_MINUTE, { replicas: () => undefined })).toBe('abcd')
+})
+
+test('without options, the others take over only from a member that stopped in order five minutes ago', () => {
+  expect(keepers({ a: UP, b: UP, c: UP, d: { away: 1e6 } })).toBe('abcd')
+  expect(keepers({ a: UP, b: UP, c: UP, d: { away: 299, stoppedIn: 1 } })).toBe('abcd')
+  expect(keepers({ a: UP, b: UP, c: UP, d: { away: 300, stoppedIn: 1 } })).toBe('abc')
+})
+
+test('a spare that is up and stays takes the place of a member after 30 s', () => {
+  const others = { b: UP, c: UP, d: { ...SPARE, stoppedIn: 1 }, e: { ...SPARE, away: 1 } }
+  expect(keepers({ a: { away: 29 }, ...others, f: SPARE }, AUTOMATIC)).toBe('abc')
+  expect(keepers({ a: { away: 30 }, ...others, f: SPARE }, AUTOMATIC)).toBe('bcf')
+  expect(keepers({ a: { away: 1e6 }, ...others }, AUTOMATIC)).toBe('abc')
+})
+
+test('a spare in a further zone takes the place of a member whose zone has two', () => {
+  const cluster = { a: { zone: 'x' }, b: { zone: 'x' }, c: { zone: 'y' }, d: { ...SPARE, zone: 'y' } }
+  expect(keepers(cluster, AUTOMATIC)).toBe('abc')
+  expect(keepers({ ...cluster, e: { ...SPARE, zone: 'z' } }, AUTOMATIC)).toBe('ace')
+})
+
+test('members lose their votes for a stop only if another member stays', () => {
+  const stopping = { b: { stoppedIn: 1 }, c: { away: 1 } }
+  const needsVotes = { ...AUTOMATIC, need: 'votes' } as const
+  expect(mutedOf(withRoles(...view({ a: UP, ...stopping }, needsVotes)) ?? listOf([]))).toEqual(['b', 'c'])
+  expect(withRoles(...view({ a: { stoppedIn: 1 }, ...stopping }, needsVotes))).toBeUndefined()
+})
+
+test('a spare that is gone stays a member while it has a shard, a vote or registers', () => {
+  const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, away: 60 } }
+  const gone = ['d'] as NodeId[]
+  expect(withoutGone(...view(cluster, AUTOMATIC))?.dismissed).toEqual(['of-d'])
+  for (const duty of [{ replicas: () => gone }, { metaVoters: gone }, { acceptors: gone }])
+    expect(withoutGone(...view(cluster, AUTOMATIC, duty))).toBeUndefined()
+})
+
+test('a list of members keeps its roles when it is written and read', () => {
+  const [state] = view({ a: { zone: 'x' }, b: { isMuted: true, stoppedIn: 7 }, c: SPARE })
+  const list = { ...state.list, dismissed: ['of-d'] }
+  const writer = new ByteWriter()
+  writeMemberList(writer, list)
+  writeDetails(writer, list)
+  const reader = new ByteReader(writer.take())
+  expect(readDetails(reader, readMemberList(reader))).toEqual(list)
+})
