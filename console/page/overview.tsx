@@ -100,11 +100,11 @@ function Accepted({ answer }: { readonly answer: ClusterAnswer }): VNode | null 
   )
 }
 
-export function NodeState({ state, isLeaving }: NodeAnswer): VNode {
+export function NodeState({ state, role, isLeaving }: NodeAnswer): VNode {
   return state === 'up' && isLeaving ? (
     <State tone="warning">leaving</State>
   ) : (
-    <State tone={TONES[state]}>{state}</State>
+    <State tone={TONES[state]}>{role === undefined ? state : `${state}, ${role}`}</State>
   )
 }
 

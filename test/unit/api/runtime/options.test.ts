@@ -129,6 +129,7 @@ describe('parseOptions', () => {
       TROUPE_DURABILITY: 'os',
       TROUPE_SHARDS: '4',
       TROUPE_COPIES: '5',
+      TROUPE_ROLES: 'automatic',
       TROUPE_REJOIN: 'automatic',
       TROUPE_ACTIVATION: 'manual',
       TROUPE_BALANCING: 'manual',

@@ -27,7 +27,7 @@ class Scene {
     const all = new Map([META_GROUP, 1].map((id) => [id, { id, core: this }]))
     this.health = new Health({ ports } as unknown as NodeContext, {
       transport: { isTrusted: (node) => this.connected.has(node) },
-      groups: { members: [a, b, c], all, shardsOf: () => [0, 1, 2] } as unknown as Groups,
+      groups: { members: [a, b, c], electorate: [a, b, c], all, shardsOf: () => [0, 1, 2] } as unknown as Groups,
       leaders: { isDraining: false },
     })
     this.health.topologyChanged()
