@@ -42,14 +42,14 @@ export function findProblems({ status, events, queues = [] }: Situation): readon
 }
 
 function nodeProblems({ members }: ClusterStatus): readonly Found[] {
-  return members.flatMap(({ node, address, state }): readonly Found[] => {
+  return members.flatMap(({ node, address, state, role }): readonly Found[] => {
     if (isServing({ state })) return []
     if (state === 'recovering') {
       const message = `${node} has an older copy of its data. The other nodes bring it up to date.`
       return [{ code: 'NODE_RECOVERING', severity: 'warning', message }]
     }
     const message = `${node} at ${address} does not answer. Start it, or check its network.`
-    return [{ code: 'NODE_DOWN', severity: 'error', message }]
+    return [{ code: 'NODE_DOWN', severity: role === 'spare' ? 'warning' : 'error', message }]
   })
 }
 
