@@ -27,7 +27,13 @@ async function platform() {
       const listen = free.pop() ?? ''
       const [known = listen] = running.values()
       const place = { node, listen, join: [known], dataDir: join(directory, disk) }
-      const shared = { roles: 'automatic', founders: 1, shards: 4, waitForClusterMs: 60_000, logLevel: 'error' } as const
+      const shared = {
+        roles: 'automatic',
+        founders: 1,
+        shards: 4,
+        waitForClusterMs: 60_000,
+        logLevel: 'error',
+      } as const
       const troupe = await open({ ...place, ...shared })
       running.set(troupe, listen)
       return troupe
@@ -52,7 +58,10 @@ async function platform() {
 test('a cluster keeps its data while each replica gets another address and name, and while it shrinks to a new one', async () => {
   const { start, stop, rest } = await platform()
   const first = await start('a')
-  await first.map(USERS).setMany(KEYS.map((key) => [key, 1]), PATIENT)
+  await first.map(USERS).setMany(
+    KEYS.map((key) => [key, 1]),
+    PATIENT,
+  )
   const before = { a: first, b: await start('b'), c: await start('c') }
   await rest('abc')
   const moved: Troupe[] = []

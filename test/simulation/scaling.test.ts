@@ -195,3 +195,14 @@ test('spares never go on without the data when most of its copies are lost', asy
   await expect(scene.settled(troupe.map(USERS).get('user-1'))).rejects.toMatchObject({ code: 'NO_QUORUM' })
   expect(cluster.roster.site(N3).running?.node.groups.size).toBeGreaterThan(1)
 })
+
+test('a spare that reaches all members but the leader stays a member, and serves its calls', async () => {
+  const { scene, cluster, members } = await begin('automatic', 4)
+  const leader = cluster.status(N4)?.groups[0]?.leader as NodeId
+  cluster.network.cut(leader, N4)
+  cluster.network.cut(N4, leader)
+  await scene.pass(90_000)
+  expect(members()).toContain('n4 spare')
+  const { troupe } = scene.application([N4])
+  expect(await scene.settled(troupe.map(USERS).get('user-1'))).toMatchObject({ value: 'first' })
+})

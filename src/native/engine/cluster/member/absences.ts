@@ -14,6 +14,8 @@ interface Presence {
    */
   changesSince: Millis | undefined
   silentSince: Millis | undefined
+  /** When another member last passed on a request of this one. */
+  relayedAt?: Millis
 }
 
 export class Absences {
@@ -38,6 +40,16 @@ export class Absences {
   /** How long a member has been silent; 0 if it answers. */
   silentMs(node: NodeId, now: Millis): Millis {
     return now - (this.#members.get(node)?.silentSince ?? now)
+  }
+
+  relayed(node: NodeId, now: Millis): void {
+    const known = this.#members.get(node)
+    if (known !== undefined) known.relayedAt = now
+  }
+
+  /** Whether a member has lately reached this node through another one. */
+  isRelayed(node: NodeId, now: Millis): boolean {
+    return now - (this.#members.get(node)?.relayedAt ?? Number.NEGATIVE_INFINITY) < STEADY_MS
   }
 
   /** Forgets everything, for example because this node does not lead the meta group any more. */

@@ -1,7 +1,7 @@
 /**
  * Moves the leadership of the meta group when a member that has no link to its leader misses a change of the ranges.
  * Other members relay requests to the leader, but only the leader replicates the shard map. Without the link, the member
- * could neither begin a move of keys nor learn where keys have gone.
+ * could neither begin a move of keys nor learn where keys have gone. Its request also shows that the member is not gone.
  */
 
 import { hashText } from '../../../../base/binary/hash.ts'
@@ -17,6 +17,7 @@ const CUT_MS: Millis = 2000
 
 export interface BridgePorts {
   readonly self: NodeId
+  readonly choosesRoles?: boolean | undefined
   readonly clock: Clock
   readonly groups: Groups
   /** The last reports of the nodes about themselves. */
@@ -48,7 +49,7 @@ export class Bridge {
     // A replica that hears nothing from the new leader goes on following the former one.
     const isLinked = isLeader || (leader !== undefined && liveness.isInContact(leader) && readiness.leadsMeta(leader))
     // Only range shards hand keys over. Without them, a node with an outdated shard map still finds each key.
-    if (isLinked || !readiness.knowsOfRanges) {
+    if (isLinked || !(readiness.knowsOfRanges || this.#ports.choosesRoles)) {
       this.#cutSince = undefined
       return false
     }

@@ -168,6 +168,7 @@ export class Members {
       return { isDone: true, replicas: 0 }
     }
     if (request.type === 'bridge') {
+      this.#absences.relayed(request.node, this.#ports.clock.now())
       this.#bridge.handle(request, meta)
       return { isDone: true, replicas: 0 }
     }
@@ -349,6 +350,7 @@ export class Members {
       isUpgrading: introductions.isMixed,
       isAble: (node) => isAlive(node) && !readiness.standsAside(node === self ? undefined : node),
       isEmptied: (node) => this.#isOutside(node),
+      isRelayed: (node) => this.#absences.isRelayed(node, clock.now()),
       silentMs: (node) => this.#absences.silentMs(node, clock.now()),
     }
   }

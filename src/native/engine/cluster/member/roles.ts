@@ -24,6 +24,8 @@ export interface Attendance extends RoleSettings {
   readonly isAble: (node: NodeId) => boolean
   /** Whether a node with this member's name and another data directory asks to join. */
   readonly isEmptied: (node: NodeId) => boolean
+  /** Whether a member that does not answer still reaches others, through which it serves its calls. */
+  readonly isRelayed: (node: NodeId) => boolean
   readonly silentMs: (node: NodeId) => Millis
   /** Whether the members run different versions, so that one that is away is probably being upgraded. */
   readonly isUpgrading: boolean
@@ -113,11 +115,11 @@ function patienceWith({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfter
 /** Returns the list without a spare that is gone, and that nothing depends on any more; undefined if there is none. */
 export function withoutGone(state: ClusterState, attendance: Attendance): MemberList | undefined {
   const { list, isAway, acceptors = [] } = state
-  const { choosesRoles, isEmptied, silentMs } = attendance
+  const { choosesRoles, isEmptied, isRelayed, silentMs } = attendance
   const gone = list.members.find((member) => {
     const node = member.node as NodeId
     const hasStopped = member.stoppedIn !== undefined && isAway(node) && silentMs(node) > 0
-    const isGone = hasStopped || isEmptied(node) || (choosesRoles && isLate(member, attendance))
+    const isGone = isEmptied(node) || (!isRelayed(node) && (hasStopped || (choosesRoles && isLate(member, attendance))))
     const isIdle = member.isSpare && member.departure === undefined && !acceptors.includes(node)
     return isGone && isIdle && countReplicas(state, member) === 0
   })

@@ -34,7 +34,10 @@ function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partia
   const isAway = (node: NodeId) => silentMs(node) >= 10_000
   const state = { list, shardMap: createShardMap({ shards: 8 }, nodes), ...places, isAway, ...more }
   const isAble = (node: NodeId) => silentMs(node) === 0
-  return [state, { silentMs, isAble, isEmptied: () => false, isUpgrading: false, ...settings }] as const
+  return [
+    state,
+    { silentMs, isAble, isEmptied: () => false, isRelayed: () => false, isUpgrading: false, ...settings },
+  ] as const
 }
 
 function keepers(...given: Parameters<typeof view>): string {
