@@ -70,7 +70,7 @@ const FAULTS = {
   'torn-write': fault('torn-write', 'a node starts wherever its last write was torn'),
   'flipped-bit': fault('flipped-bit', 'a follower repairs a damaged log from its peers'),
   'unsynced-writes': fault('unsynced-writes', 'a node keeps every confirmed write if its disk drops unsynced ones'),
-  'full-disk': fault('full-disk', 'a node with a full disk refuses writes, and resumes when it has room'),
+  'full-disk': fault('full-disk', 'a node with a full disk steps aside, and catches up when it has room'),
   'broken-disk': fault('broken-disk', 'a leader whose disk fails stops at once', { isOnlyCampaign: false }),
   'slow-disk': fault('slow-disk', 'a slow disk of a leader slows writes only for seconds'),
   'grow-and-shrink': fault('grow-and-shrink', 'members change during faults, and no term has two leaders'),

@@ -20,7 +20,7 @@ export const STORAGE = [
   {
     name: 'hold no reserve for the log and the next start',
     file: 'native/engine/host/reserve.js',
-    find: 'if (this.#bytes <= leftBytes) throw asRefusal(error);',
+    find: 'if (isFutile) throw asRefusal(error);',
     replace: 'if (true) throw asRefusal(error);',
     seeds: 40,
     options: ['--workload', 'space'],
@@ -38,6 +38,14 @@ export const STORAGE = [
     file: 'native/engine/cluster/node/store/disk-budget.js',
     find: 'snapshotter.holdingOf(group)), ...stores];',
     replace: 'snapshotter.holdingOf(group))];',
+    seeds: 40,
+    options: ['--workload', 'space'],
+  },
+  {
+    name: 'go on leading with a full disk',
+    file: 'native/engine/cluster/node/contact/announcer.js',
+    find: 'isDiskWell = !this.#context.isDiskFull && ',
+    replace: 'isDiskWell = ',
     seeds: 40,
     options: ['--workload', 'space'],
   },

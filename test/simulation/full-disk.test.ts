@@ -5,11 +5,11 @@ import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineEntity } from '../../src/index.ts'
+import { Reclaimer } from '../../src/native/engine/cluster/snapshot/reclaimer.ts'
 import { LoggedStore } from '../../src/native/engine/host/local-store.ts'
 import { RESERVE_NAME } from '../../src/native/engine/host/reserve.ts'
 import { Paxos } from '../../src/native/engine/protocol/paxos/paxos.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
-import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const KB = 1024
@@ -39,42 +39,6 @@ function outcomeOf(scene: Scene, call: Promise<unknown>): Promise<string> {
 function dataBytes(scene: Scene, node: NodeId = scene.leader): number {
   return scene.cluster.storageOf(node).bytesOf((name) => !RESERVE_NAME.test(name))
 }
-
-test('the full disk of a follower refuses all kinds of writes and is reported, until it has room or its node stops', async () => {
-  const { scene, troupe } = await begin()
-  const [follower = scene.leader] = scene.followers
-  const paxos = troupe.map(defineMap<string>('paxos', { consensus: 'paxos' }))
-  const eventual = troupe.map(defineMap<string>('eventual', { consistency: 'eventual', merge: 'last-writer-wins' }))
-  const writeAll = async (): Promise<readonly string[]> => [
-    await outcomeOf(scene, troupe.map(files).set('a', 'b')),
-    await outcomeOf(scene, paxos.set('a', 'b')),
-    await outcomeOf(scene, eventual.set('a', 'b')),
-  ]
-  expect(await writeAll()).toEqual(['done', 'done', 'done'])
-  scene.cluster.storageOf(follower).crowd()
-  await scene.pass(2000)
-  expect(await writeAll()).toEqual(['OVERLOADED', 'OVERLOADED', 'OVERLOADED'])
-  await expect(scene.settled(troupe.map(files).set('a', 'c'))).rejects.toThrow(`the disk of node ${follower} is full`)
-  expect(await outcomeOf(scene, troupe.map(files).delete('a'))).toBe('done')
-  const status = await scene.settled(troupe.cluster.status())
-  expect(status.members.filter(({ isDiskFull }) => isDiskFull).map(({ node }) => node)).toEqual([follower])
-  expect(findProblems({ status, events: [], queues: [] })).toMatchObject([{ code: 'DISK_FULL' }])
-  expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: false })
-
-  scene.cluster.storageOf(follower).repair()
-  await scene.pass(2000)
-  expect(await writeAll()).toEqual(['done', 'done', 'done'])
-  expect(scene.events.map(({ type }) => type).filter((type) => type.startsWith('disk'))).toEqual([
-    'disk-full',
-    'disk-back',
-  ])
-
-  scene.cluster.storageOf(follower).crowd()
-  await scene.pass(2000)
-  scene.cluster.crash(follower)
-  await scene.pass(2000)
-  expect(await writeAll()).toEqual(['done', 'done', 'done'])
-})
 
 test('a node whose disk another program keeps full restarts again and again, and frees one map while it keeps another', async () => {
   const { scene, troupe } = await begin({ nodes: 1 })
@@ -208,6 +172,28 @@ test('a node that has lost its reserve on a full disk serves reads, and writes a
   scene.cluster.storageOf(scene.leader).repair()
   await scene.pass(3000)
   await write(scene, troupe, 2)
+})
+
+test('a node whose log has taken all the room that it may still writes the small snapshot that frees it', async () => {
+  const { scene, troupe } = await begin({ nodes: 1 })
+  const storage = scene.cluster.storageOf(scene.leader)
+  const topic = troupe.topic(defineTopic<string>('events', { partitions: 1 }))
+  for (let at = 0; at < 25; at++) await scene.settled(topic.publish(VALUE))
+  await scene.pass(3000)
+  // Leave the node a reserve that is too small for a snapshot of these records.
+  const spared = storage.files.filter((name) => RESERVE_NAME.test(name)).slice(0, 4)
+  storage.remove((name) => RESERVE_NAME.test(name) && !spared.includes(name))
+  storage.crowd()
+  await scene.restart(scene.leader, 10)
+  const sweeps = vi.spyOn(Reclaimer.prototype, 'review').mockReturnValue()
+  onTestFinished(() => sweeps.mockRestore())
+  await scene.settled(topic.delete())
+  const remove = () => outcomeOf(scene, troupe.map(files).delete('x'.repeat(1000), { timeout: 3000 }))
+  while ((await remove()) === 'done');
+  sweeps.mockRestore()
+  await scene.pass(30_000)
+  expect(dataBytes(scene)).toBeLessThan(50 * KB)
+  expect(await remove()).toBe('done')
 })
 
 test('a program that starts on a full disk reads and deletes entities', async () => {

@@ -122,9 +122,18 @@ function reasonOf(error: unknown): string {
 }
 
 export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
-  const full = status.members.filter(({ isDiskFull }) => isDiskFull === true).map(({ node }) => node)
+  return [...shardProblems(status), ...diskProblems(status)]
+}
+
+/** Full disks stop the writes of a shard only if its other replicas are no majority. */
+function diskProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
+  const full = members.filter(({ isDiskFull }) => isDiskFull === true).map(({ node }) => node)
+  const roomy = members.filter((member) => isServing(member) && member.isDiskFull !== true).map(({ node }) => node)
+  const isRefusing = ({ replicas }: GroupStatus): boolean =>
+    replicas.some((node) => full.includes(node)) &&
+    replicas.filter((node) => roomy.includes(node)).length * 2 <= replicas.length
   const message = `DISK_FULL node ${namesOf(full)}: writes that add data are refused. Delete data, or make room on the disk.`
-  return [...shardProblems(status), ...(full.length === 0 ? [] : [{ code: 'DISK_FULL', message }])]
+  return groups.some(isRefusing) ? [{ code: 'DISK_FULL', message }] : []
 }
 
 /** The problems that stop all calls of a shard. */

@@ -77,7 +77,7 @@ export interface MemberStatus {
   readonly zone?: string
   /**
    * `'starting'`: the node has started again and serves, but has not caught up with its leaders yet. So it is not known
-   * yet whether its data directory is complete.
+   * yet whether its data directory is complete. A node that catches up after a full disk has this state, too.
    *
    * `'recovering'`: the node started with an older copy of its data directory, and the other members are bringing it up
    * to date.
@@ -92,7 +92,7 @@ export interface MemberStatus {
   readonly role?: 'spare' | 'standby'
   /** Whether the node leaves the cluster, as soon as other nodes have its data. Undefined means no. */
   readonly isLeaving?: boolean
-  /** Whether the disk of the node is full, so that writes which add data to it are refused. Undefined means no. */
+  /** Whether the disk of the node is full, so that it leaves new data to the other nodes. Undefined means no. */
   readonly isDiskFull?: boolean
 }
 

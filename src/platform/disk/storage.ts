@@ -173,7 +173,7 @@ async function diskStorage(
     await new Promise<void>((resolve) => (log === undefined ? resolve() : log.close(resolve)))
     throw error
   }
-  const pieces = new PieceFiles(reserve.diskFor('snapshots'), log, settings.pieceUsed)
+  const pieces = new PieceFiles(reserve.diskFor('pieces'), log, settings.pieceUsed)
   const close = (): Promise<void> =>
     new Promise((resolve) => {
       pieces.close()

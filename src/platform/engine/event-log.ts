@@ -148,8 +148,9 @@ function report(level: LogLevel, module: string, code: string, message: string):
 
 function reportOfDisk(event: Extract<NodeEvent, { readonly type: 'disk-full' | 'disk-back' }>): LogReport {
   if (event.type === 'disk-back')
-    return report('info', 'disk', 'DISK_BACK', 'the disk has room again, and writes go on')
-  const message = 'the disk is full: writes that add data fail with OVERLOADED, while reads and deletions go on.'
+    return report('info', 'disk', 'DISK_BACK', 'the disk has room again, and this node stores new data')
+  const message =
+    'the disk is full, so this node stores no new data: unless a majority has room, such writes fail with OVERLOADED.'
   const remedy = `Delete data, or make room for at least ${Math.ceil(event.lackingBytes / 2 ** 20)} MB`
   return report('error', 'disk', 'DISK_FULL', `${message} ${remedy}`)
 }

@@ -283,7 +283,7 @@ export const METRICS = {
   },
   troupe_disk_full: {
     type: 'gauge',
-    help: '1 while this node refuses writes that add data, because its disk is full.',
+    help: '1 while this node stores no new data, because its disk is full.',
     labels: [],
   },
   troupe_program_info: {

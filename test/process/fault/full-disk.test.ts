@@ -3,7 +3,6 @@ import { cpSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { IS_ISOLATED } from '../../campaign.ts'
 import type { ProcessCluster } from '../cluster.ts'
 import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
@@ -11,6 +10,9 @@ import { byLeadership, probes, scenario, writeEverywhere } from '../stage.ts'
 /** Enough for some files of the log, which have up to 64 MiB. */
 const SIZE = 'size=256m'
 const LARGE = 'x'.repeat(128 * 1024)
+/** These values have four times the size of the reserve. */
+const WRITES = 256
+const PATIENCE = { timeout: 30_000 }
 
 function mount(...words: readonly string[]): void {
   const { status, stderr } = spawnSync('mount', ['-t', 'tmpfs', ...words])
@@ -37,20 +39,9 @@ function fill(cluster: ProcessCluster, name: string): () => void {
   return () => mount('-o', `remount,${SIZE}`, 'tmpfs', directory)
 }
 
-/** Writes until the cluster refuses. */
-async function writeUntilFull(client: Troupe): Promise<void> {
-  for (let at = 0, code = ''; code !== 'OVERLOADED'; at++)
-    await client
-      .map(probes)
-      .set(`large-${at}`, LARGE, { timeout: 1000 })
-      .catch((error) => {
-        code = error.code
-      })
-}
-
 scenario(
   'full-disk',
-  'a node with a full disk refuses writes, serves deletions, and goes on when there is room',
+  'a node with a full disk steps aside, restarts, and catches up when there is room',
   async (stage) => {
     stage.needs(IS_ISOLATED, 'mounts of its own (`unshare --mount`)')
     const cluster = await stage.cluster()
@@ -62,12 +53,17 @@ scenario(
     await moveToOwnDisk(cluster, leader)
     await cluster.healthy()
     const makeRoom = fill(cluster, leader)
-    await writeUntilFull(client)
-    await client.map(probes).delete('large-0')
-    expect(cluster.process(leader).isRunning).toBe(true)
+    const member = async () => (await client.cluster.status()).members.find(({ node }) => node === leader)
+    for (let at = 0; at < WRITES; at++) await client.map(probes).set(`large-${at}`, LARGE)
+    await expect.poll(member, PATIENCE).toMatchObject({ isDiskFull: true })
+    await cluster.process(leader).end('SIGKILL')
+    await cluster.startNode(leader)
+    await expect.poll(member, PATIENCE).toMatchObject({ state: 'up', isDiskFull: true })
+    await writeEverywhere(client, 'one full disk')
 
     makeRoom()
-    await expect.poll(async () => (await client.health()).isWritable, { timeout: 30_000 }).toBe(true)
+    await expect.poll(member, PATIENCE).not.toHaveProperty('isDiskFull')
+    await cluster.healthy()
     await writeEverywhere(client, 'all nodes')
     await stage.finish(load, client)
   },

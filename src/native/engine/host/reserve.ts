@@ -17,10 +17,12 @@ const DISK_PARTS = 8
 const REFILL_BYTES = 64 * MEBIBYTE
 const ZEROS: Uint8Array = new Uint8Array(64 * 1024)
 
+/** The part of the base that only a sweep or a start may take. Otherwise nothing could free a log that has the rest. */
+const SWEEP_PART = 3 / 16
 /** The part of the base that each kind of file must leave to the kinds that a node needs more. */
-const LEFT_BY: Readonly<Record<FileKind, number>> = { snapshots: 1 / 16, log: 1 / 128, charter: 0 }
+const LEFT_BY: Readonly<Record<FileKind, number>> = { pieces: SWEEP_PART, snapshots: 1 / 16, log: 1 / 128, charter: 0 }
 
-type FileKind = 'snapshots' | 'log' | 'charter'
+type FileKind = 'pieces' | 'snapshots' | 'log' | 'charter'
 
 interface Part {
   readonly name: string
@@ -72,6 +74,11 @@ export class Reserve {
   /** The room that snapshots must leave. */
   get lastBytes(): number {
     return this.baseBytes * LEFT_BY.snapshots
+  }
+
+  /** The room into which the log may grow. */
+  get logBytes(): number {
+    return this.#disk.space().freeBytes + this.#bytes - this.baseBytes * SWEEP_PART
   }
 
   /** Holds enough for a few restarts at once. This takes about a millisecond. */
@@ -140,9 +147,12 @@ export class Reserve {
       } catch (error) {
         if (!isDiskFull(error)) throw error
         this.#isExhausted = true
-        if (this.#bytes <= leftBytes) throw asRefusal(error)
         // Release no more than the write lacks, because another program would take the rest.
         const lacking = attempt === 0 ? bytes - this.#disk.space().freeBytes : (PAGE_BYTES / 2) * 2 ** attempt
+        const isFutile = this.#bytes - leftBytes < (attempt === 0 ? lacking : 1)
+        // A quota shows only in failed attempts, so take back what these have released.
+        if (isFutile && attempt > 0) this.#refill()
+        if (isFutile) throw asRefusal(error)
         this.#release(Math.min(this.#bytes - leftBytes, lacking))
       }
     }

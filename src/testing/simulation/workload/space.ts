@@ -1,7 +1,8 @@
 /**
- * The `space` workload: small disks fill and stay full, by the cluster's own data or by another program, on one node or on
- * all. No node may stop. Writes must be refused, while reads, restarts and deletions succeed. Then the disks must shrink
- * without further writes, and writes must succeed again.
+ * The `space` workload: small disks fill and stay full, by the cluster's own data or by another program, on one node, a
+ * majority or all. No node may stop. Writes must go on while a majority has room. After that they must be refused, while
+ * reads, restarts and deletions succeed. Then the disks must shrink without further writes, writes must succeed again,
+ * and all nodes must catch up.
  */
 
 import { defineMap } from '../../../api/data/map/map.ts'
@@ -30,6 +31,9 @@ const BASE_PART = 1 / 8
 const BURST_BYTES = 16_000
 /** Writes count as refused for good after this many refused bursts, each a second after the other. */
 const REFUSALS = 4
+/** How much the program writes and deletes while a node stands aside: more than any disk could hold. */
+const ASIDE_ROUNDS = 8
+const ROUND_BURSTS = 9
 const SHRINK_MS: Millis = 60_000
 /** How long a call may go on failing after the faults. */
 const PATIENCE_MS: Millis = 20_000
@@ -60,6 +64,8 @@ class SpaceRun {
   readonly #kind: string
   /** The nodes whose disks another program fills. */
   readonly #crowded: readonly NodeId[]
+  /** The node whose disk is the only full one for a while, after all else. */
+  readonly #aside: NodeId | undefined
   readonly #restarts: number
   readonly #acknowledged: number[] = []
   #written = 0
@@ -70,9 +76,9 @@ class SpaceRun {
     this.#cluster = cluster
     this.#diskBytes = required(scenario.diskBytes, 'the size of the disks')
     this.#kind = required(kinds[scenario.seed % kinds.length], 'a kind of data')
-    // Only three nodes have each shard, so one full disk among more need not stop all writes.
-    const one = nodes.length > 3 ? nodes : nodes.slice(random.below(nodes.length)).slice(0, 1)
-    this.#crowded = [[], one, nodes][random.below(3)] ?? []
+    const one = required(nodes[random.below(nodes.length)], 'a node')
+    this.#crowded = [[], [one], nodes, nodes.filter((node) => node !== one)][random.below(4)] ?? []
+    this.#aside = nodes.length >= 3 && random.below(3) === 0 ? nodes[random.below(nodes.length)] : undefined
     this.#restarts = random.below(3)
   }
 
@@ -82,6 +88,9 @@ class SpaceRun {
       () => this.#fill(stock, context),
       () => this.#stayFull(troupe, stock, context),
       () => this.#empty(stock, context),
+      () => this.#catchUp(context),
+      () => this.#goOnWithout(troupe, stock, context),
+      () => this.#catchUp(context),
     ]
     for (const step of steps) {
       const problem = await step()
@@ -141,6 +150,10 @@ class SpaceRun {
       (await troupe.health()).reasons.some((reason) => reason.startsWith('DISK_FULL')) ||
       (await this.#burst(stock)).includes(undefined)
     if (!(await this.#until(sleep, isTold))) return 'writes fail, but `health` does not say that a disk is full'
+    return this.#readAll(stock, sleep)
+  }
+
+  async #readAll(stock: Stock, sleep: ProgramContext['sleep']): Promise<string | undefined> {
     const isWhole = async (): Promise<boolean> => {
       const read = await attempt(stock.read())
       const found = new Set(read.outcome === 'ok' ? read.value : [])
@@ -164,6 +177,39 @@ class SpaceRun {
     for (const node of this.#crowded) cluster.storageOf(node).repair()
     const isAccepted = async (): Promise<boolean> => (await this.#burst(stock)).every((code) => code === undefined)
     return (await this.#until(sleep, isAccepted)) ? undefined : 'writes fail although the disks have room'
+  }
+
+  /** The faults have ended, so no call may fail while one disk fills and its node steps aside. */
+  async #goOnWithout(troupe: Troupe, stock: Stock, { sleep }: ProgramContext): Promise<string | undefined> {
+    const [cluster, node] = [this.#cluster, this.#aside]
+    if (node === undefined) return
+    await sleep(3000)
+    cluster.storageOf(node).crowd()
+    for (let round = 0; round < ASIDE_ROUNDS; round++) {
+      if ((await attempt(stock.remove())).outcome !== 'ok') return `a deletion fails while only ${node} is full`
+      this.#acknowledged.length = 0
+      if (round === ASIDE_ROUNDS / 2) {
+        cluster.crash(node)
+        cluster.restart(node)
+      }
+      await sleep(3000)
+      for (let burst = 0; burst < ROUND_BURSTS; burst++) {
+        const code = (await this.#burst(stock)).find((one) => one !== undefined)
+        if (code !== undefined) return `a write fails with ${code} while only ${node} is full`
+        await sleep(100)
+      }
+    }
+    if (!(await troupe.health()).isWritable) return `\`health\` denies writes while only ${node} is full`
+    const problem = await this.#readAll(stock, sleep)
+    cluster.storageOf(node).repair()
+    return problem
+  }
+
+  async #catchUp({ sleep }: ProgramContext): Promise<string | undefined> {
+    const cluster = this.#cluster
+    const isWell = (node: NodeId): boolean =>
+      cluster.status(node)?.members.every(({ state, isDiskFull }) => state === 'up' && isDiskFull !== true) === true
+    return (await this.#until(sleep, () => cluster.nodes.every(isWell))) ? undefined : 'a node with room stays behind'
   }
 
   #reserveOf(node: NodeId): number {

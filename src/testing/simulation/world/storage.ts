@@ -110,7 +110,7 @@ export class Storage {
     reserve?.begin()
     if (reserve !== undefined) this.#keepCrowded(computer)
     if (cold.unusedBytes > 0) this.#coverage.reached('image-loaded')
-    const pieces = new PieceFiles(large, log)
+    const pieces = new PieceFiles(reserve?.diskFor('pieces') ?? disk, log)
     return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, reserve, charter }
   }
 

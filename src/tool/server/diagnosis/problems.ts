@@ -32,6 +32,7 @@ export function findProblems({ status, events, queues = [] }: Situation): readon
   const shards = writeProblems(status).map((problem): Found => ({ ...problem, severity: 'error' }))
   return [
     ...shards,
+    ...(shards.some(({ code }) => code === 'DISK_FULL') ? [] : asideProblems(status)),
     ...migrationProblems(status),
     ...nodeProblems(status),
     ...sizeProblems(status),
@@ -51,6 +52,18 @@ function nodeProblems({ members }: ClusterStatus): readonly Found[] {
     const message = `${node} at ${address} does not answer. Start it, or check its network.`
     return [{ code: 'NODE_DOWN', severity: role === 'spare' ? 'warning' : 'error', message }]
   })
+}
+
+/** Finds the full disks that refuse no writes. */
+function asideProblems({ members }: ClusterStatus): readonly Found[] {
+  const effect = 'The others go on with one copy less. Make room on that disk, and the node catches up by itself.'
+  return members
+    .filter(({ isDiskFull }) => isDiskFull)
+    .map(({ node }) => ({
+      code: 'DISK_FULL',
+      severity: 'error',
+      message: `${node} has a full disk, and stands aside. ${effect}`,
+    }))
 }
 
 /** Only Troupe's own engine has a level. The status of another engine lists servers, which need not vote. */

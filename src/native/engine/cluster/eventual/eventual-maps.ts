@@ -22,7 +22,7 @@ import {
 } from '../../../format/wire/eventual.ts'
 import { FRAME, REPLY, type Request } from '../../../format/wire/request.ts'
 import { WARRANTS } from '../../../format/wire/warrant.ts'
-import { Exchange } from '../../protocol/eventual/exchange.ts'
+import { Exchange, type ExchangePorts } from '../../protocol/eventual/exchange.ts'
 import { ExpiryTimer } from '../../protocol/eventual/expiry-timer.ts'
 import { isNews } from '../../protocol/eventual/message.ts'
 import { PlainWrite, readPlainWrite } from '../../protocol/eventual/plain-write.ts'
@@ -62,7 +62,7 @@ const LOST = refusal(
   'no member of the cluster has the changes that `after` names, so they are lost: read without `after`, and go on with the new token',
 )
 
-export interface EventualPorts extends TimePorts {
+export interface EventualPorts extends TimePorts, Pick<ExchangePorts, 'roomFor' | 'declined'> {
   readonly self: NodeId
   /** A random number that identifies this start of the node. */
   readonly life: number
@@ -80,10 +80,8 @@ export interface EventualPorts extends TimePorts {
   isAlive(node: NodeId): boolean
   /** Whether this node is near its memory limit. */
   isFull(): boolean
-  /** Returns the refusal of a write that adds so many bytes, if a disk has no room for them. */
+  /** Returns the refusal of a write that adds so many bytes, if this node or a majority has no room for them. */
   readonly diskRefusal?: (bytes: number) => Uint8Array | undefined
-  /** See `ExchangePorts.lacksRoom`. */
-  readonly lacksRoom?: (bytes: number) => boolean
   readonly meters?: Pick<NodeMeters, 'conflicted' | 'repaired' | 'hinted'> | undefined
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
   schedule(): void
@@ -154,7 +152,8 @@ export class EventualMaps {
       self: ports.self,
       type: FRAME.eventual,
       send: (to, frame) => ports.send(to as NodeId, frame),
-      lacksRoom: ports.lacksRoom,
+      roomFor: ports.roomFor,
+      declined: ports.declined,
       repaired: (keys) => ports.meters?.repaired(keys),
       hinted: (event, hints) => ports.meters?.hinted(event, hints),
     })
@@ -541,7 +540,7 @@ function withoutDeadlines({ entries, next }: Page): Page {
 }
 
 /** Names the key of a write; undefined for other requests. */
-function keyOf(request: EventualRequest): string | undefined {
+export function keyOf(request: EventualRequest): string | undefined {
   return request.type === 'write' ? `${request.write.map}\0${request.write.key}` : undefined
 }
 

@@ -244,8 +244,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   /**
    * The last log index that all connected followers have; Infinity without followers, or if this replica does not lead.
    */
-  get caughtUp(): LogIndex {
-    return Math.min(...this.#followers().map(({ match }) => match))
+  caughtUp(ignored: readonly NodeId[]): LogIndex {
+    return Math.min(...this.#followers().map(({ node, match }) => (ignored.includes(node) ? Infinity : match)))
   }
 
   #followers(): readonly PeerProgress[] {

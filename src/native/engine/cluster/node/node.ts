@@ -128,7 +128,7 @@ export class ClusterNode {
       context.isTopologyStale = false
       for (const part of context.parts) part.topologyChanged?.()
     }
-    this.#parts.storage.disk.glance()
+    this.#parts.storage.budget.glance()
     this.#parts.rounds.flush()
     this.#parts.leaderless.flush()
     this.#parts.router.flush()
@@ -217,7 +217,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const rounds = new ReadRounds(context, core)
   const health = new Health(context, core)
   const recovery = new NodeRecovery(context, { ...core, leaderless })
-  const announcer = new Announcer(context, { ...core, gathering, leaderless })
+  const announcer = new Announcer(context, { ...core, gathering, disk, leaderless })
   const replicas = new Replicas(context, { ...core, disk, announcer })
   const members = new Members({ ...settings, ...ports, ...core, gathering, copies })
   const stop = new OrderlyStop(context, { ...core, members, leaderless })

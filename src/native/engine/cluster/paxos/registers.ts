@@ -30,6 +30,7 @@ import type { KeyPage } from '../../protocol/paxos/listing.ts'
 import type { PaxosMessage } from '../../protocol/paxos/message.ts'
 import { Paxos } from '../../protocol/paxos/paxos.ts'
 import type { Outcome, RegisterRequest } from '../../protocol/paxos/request.ts'
+import type { Voters } from '../../protocol/raft/quorum.ts'
 import { readAcceptors, readPaxosMessage, writeAcceptors, writePaxosMessage } from '../../wire/paxos.ts'
 import type { AcceptorReport } from '../member/request.ts'
 import { NO_WARRANT, NODE_OUT_OF_MEMORY, refusal } from '../stream/refusal.ts'
@@ -48,10 +49,10 @@ export interface RegistersPorts extends TimePorts {
   unusedAt(): Millis
   /** Whether this node is near its memory limit. */
   isFull(): boolean
-  /** Returns the refusal of a write that adds so many bytes, if a disk has no room for them. */
+  /** Returns the refusal of a write that adds so many bytes, if too few acceptors have room for them. */
   readonly diskRefusal?: (bytes: number) => Uint8Array | undefined
-  /** See `PaxosPorts.declinesPromise`. */
-  readonly declinesPromise?: (bytes: number) => boolean
+  /** See `PaxosPorts.lacksRoom`. */
+  readonly lacksRoom?: (bytes: number) => boolean
   /** See `PaxosPorts.isCongested`. */
   readonly isCongested?: () => boolean
   /** Asks for a call of `flush` at the end of this turn of the event loop. */
@@ -119,7 +120,7 @@ export class PaxosRegisters {
         send: (to, message) => this.#send(to, message),
         sendAfterPersist: (to, message) => this.#held.push({ to, message }),
         isAlive: (other) => other === node || ports.isAlive(other),
-        declinesPromise: ports.declinesPromise,
+        lacksRoom: ports.lacksRoom,
         isCongested: ports.isCongested,
       },
       now,
@@ -142,6 +143,12 @@ export class PaxosRegisters {
   /** The acceptors that this node follows; undefined before the first. */
   get acceptors(): Acceptors | undefined {
     return this.#core.acceptors
+  }
+
+  /** The nodes of these acceptors. */
+  get voters(): Voters | undefined {
+    const { present, next = [] } = this.acceptors ?? {}
+    return present && { incoming: present.map(({ node }) => node), outgoing: next.map(({ node }) => node) }
   }
 
   /** The number of deleted registers that wait until every acceptor can erase them. */

@@ -25,8 +25,8 @@ import {
 
 export interface SnapshotExchangePorts {
   readonly store: SnapshotStore
-  /** Whether the disk has room for a snapshot of this size. Default: always. */
-  readonly fits?: (bytes: number) => boolean
+  /** Whether the disk has room for a snapshot of this size, and for the rest of those under way. Default: always. */
+  readonly fits?: (group: GroupId, bytes: number, dueBytes: number) => boolean
   /** Returns the machine of a group, if it has executed everything up to `index`. */
   machine(group: GroupId, index: LogIndex): GroupMachine | undefined
   /** Whether the node may be the group's leader in this term. */
@@ -315,13 +315,21 @@ export class SnapshotExchange {
     const configuration = decodeConfiguration(chunk.configuration)
     present?.writer.abandon()
     this.#receiving.delete(group)
-    if (this.#ports.fits?.(total) === false) return
+    if (this.#ports.fits?.(group, total, this.#dueBytes) === false) return
     const writer = this.#ports.store.begin(group, { position, chain, configuration: chunk.configuration.slice() })
     const check = checkSnapshot()
     const state = { writer, check, configuration, term: chunk.term, received: 0 }
     const receiving = { from, index: position.index, total, content, ...state }
     this.#receiving.set(group, receiving)
     return receiving
+  }
+
+  /** How many bytes the present leaders still have to send. */
+  get #dueBytes(): number {
+    let bytes = 0
+    for (const [group, { from, term, total, received }] of this.#receiving)
+      if (this.#ports.mayLead(group, from, term)) bytes += total - received
+    return bytes
   }
 
   #confirm(to: NodeId, chunk: SnapshotChunk, received: number): void {

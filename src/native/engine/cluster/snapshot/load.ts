@@ -17,6 +17,13 @@ export function logBytesOf(groups: ReadonlyMap<GroupId, Group>): number {
   return bytes
 }
 
+/** The size of the large payloads of a group, which a peer gets after the snapshot. */
+export function pieceBytesOf({ machine }: Group): number {
+  let bytes = 0
+  for (const { length } of machine.pieces()) bytes += length
+  return bytes
+}
+
 /** Returns the size of the node's log, plus one for each read. `Portions` counts a node as busy while this grows. */
 export function activityOf(groups: ReadonlyMap<GroupId, Group>): number {
   let activity = logBytesOf(groups)

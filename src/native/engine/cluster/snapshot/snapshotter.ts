@@ -4,7 +4,7 @@
  */
 
 import type { TroupeError } from '../../../../base/error.ts'
-import type { GroupId } from '../../../../base/identity.ts'
+import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { lacksRoom } from '../../host/disk-error.ts'
@@ -23,7 +23,7 @@ import { encodeConfiguration } from '../../protocol/raft/configuration.ts'
 import { SPARED_BYTES } from '../../protocol/raft/spares.ts'
 import type { KeepBlock } from '../../records/cold-store.ts'
 import type { Group } from '../group/group.ts'
-import { activityOf, Drains, IdleWait, isRunning, logBytesOf, writable } from './load.ts'
+import { activityOf, Drains, IdleWait, isRunning, logBytesOf, pieceBytesOf, writable } from './load.ts'
 import { Portions } from './portions.ts'
 import { Scrubber } from './scrubber.ts'
 
@@ -41,6 +41,8 @@ export interface SnapshotterPorts extends TimePorts {
   isComplete(): boolean
   /** Whether the disk is so full that only a sweep, which knows the room, writes snapshots. Default: never. */
   readonly isDiskFull?: () => boolean
+  /** The peers whose disks are full. The log does not wait for them. Default: none. */
+  readonly fullPeers?: () => readonly NodeId[]
   /** The level that the members have agreed on. Default: one without images. */
   readonly level?: () => Level
 }
@@ -271,7 +273,7 @@ export class Snapshotter {
    */
   #firstNeeded(group: Group, bytes: number): LogIndex {
     const most = group.applied.index - KEPT_SNAPSHOTS * this.#limits.entriesBetween
-    return Math.max(group.caughtUp, firstWithin(group, bytes), most)
+    return Math.max(group.caughtUp(this.#ports.fullPeers?.() ?? []), firstWithin(group, bytes), most)
   }
 
   /**
@@ -392,13 +394,6 @@ export class Snapshotter {
     this.#ports.log.compact(group.id, group.core.first)
     this.#ports.shortened()
   }
-}
-
-/** The size of the large payloads of a group, which a peer gets after the snapshot. */
-function pieceBytesOf({ machine }: Group): number {
-  let bytes = 0
-  for (const { length } of machine.pieces()) bytes += length
-  return bytes
 }
 
 /** The first index after which at most this many bytes were applied. */

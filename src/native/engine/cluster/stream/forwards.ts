@@ -206,7 +206,12 @@ export class Forwards {
 }
 
 function isStream(operation: number): boolean {
-  return operation === OPERATION.watch || operation === OPERATION.consume || operation === OPERATION.subscribe
+  return (
+    operation === OPERATION.watch ||
+    operation === OPERATION.consume ||
+    operation === OPERATION.subscribe ||
+    operation === OPERATION.eventualWatch
+  )
 }
 
 /** Whether only the leader of a shard can answer the request. */

@@ -44,11 +44,19 @@ export function memoryRefusal(command: Uint8Array): Uint8Array {
   return command[0] === INTERVAL_COMMAND.load ? NO_ROOM_FOR_MOVE : LEADER_OUT_OF_MEMORY
 }
 
-/** The refusal of a write for which the disk of a node has no room. */
-export function diskRefusal(node: NodeId, command: Uint8Array = NO_BYTES): Uint8Array {
+/** The refusal of a write for which too few nodes have room. */
+export function diskRefusal(
+  { full, down }: Readonly<Record<'full' | 'down', readonly NodeId[]>>,
+  command: Uint8Array = NO_BYTES,
+): Uint8Array {
+  const causes = [
+    ...full.map((node) => `the disk of node ${node} is full`),
+    ...down.map((node) => `node ${node} is down`),
+  ]
+  const remedy = down.length === 0 ? 'delete data' : `start ${down.join(' and ')}`
   return refusal(
     command[0] === INTERVAL_COMMAND.load ? 'FULL' : 'OVERLOADED',
-    `the disk of node ${node} is full, so writes that add data are refused: delete data, or make room on that disk`,
+    `${causes.join(' and ')}, so writes that add data are refused: ${remedy}, or make room on a full disk`,
   )
 }
 

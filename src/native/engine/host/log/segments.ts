@@ -2,6 +2,7 @@
 
 import { required } from '../../../../base/assert.ts'
 import type { Millis } from '../../../../base/time.ts'
+import { catchLackOfRoom } from '../disk-error.ts'
 import type { Disk, DiskFile, Done } from '../port.ts'
 
 export interface Segment {
@@ -55,7 +56,7 @@ export function segmentNumbers(names: readonly string[]): number[] {
 export interface SegmentOptions {
   readonly bytes: number
   /** Lowers `bytes` on a disk with little room. */
-  readonly reserve?: { readonly segmentBytes: number } | undefined
+  readonly reserve?: { readonly segmentBytes: number; readonly logBytes: number } | undefined
   /** Whether writes are synced: only then may the disk bypass the operating system's cache. */
   readonly isSynced: boolean
   /**
@@ -125,11 +126,17 @@ export class Segments {
     return this.#open(this.#create(neededBytes).number)
   }
 
-  /** Makes sure that `next` finds a file, and so needs no room on the disk. */
-  provide(neededBytes: number): void {
+  /**
+   * Makes sure that `next` finds a file, and so needs no room on the disk. Returns false without room for one.
+   *
+   * @param isFreeing whether the file helps to free older ones, so that it may take the last room
+   */
+  provide(neededBytes: number, isFreeing: boolean): boolean {
     this.#dropFailed()
     const [spare] = this.#spares
-    if (spare?.state !== 'ready' || neededBytes > spare.bytes) this.#spares.unshift(this.#create(neededBytes))
+    if (spare?.state === 'ready' && neededBytes <= spare.bytes) return true
+    if (!isFreeing && this.#sizeFor(neededBytes) > (this.#options.reserve?.logBytes ?? Infinity)) return false
+    return catchLackOfRoom(() => this.#spares.unshift(this.#create(neededBytes))) === undefined
   }
 
   /** Deletes the spare files, and keeps none until the next segment is full. */
@@ -266,10 +273,14 @@ export class Segments {
     )
   }
 
-  #create(neededBytes: number): Spare {
+  #sizeFor(neededBytes: number): number {
     // A write of whole pages must not make the file longer, because the disk may be full by then.
     const needed = this.#options.reserve === undefined ? neededBytes : Math.ceil(neededBytes / PAGE_BYTES) * PAGE_BYTES
-    const bytes = Math.max(needed, Math.min(this.#usualBytes, FIRST_BYTES))
+    return Math.max(needed, Math.min(this.#usualBytes, FIRST_BYTES))
+  }
+
+  #create(neededBytes: number): Spare {
+    const bytes = this.#sizeFor(neededBytes)
     this.#disk.open(segmentName(this.#newest + 1), bytes).close()
     return { number: ++this.#newest, bytes, state: 'ready' }
   }

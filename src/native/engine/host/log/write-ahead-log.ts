@@ -5,7 +5,7 @@ import type { GroupId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { type LogIndex, type LogPosition, ORIGIN } from '../../protocol/core.ts'
 import type { Entry, RaftWrite } from '../../protocol/raft/message.ts'
-import { catchDiskError, catchLackOfRoom } from '../disk-error.ts'
+import { catchDiskError } from '../disk-error.ts'
 import type { GroupStart, LogDevice, LogRoom, Loss, LostState, RecoveredGroup } from '../log-device.ts'
 import { type Disk, type Done, toPromise } from '../port.ts'
 import { Batch } from './batch.ts'
@@ -16,14 +16,14 @@ import { type Checksum, FORMAT_VERSION, isEntry, RECORD, type RecordHead } from 
 import { beginHead, type LogEnd, LogHead, NO_NOTE } from './head.ts'
 import { type RecoveredLog, recoverLog, type TornTail } from './recovery.ts'
 import { encodeCheckpoint } from './replay.ts'
-import { FIRST_BYTES, type Segment, Segments, segmentName } from './segments.ts'
+import { FIRST_BYTES, type Segment, type SegmentOptions, Segments, segmentName } from './segments.ts'
 
 export interface LogOptions {
   /** Called when recovery drops a write that a crash interrupted and that was never confirmed. */
   readonly dropped?: (tail: TornTail) => void
   readonly disk: Disk
   /** Limits the size of new files. With it, the log has a `room`. Default: a full disk ends the log. */
-  readonly reserve?: { readonly segmentBytes: number } | undefined
+  readonly reserve?: SegmentOptions['reserve']
   /**
    * Called after each segment, which takes 0.1 s to read, to let other tasks run. `part` says how much of the log has
    * been read, from 0 to 1. Default: reads everything at once.
@@ -346,10 +346,8 @@ class WriteAheadLog implements LogDevice, LogRoom {
   claim(): boolean {
     const fits = this.#end + this.#staged.size <= this.#segments.current.file.size
     if (this.isBlocked || (fits && !this.#isMoving)) return !this.isBlocked
-    const refusal = catchLackOfRoom(() =>
-      this.#segments.provide(this.#staged.size + this.#checkpoint(new Batch()).size),
-    )
-    if (refusal === undefined) return true
+    const isFreeing = this.#isMoving || this.#content.usage.entriesIn(this.#segments.oldest.number) === 0
+    if (this.#segments.provide(this.#staged.size + this.#checkpoint(new Batch()).size, isFreeing)) return true
     this.#isMoving = false
     this.isBlocked = !fits
     return fits

@@ -73,14 +73,19 @@ interface Peer {
   passed: Stamp
 }
 
+/** The changes for which a disk has room. */
+export type Room = 'all' | 'deletions' | 'nothing'
+
 export interface ExchangePorts {
   readonly self: string
   /** The first byte of each frame, which tells its receiver what it is. */
   readonly type: number
   /** Sends a copy of a frame, which arrives in order or not at all. False if there is no room for it. */
   send(to: string, frame: Uint8Array): boolean
-  /** Whether the disk lacks room for so many bytes of changes. */
-  readonly lacksRoom?: ((bytes: number) => boolean) | undefined
+  /** Says what the disk can store of so many bytes of changes. Default: all. */
+  readonly roomFor?: ((bytes: number) => Room) | undefined
+  /** Called when this replica has left changes out. */
+  readonly declined?: (() => void) | undefined
   /** Called when a comparison has brought changes of so many keys. */
   repaired(keys: number): void
   /** Counts hints. A key counts once for each replica that has missed it. */
@@ -203,10 +208,24 @@ export class Exchange {
     const peer = this.#peers.get(from)
     if (peer === undefined) return
     const message = readMessage(new ByteReader(frame, 1))
-    // A later comparison brings these changes again.
-    if ('changes' in message && this.#ports.lacksRoom?.(frame.length) === true && addsData(message.changes))
-      this.#missed(peer, now)
+    if ('changes' in message && this.#declines(message.changes, now)) this.#missed(peer, now)
     else this.#handle(from, peer, message, now)
+  }
+
+  /** Whether the disk lacks room for these changes, which a later comparison brings again. Applies those that free room. */
+  #declines(changes: Uint8Array, now: Millis): boolean {
+    const room = this.#ports.roomFor?.(changes.length) ?? 'all'
+    if (room === 'all') return false
+    if (room === 'deletions') {
+      const all = changesIn(changes)
+      const deletions = all.filter(({ added }) => added.every(isDead))
+      if (deletions.length === all.length) return false
+      const writer = new ByteWriter()
+      for (const change of deletions) writeChange(writer, change)
+      this.#replica.apply(writer.take(), now)
+    }
+    this.#ports.declined?.()
+    return true
   }
 
   #handle(from: string, peer: Peer, message: ReplicaMessage, now: Millis): void {
@@ -412,10 +431,10 @@ export class Exchange {
   }
 }
 
-function addsData(changes: Uint8Array): boolean {
-  const reader = new ByteReader(changes)
-  while (reader.remaining > 0) if (!readChange(reader).added.every(isDead)) return true
-  return false
+function changesIn(bytes: Uint8Array): readonly Change[] {
+  const changes: Change[] = []
+  for (const reader = new ByteReader(bytes); reader.remaining > 0; ) changes.push(readChange(reader))
+  return changes
 }
 
 /**

@@ -27,8 +27,8 @@ export interface PaxosPorts {
   /** Like `send`, but the message leaves when everything that the store has by now is durable. */
   sendAfterPersist(to: NodeId, message: PaxosMessage): void
   isAlive(node: NodeId): boolean
-  /** Whether the disk lacks the room for a promise, which stores a state of this size again. Default: never. */
-  readonly declinesPromise?: ((bytes: number) => boolean) | undefined
+  /** Whether the disk lacks the room for a state of this size. Default: never. */
+  readonly lacksRoom?: ((bytes: number) => boolean) | undefined
   /** Whether too many writes wait for the disk. The acceptor then ignores requests, as if they were lost. */
   readonly isCongested?: (() => boolean) | undefined
 }
@@ -245,7 +245,7 @@ export class Paxos implements ProposerPorts {
       if (registers.get(key) === undefined) this.#collector.written(key, false, now)
       return
     }
-    if (message.type === 'prepare' && this.#lacksRoom(key, message.ballot)) return
+    if (this.#lacksRoom(message)) return
     const isTaken = message.type === 'prepare' ? registers.promise(key, message.ballot) : registers.accept(key, message)
     if (!isTaken) {
       this.send(from, { type: 'refused', id, life, round: registers.refusedRound(key) })
@@ -270,11 +270,12 @@ export class Paxos implements ProposerPorts {
     return from !== this.#ports.node || !(type === 'list' || (type === 'read' && !this.#unsynced.has(key)))
   }
 
-  /** Whether to ignore a `prepare`, as if it were lost. This acceptor can still accept the deletion that follows it. */
-  #lacksRoom(key: string, ballot: Ballot): boolean {
-    const { promised = NO_BALLOT, state } = this.registers.get(key) ?? {}
-    if (state === undefined || compareBallots(ballot, promised) <= 0) return false
-    return this.#ports.declinesPromise?.(state.length) === true
+  /** Whether to ignore a message, as if it were lost. A promise stores the old value again, but a deletion always fits. */
+  #lacksRoom(message: Extract<Asked, { type: 'prepare' | 'accept' }>): boolean {
+    const { lacksRoom } = this.#ports
+    if (message.type === 'accept') return hasValue(message.state) && lacksRoom?.(message.state.length) === true
+    const { promised = NO_BALLOT, state } = this.registers.get(message.key) ?? {}
+    return compareBallots(message.ballot, promised) > 0 && lacksRoom?.(state?.length ?? 0) === true
   }
 
   /**

@@ -127,7 +127,9 @@ function onAppend(replica: Replica, from: NodeId, message: Append): void {
   if (isBehind) replica.freshness.note(replica, replica.now)
   // A delayed message has an older commit index than one that came before it.
   if (replica.leaderCommit === Infinity || message.commit > replica.leaderCommit) replica.leaderCommit = message.commit
-  if (previous.index < replica.commit) {
+  if (message.isDeclined === true) {
+    if (replica.log.holds(previous)) replica.commitTo(Math.min(message.commit, previous.index))
+  } else if (previous.index < replica.commit) {
     // The append was delayed. All entries that are committed here equal those of the leader, so they are confirmed.
     replica.matchedTerm = replica.term
     acknowledge(replica, from, replica.commit)

@@ -79,6 +79,8 @@ export interface Append {
   /** Consecutive entries; may be empty (a probe). */
   readonly entries: readonly Entry[]
   readonly commit: LogIndex
+  /** Set by a receiver that has left the entries out. Its replica learns what is committed, and does not answer. */
+  readonly isDeclined?: true
 }
 
 export interface AppendReply {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { GroupId } from '../../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { lacksRoom } from '../../../../../src/native/engine/host/disk-error.ts'
+import { catchLackOfRoom, lacksRoom } from '../../../../../src/native/engine/host/disk-error.ts'
 import { openLog } from '../../../../../src/native/engine/host/log/write-ahead-log.ts'
 import { PieceFiles } from '../../../../../src/native/engine/host/piece-files.ts'
 import { toPromise } from '../../../../../src/native/engine/host/port.ts'
@@ -38,6 +38,13 @@ test('a write on a full disk gets its room from the reserve, which takes it back
   expect(reserve.bytes).toBe(128 * KB)
 })
 
+test('a write that is larger than the reserve leaves it whole', () => {
+  const { reserve, leave } = setUp()
+  leave(0)
+  expect(catchLackOfRoom(() => reserve.diskFor('log').open('file', 200 * KB))).toBeDefined()
+  expect(reserve.bytes).toBe(128 * KB)
+})
+
 test('a snapshot without room is abandoned, and leaves the rest of the reserve to the log', async () => {
   const { disk, reserve, leave } = setUp()
   leave(0)
@@ -50,7 +57,7 @@ test('a snapshot without room is abandoned, and leaves the rest of the reserve t
 
 test('a piece of a large payload without room stays readable, and no sync succeeds before it is on the disk', async () => {
   const { disk, reserve, leave } = setUp()
-  const pieces = new PieceFiles(reserve.diskFor('snapshots'), { whenDurable() {} })
+  const pieces = new PieceFiles(reserve.diskFor('pieces'), { whenDurable() {} })
   const bytes = new Uint8Array(200 * KB).fill(7)
   leave(0)
   const piece = { upload: 1, offset: 0, length: bytes.length, crc: pieces.of(GROUP).put(1, 0, bytes) }

@@ -25,7 +25,8 @@ interface AnnouncerParts {
   readonly readiness: Readiness
   readonly gathering: Gathering
   readonly leaders: Leaders
-  readonly leaderless: { keepsData(): boolean }
+  readonly leaderless: { keepsData(): boolean; readonly isBehind: boolean }
+  readonly disk: { isBehind(): boolean }
 }
 
 /** How long after a new connection each review repeats the announcement, and how often it is repeated later. */
@@ -78,14 +79,16 @@ export class Announcer implements NodePart {
   /** Reports this node's readiness, and moves leaderships. Returns true if this must be done again soon. */
   rebalance(reviewed?: readonly Group[]): boolean {
     const { host, settings, ports } = this.#context
-    const { groups, readiness, gathering, leaders, leaderless } = this.#parts
-    const isDiskWell = !host.hasStalled(settings.timing.electionTimeoutMs)
+    const { groups, readiness, gathering, leaders, leaderless, disk } = this.#parts
+    const isDiskWell = !this.#context.isDiskFull && !host.hasStalled(settings.timing.electionTimeoutMs)
+    const isBehind = disk.isBehind() || leaderless.isBehind
     this.#hasArrived ||= groups.shardMap !== undefined && !groups.hasNew
     readiness.report({
       keepsData: leaderless.keepsData(),
-      isReady: isDiskWell && groups.loaded === 1 && this.#hasArrived,
+      isReady: isDiskWell && !isBehind && groups.loaded === 1 && this.#hasArrived,
       isCurrent: readiness.hasCaughtUp() || groups.wereCurrent,
       isDiskFull: this.#context.isDiskFull,
+      isBehind,
       meta: groups.meta,
       shardMap: groups.shardMap,
     })

@@ -166,7 +166,7 @@ export class Leaders {
    * the preferred replica has been ready for 5 s. Groups that this node cannot serve move to a replica that can.
    * Returns true if another review is needed soon.
    *
-   * @param isDiskWell whether this node's disk responds
+   * @param isDiskWell whether this node's disk responds, and has room
    * @param reviewed the groups to which something has happened since the last review; default: all groups
    */
   review(now: Millis, isDiskWell: boolean, reviewed: Iterable<Group> = this.#groups.all.values()): boolean {

@@ -41,7 +41,7 @@ export class OwnRequests {
   /** Sends a request to the leader of the meta group. The sender repeats it until it has taken effect. */
   tell(leader: NodeId, request: MemberRequest): void {
     const bytes = new TextEncoder().encode(JSON.stringify(request))
-    this.#send(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes }, NOBODY)
+    this.send(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes }, NOBODY)
   }
 
   /** Queries another node's replica of a shard, however stale it is. */
@@ -49,12 +49,12 @@ export class OwnRequests {
     const writer = new ByteWriter(query.length + 8)
     writer.f64(Number.POSITIVE_INFINITY)
     writer.raw(query)
-    this.#send(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
+    this.send(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
   }
 
   /** Sends a request that any node answers at once. */
   ping(node: NodeId, target: ReplyTarget): void {
-    this.#send(node, { operation: OPERATION.ping, shard: NO_SHARD, bytes: NO_BYTES }, target)
+    this.send(node, { operation: OPERATION.ping, shard: NO_SHARD, bytes: NO_BYTES }, target)
   }
 
   /** Remembers the receiver of a reply. Returns the id for this node's request. */
@@ -64,7 +64,8 @@ export class OwnRequests {
     return this.#lastId
   }
 
-  #send(node: NodeId, request: Omit<Request, 'id'>, target: ReplyTarget, id = 0): void {
+  /** Sends a request to a node. The target gets the reply under this id. */
+  send(node: NodeId, request: Omit<Request, 'id'>, target: ReplyTarget, id = 0): void {
     this.forwards.forward(this.source, { ...request, id: this.await(target, id) }, node)
     this.#context.host.schedule()
   }

@@ -1,6 +1,6 @@
 /**
  * Tells the other nodes whether this node is ready to lead, and knows whether they are. A node is ready when it has
- * loaded its data and its disk responds.
+ * loaded its data and its disk responds and has room.
  *
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
  * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
@@ -20,7 +20,7 @@ const KEEPS_DATA = 4
 const LEADS_META = 8
 const HAS_RANGES = 16
 const DISK_FULL = 32
-const ASIDE = 64
+const BEHIND = 64
 
 /** The facts that a node reports about itself. */
 interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
@@ -29,6 +29,7 @@ interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
   readonly isCurrent: boolean
   readonly keepsData?: boolean
   readonly isDiskFull?: boolean
+  readonly isBehind?: boolean
 }
 
 export class Readiness implements NodePart {
@@ -85,7 +86,12 @@ export class Readiness implements NodePart {
    * It answers, but no majority can rely on it. Without a peer: whether this node does.
    */
   standsAside(peer?: NodeId): boolean {
-    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & (DISK_FULL | ASIDE)) !== 0
+    return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & (DISK_FULL | BEHIND)) !== 0
+  }
+
+  /** Whether a connected peer lacks writes for which its disk had no room. */
+  isBehind(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & BEHIND) !== 0
   }
 
   /** Whether a peer is connected, and has reported data that it has not handed over to the members that stay. */
@@ -104,9 +110,18 @@ export class Readiness implements NodePart {
   }
 
   /** Sends a report to all peers, even if it is unchanged, because a peer ignores it until it trusts this node. */
-  report({ isReady, isCurrent, keepsData = false, isDiskFull = false, meta, shardMap }: Report): void {
+  report({
+    isReady,
+    isCurrent,
+    keepsData = false,
+    isDiskFull = false,
+    isBehind = false,
+    meta,
+    shardMap,
+  }: Report): void {
     this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent ? CAUGHT_UP : 0)
     if (isDiskFull) this.#report |= DISK_FULL
+    if (isBehind) this.#report |= BEHIND
     if (keepsData) this.#report |= KEEPS_DATA
     if (meta?.isLeader === true) this.#report |= LEADS_META
     if (shardMap?.ranges !== undefined) this.#report |= HAS_RANGES

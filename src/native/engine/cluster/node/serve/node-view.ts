@@ -14,7 +14,7 @@ import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { Introductions } from '../join/introductions.ts'
 import type { NodeSettings } from '../shared/settings.ts'
-import type { DiskBudget } from '../store/disk-budget.ts'
+import type { FullDisks } from '../store/full-disks.ts'
 import type { Leaderless } from '../store/leaderless.ts'
 
 export interface NodeView {
@@ -24,7 +24,7 @@ export interface NodeView {
   readonly introductions: Introductions
   readonly readiness: Readiness
   readonly leaders: Leaders
-  readonly disk: DiskBudget
+  readonly disk: FullDisks
   readonly leaderless: Leaderless
 }
 

@@ -385,9 +385,7 @@ export class NodeRouter implements NodePart {
     if (shard !== undefined) this.#parts.gathering.servedBytes += request.bytes.length
     if (group === undefined || shard === undefined) this.#forward(source, request, owner)
     else if (isCommand(request.operation)) {
-      const refused = this.#parts.disk.refusalOf(request.bytes, group)
-      if (refused !== undefined) source.reply(request.id, REPLY.refused, refused)
-      else group.command(shard, source, request)
+      if (!this.#parts.disk.refuses(source, request, group)) group.command(shard, source, request)
     } else if (READS.has(request.operation)) group.read(source, request)
     else if (request.operation === OPERATION.watch) {
       shard.watches.open(source, request.id, readWatchRequest(new ByteReader(request.bytes)))
@@ -405,8 +403,10 @@ export class NodeRouter implements NodePart {
       return
     }
     const query = localQueryOf(this.#parts, group, request.bytes)
-    if (query !== undefined) group.localQuery(source, { id: request.id, shard: request.shard, ...query })
-    else source.reply(request.id, REPLY.notLeader, leaderHint(this.#parts.leaders.leaderOf(owner)))
+    const { disk, leaders } = this.#parts
+    if (query === undefined) source.reply(request.id, REPLY.notLeader, leaderHint(leaders.leaderOf(owner)))
+    else if (disk.isBehind(owner) && leaders.relayFor(owner) !== undefined) this.#forward(source, request, owner)
+    else group.localQuery(source, { id: request.id, shard: request.shard, ...query })
   }
 
   /**

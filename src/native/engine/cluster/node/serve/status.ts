@@ -77,7 +77,9 @@ function migrationOf(groups: Groups): Pick<ClusterStatus, 'migration'> {
  */
 function stateOf(view: NodeView, node: NodeId): MemberStatus['state'] {
   const state = memberState(view, node)
-  const hasCaughtUp = view.readiness.hasCaughtUp(node === view.settings.node ? undefined : node)
+  const peer = node === view.settings.node ? undefined : node
+  if (state === 'up' && view.readiness.standsAside(peer)) return view.disk.isFullAt(node) ? state : 'starting'
+  const hasCaughtUp = view.readiness.hasCaughtUp(peer)
   const isUnchecked = (view.transport.generations.get(node) ?? 0) > 1 && !hasCaughtUp
   if (state !== 'up' || !isUnchecked || view.groups.members.length <= 1) return state
   return hasQuorums(view, groupIds(view.groups)) ? 'starting' : state

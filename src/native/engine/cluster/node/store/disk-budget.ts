@@ -1,25 +1,18 @@
 /**
- * Says when a node must refuse writes, so that its disk keeps the room to delete data. See
+ * Measures this node's disk, and says what fits, so that the disk keeps the room to delete data. See
  * docs/decisions/0057-a-node-holds-a-reserve-on-its-disk.md.
  */
 
-import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
-import { needsMemory } from '../../../../format/command/admission.ts'
 import type { Holding, LogRoom } from '../../../host/log-device.ts'
 import type { Reserve } from '../../../host/reserve.ts'
-import type { RaftMessage } from '../../../protocol/raft/message.ts'
-import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import { type DiskUse, footprintOf, Reclaimer } from '../../snapshot/reclaimer.ts'
 import type { Snapshotter } from '../../snapshot/snapshotter.ts'
-import { diskRefusal, memoryRefusal } from '../../stream/refusal.ts'
 import type { Readiness } from '../contact/readiness.ts'
-import type { Transport } from '../contact/transport.ts'
 import type { NodeContext } from '../shared/context.ts'
 
 interface DiskParts {
-  readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
   readonly snapshotter: Snapshotter
@@ -39,21 +32,28 @@ const MOST_HELD = 32
 const YOUTH_MS: Millis = 2000
 /** How long the reserve keeps room that is no longer needed. The backlog of a queue may soon grow again. */
 const KEPT_MS: Millis = 10_000
-/** An append with more bytes than this is no single deletion. */
-const SMALL_BYTES = 4096
-/** A Paxos promise with no more bytes than this takes about as much room as the deletion that follows it. */
-const SMALL_PROMISE_BYTES = 256
+/** The part of the base that data of other nodes must leave; see `DiskBudget.fits`. */
+const LEFT: Readonly<Record<'spare' | 'reserve' | 'rest', number>> = { spare: 1, reserve: 1 / 2, rest: 3 / 8 }
+/** Data of this size takes about as much room as a deletion. */
+const SMALL_BYTES = 256
+/** The part of the base by which a snapshot may exceed the estimate of the same data. */
+const ESTIMATE_ERROR = 1 / 32
+/** How long a node waits for the room for data that nobody offers again. */
+const WANTED_MS: Millis = 8000
 /** So many times the reserve's base may wait in memory for the disk. */
 const MOST_STAGED = { roomy: 8, full: 1 } as const
 
-/** A node without a reserve has no disk that could fill. It still refuses writes for its peers. */
+/** A node without a reserve has no disk that could fill. */
 export class DiskBudget {
   readonly #context: NodeContext
   readonly #parts: DiskParts
   readonly #own: { readonly reserve: Reserve; readonly log: LogRoom; readonly reclaimer: Reclaimer } | undefined
   readonly #bornAt: Millis
-  #spareBytes = Number.POSITIVE_INFINITY
   #roomBytes = Number.POSITIVE_INFINITY
+  /** The room beyond what a sweep needs. */
+  #slackBytes = Number.POSITIVE_INFINITY
+  /** The slack that data which did not fit would need. The disk counts as full without it. */
+  #wanted = { slackBytes: 0, until: Number.NEGATIVE_INFINITY }
   /** How many more bytes of commands this node accepts before it measures again. */
   #allowance = Number.POSITIVE_INFINITY
   /** The same for the bytes in the log, which also come from other nodes. */
@@ -75,67 +75,71 @@ export class DiskBudget {
     }
   }
 
-  isFullAt(node: NodeId): boolean {
-    return node === this.#context.ports.self ? this.#context.isDiskFull : this.#fullPeers().includes(node)
+  /** Whether the log waits for room. */
+  get isBlocked(): boolean {
+    return this.#own?.log.isBlocked === true
   }
 
-  /** Returns the refusal of a command that a voter of this group has no room for, or this node no memory. */
-  refusalOf(command: Uint8Array, { core }: Group): Uint8Array | undefined {
-    const { self, memory } = this.#context.ports
-    if (memory?.refuses(command) === true) return memoryRefusal(command)
-    if (!this.#admits(command.length) && (this.#own?.log.isBlocked === true || needsMemory(command)))
-      return diskRefusal(self, command)
-    const peers = this.#fullPeers()
-    if (peers.length === 0 || !needsMemory(command)) return
-    const { incoming, outgoing } = core.configuration
-    const full = peers.find((peer) => incoming.includes(peer) || outgoing.includes(peer))
-    return full && diskRefusal(full, command)
+  /** Call this before so many bytes may be written. It measures again if they could fill the disk. */
+  expect(bytes: number): void {
+    if (this.#context.isDiskFull) return
+    this.#allowance -= bytes
+    if (this.#allowance >= 0) return
+    this.#measureEarly()
+    this.#allowance -= bytes
   }
 
-  /** Returns the refusal of a write that adds so many bytes on all members. */
-  refusalForAll(bytes: number): Uint8Array | undefined {
-    const full = this.#admits(bytes) ? this.#fullPeers()[0] : this.#context.ports.self
-    return full && diskRefusal(full)
+  /** Whether this node accepts so many bytes of new data. */
+  admits(bytes: number): boolean {
+    return !this.#context.isDiskFull && this.fits(bytes, 'spare')
   }
 
   /**
-   * Whether a replica should ignore this message, because its entries would take the rest of the reserve. The group has
-   * committed them without this node, and the leader sends them or a snapshot again.
+   * Whether so many bytes fit into the log, and later into a snapshot.
+   *
+   * @param room `'spare'` leaves the whole reserve, `'reserve'` leaves enough for a sweep, and `'rest'` only for deletions
    */
-  declines(message: RaftMessage): boolean {
-    if (!this.#context.isDiskFull || message.type !== 'append') return false
-    const missed = message.entries.filter(({ index }) => index <= message.commit)
-    return this.declinesMissed(missed.reduce((sum, { payload }) => sum + payload.length, 0))
+  fits(bytes: number, room: keyof typeof LEFT): boolean {
+    const leftBytes = LEFT[room] * this.#baseBytes
+    if (this.isBlocked) return false
+    if (room === 'rest') return bytes <= SMALL_BYTES || this.#roomBytes - bytes >= leftBytes
+    return this.#slackBytes - 2 * bytes >= leftBytes
   }
 
-  /** Whether so many bytes that other nodes have stored already would take the rest of the reserve. */
-  declinesMissed(bytes: number): boolean {
-    if (!this.#context.isDiskFull) return false
-    if (bytes > SMALL_BYTES && this.#roomBytes - bytes < this.#baseBytes / 2) return true
+  /** Counts bytes of other nodes until the next measurement. */
+  take(bytes: number): void {
     this.#roomBytes -= bytes
-    return false
+    this.#slackBytes -= 2 * bytes
   }
 
-  /**
-   * Whether an acceptor should ignore a `prepare`, because the promise would take the last room. The log would then wait
-   * for room, and so would the deletions that could free it.
-   */
-  declinesPromise(bytes: number): boolean {
-    if (!this.#context.isDiskFull) return false
-    if (bytes > SMALL_PROMISE_BYTES && this.#roomBytes - bytes < this.#baseBytes / 4) return true
-    this.#roomBytes -= bytes
-    return false
+  /** Notes that so many bytes did not fit. The disk counts as full until they do. */
+  lacks(bytes: number): void {
+    this.waitFor(2 * bytes + LEFT.spare * this.#baseBytes - this.#slackBytes)
+  }
+
+  /** Lets the disk count as full until it has this much more room. */
+  waitFor(lackingBytes: number): void {
+    this.#wanted = { slackBytes: this.#slackBytes + lackingBytes, until: this.#context.ports.clock.now() + WANTED_MS }
+    if (!this.#context.isDiskFull) this.#measureEarly()
+  }
+
+  /** Returns how much room the disk lacks for a snapshot of another node; at most 0 if it fits. */
+  lackForSnapshot(bytes: number, replacedBytes: number): number {
+    this.#measure()
+    const growth = bytes - replacedBytes
+    const isLarger = growth > ESTIMATE_ERROR * this.#baseBytes
+    return Math.max(bytes - this.#roomBytes, isLarger ? growth + LEFT.reserve * this.#baseBytes - this.#slackBytes : 0)
+  }
+
+  /** Whether even deletions would soon take the last room. */
+  get isExhausted(): boolean {
+    return this.#roomBytes < LEFT.rest * this.#baseBytes
   }
 
   /** Whether the disk is full or stalls, and too many writes wait for it. */
   get isCongested(): boolean {
     const most = this.#context.isDiskFull ? MOST_STAGED.full : MOST_STAGED.roomy
     return (this.#own?.log.stagedBytes ?? 0) > most * this.#baseBytes
-  }
-
-  /** Whether the disk has room for a snapshot of this size from another node. */
-  fits(bytes: number): boolean {
-    return bytes <= (this.#measure()?.roomBytes ?? Number.POSITIVE_INFINITY)
   }
 
   /** Call this in each turn of the event loop in which the log may have grown. */
@@ -159,28 +163,12 @@ export class DiskBudget {
     return [...Array.from(groups.all.values(), (group) => snapshotter.holdingOf(group)), ...stores]
   }
 
-  /** The other members that answer, and have reported a full disk. */
-  #fullPeers(): readonly NodeId[] {
-    const { full } = this.#parts.readiness
-    return full.length === 0 ? full : this.#answering(full)
-  }
-
-  #answering(nodes: readonly NodeId[]): readonly NodeId[] {
-    const { transport, groups } = this.#parts
-    return nodes.filter((node) => transport.isUp(node) && groups.members.includes(node))
-  }
-
   get #baseBytes(): number {
     return this.#own?.reserve.baseBytes ?? 0
   }
 
-  #admits(bytes: number): boolean {
-    if (this.#context.isDiskFull) return false
-    this.#allowance -= bytes
-    if (this.#allowance >= 0) return true
-    this.#measureEarly()
-    this.#allowance -= bytes
-    return !this.#context.isDiskFull && 2 * bytes <= this.#spareBytes + MARGIN * this.#baseBytes
+  get #wantedBytes(): number {
+    return this.#context.ports.clock.now() < this.#wanted.until ? this.#wanted.slackBytes : 0
   }
 
   #measureEarly(): void {
@@ -195,8 +183,8 @@ export class DiskBudget {
     const footprint = footprintOf(holdings ?? this.#holdings())
     const neededBytes = Math.max(0, footprint.neededBytes - (snapshots.unfinishedBytes ?? 0))
     const room = reserve.freeBytes + reserve.bytes - log.stagedBytes
-    const spareBytes = room - neededBytes - (1 + MARGIN) * reserve.baseBytes
-    this.#spareBytes = spareBytes
+    this.#slackBytes = room - neededBytes
+    const spareBytes = this.#slackBytes - Math.max((1 + MARGIN) * reserve.baseBytes, this.#wantedBytes)
     this.#roomBytes = room - reserve.lastBytes
     this.#allowance = Math.max(spareBytes / COST_OF_BYTE, reserve.baseBytes / 32)
     this.#measuredUntil = log.loggedBytes + this.#allowance

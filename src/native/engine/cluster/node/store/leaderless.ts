@@ -8,6 +8,7 @@ import { FRAME, OPERATION, REPLY, type Request } from '../../../../format/wire/r
 import { readWarranted } from '../../../../format/wire/warrant.ts'
 import { LOCAL_GROUP } from '../../../host/local-log.ts'
 import { LoggedStore } from '../../../host/local-store.ts'
+import type { Voters } from '../../../protocol/raft/quorum.ts'
 import { EventualMaps } from '../../eventual/eventual-maps.ts'
 import type { Groups } from '../../group/groups.ts'
 import type { MajorityClock } from '../../leader/majority-clock.ts'
@@ -18,10 +19,12 @@ import { PaxosRegisters } from '../../paxos/registers.ts'
 import { LEFT, leaderHint, refusal } from '../../stream/refusal.ts'
 import type { Source } from '../../stream/source.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
+import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { StoredCharter } from '../join/charter.ts'
 import type { Introductions } from '../join/introductions.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
+import { Deputy } from './deputy.ts'
 import type { NodeStorage } from './storage.ts'
 
 interface LeaderlessParts {
@@ -30,6 +33,7 @@ interface LeaderlessParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly introductions: Introductions
+  readonly readiness: Readiness
   readonly requests: OwnRequests
   readonly storage: NodeStorage
 }
@@ -67,6 +71,7 @@ export class Leaderless implements NodePart {
   readonly eventual: EventualMaps
   readonly registers: PaxosRegisters
   readonly acceptors: AcceptorChanges
+  readonly #deputy: Deputy
   readonly #ports: PartPorts
   readonly #parts: LeaderlessParts
   /** When this node learned that it leaves the cluster. */
@@ -77,12 +82,13 @@ export class Leaderless implements NodePart {
     const { charter, transport, groups, requests, storage } = parts
     this.#ports = ports
     this.#parts = parts
+    const members = (): Voters => ({ incoming: groups.members, outgoing: [] })
+    const acceptors = (): Voters => this.registers.voters ?? members()
     const shared = {
       ...ports,
       members: () => groups.members,
       isAlive: (node: NodeId) => transport.liveness.hasAnswered(node),
       isFull: () => ports.memory?.isFull === true,
-      diskRefusal: (bytes: number) => storage.disk.refusalForAll(bytes),
     }
     this.eventual = new EventualMaps({
       ...shared,
@@ -93,16 +99,20 @@ export class Leaderless implements NodePart {
       hashSecret: settings.hashSecret,
       hasLost: charter.isDamaged(LOCAL_GROUP.eventual),
       send: (to, frame) => transport.sendForApplications(to, frame),
-      lacksRoom: (bytes) => storage.disk.declinesMissed(bytes),
+      diskRefusal: (bytes) => storage.disk.refusalOfEventual(bytes),
+      roomFor: (bytes) => storage.disk.roomFor(bytes, members),
+      declined: () => this.#deputy.missed(),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
     })
+    this.#deputy = new Deputy(ports, { ...parts, eventual: this.eventual })
     this.registers = new PaxosRegisters({
       ...shared,
       store: new LoggedStore(storage.registerLog),
       durability: settings.durability,
       send: (to, frame) => transport.sendPaxos(to, frame),
-      declinesPromise: (bytes) => storage.disk.declinesPromise(bytes),
-      isCongested: () => storage.disk.isCongested,
+      diskRefusal: (bytes) => storage.disk.refusalOfRegister(bytes, acceptors),
+      lacksRoom: (bytes) => storage.disk.roomFor(bytes, acceptors) !== 'all',
+      isCongested: () => storage.disk.isCongested(acceptors),
       unusedAt: () => unusedAt(groups, ports.clock),
     })
     this.acceptors = new AcceptorChanges({
@@ -119,6 +129,11 @@ export class Leaderless implements NodePart {
     this.acceptors.reported(report)
     // The first call of a register waits for the acceptors, so choose them before the next regular review.
     if (report.isUsed) this.acceptors.review()
+  }
+
+  /** Whether the eventually consistent maps lack changes for which the disk had no room. */
+  get isBehind(): boolean {
+    return this.#deputy.isBehind
   }
 
   /** Whether this node has all data that it should have. */
@@ -160,16 +175,19 @@ export class Leaderless implements NodePart {
   /** Answers a request. False if its operation belongs to another part, or is unknown. */
   answer(source: Source, request: Request): boolean {
     if (!OPERATIONS.has(request.operation)) return false
-    if (request.operation !== OPERATION.warranted) this.#answer(source, request)
+    if (request.operation !== OPERATION.warranted) this.#answer(source, request, request)
     else {
       const { warrant, request: inner } = readWarranted(request)
-      this.#answer(source, inner, () => !this.eventual.hasWarrant(warrant))
+      this.#answer(source, request, inner, () => !this.eventual.hasWarrant(warrant))
     }
     return true
   }
 
-  /** @param isFenced tells whether the warrant of the request has ended */
-  #answer(source: Source, request: Request, isFenced?: () => boolean): void {
+  /**
+   * @param whole the request with its warrant
+   * @param isFenced tells whether that warrant has ended
+   */
+  #answer(source: Source, whole: Request, request: Request, isFenced?: () => boolean): void {
     // A new node has no data yet, and may never become a member. So it sends the client to another node.
     if (!this.#parts.introductions.isFounded) source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
     else if (request.operation === OPERATION.register) {
@@ -180,7 +198,14 @@ export class Leaderless implements NodePart {
     // Refuse the request if this node was removed from the cluster, because nobody would get its changes.
     else if (this.#parts.groups.hasLeft) source.reply(request.id, REPLY.refused, LEFT)
     else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
-    else if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING)
+    else {
+      this.#parts.storage.budget.expect(request.bytes.length)
+      if (!this.#deputy.takes(source, whole, request)) this.#answerEventual(source, request, isFenced)
+    }
+  }
+
+  #answerEventual(source: Source, request: Request, isFenced?: () => boolean): void {
+    if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING)
     else if (request.operation === OPERATION.eventualTimed && !this.#canExpire)
       source.reply(request.id, REPLY.refused, this.#levelRefusal)
     else if (request.operation === OPERATION.eventualWatch) this.eventual.watches.open(source, request)
@@ -223,6 +248,7 @@ export class Leaderless implements NodePart {
 
   review(): boolean {
     this.#parts.storage.reviewLocalLogs()
+    this.#deputy.review()
     if (this.#parts.groups.hasLeft) this.eventual.watches.end(LEFT)
     return this.acceptors.review()
   }

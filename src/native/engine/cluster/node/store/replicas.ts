@@ -12,11 +12,11 @@ import type { MajorityClock } from '../../leader/majority-clock.ts'
 import type { Announcer } from '../contact/announcer.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
-import type { DiskBudget } from './disk-budget.ts'
+import type { FullDisks } from './full-disks.ts'
 
 interface ReplicaParts {
   readonly groups: Groups
-  readonly disk: DiskBudget
+  readonly disk: FullDisks
   readonly announcer: Announcer
   readonly majority: MajorityClock
   readonly transport: Transport
@@ -37,7 +37,9 @@ export class Replicas implements NodePart {
     const reader = new ByteReader(frame, 1)
     while (reader.remaining > 0) {
       const { group, message } = readGroupMessage(reader)
-      if (!disk.declines(message) && !this.#lacksClock(from, message)) groups.receive(from, group, message)
+      if (message.type === 'append' && disk.declines(group, message))
+        groups.receive(from, group, { ...message, entries: [], isDeclined: true })
+      else if (!this.#lacksClock(from, message)) groups.receive(from, group, message)
     }
   }
 

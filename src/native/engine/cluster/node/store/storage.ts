@@ -17,6 +17,7 @@ import type { Transport } from '../contact/transport.ts'
 import type { StoredCharter } from '../join/charter.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import { DiskBudget } from './disk-budget.ts'
+import { FullDisks } from './full-disks.ts'
 
 interface StorageParts {
   readonly charter: StoredCharter
@@ -30,7 +31,8 @@ export class NodeStorage implements NodePart {
   readonly eventualLog: LocalLog
   readonly registerLog: LocalLog
   readonly snapshotter: Snapshotter
-  readonly disk: DiskBudget
+  readonly budget: DiskBudget
+  readonly disk: FullDisks
   readonly exchange: SnapshotExchange
   readonly #context: NodeContext
   readonly #groups: Groups
@@ -51,16 +53,17 @@ export class NodeStorage implements NodePart {
     const isComplete = (): boolean => readiness.areReady(groups.electorate, ports.self)
     const shortened = (): void => this.reviewLocalLogs()
     this.snapshotter = new Snapshotter(
-      { ...ports, damaged, isComplete, shortened, level: () => groups.level },
+      { ...ports, damaged, isComplete, shortened, level: () => groups.level, fullPeers: () => readiness.full },
       compaction,
     )
     const stores = [this.eventualLog, this.registerLog]
-    this.disk = new DiskBudget(context, { ...parts, snapshotter: this.snapshotter, stores })
+    this.budget = new DiskBudget(context, { ...parts, snapshotter: this.snapshotter, stores })
+    this.disk = new FullDisks(context, { ...parts, budget: this.budget })
     this.exchange = new SnapshotExchange({
       guard: ports.guard,
       damaged,
       store: ports.snapshots,
-      fits: (bytes) => this.disk.fits(bytes),
+      fits: (group, bytes, dueBytes) => this.disk.fitsSnapshot(group, bytes, dueBytes),
       sendFrame: (to, frame) => transport.sendFrame(to, frame),
       machine: (group, index) => groups.machineAt(group, index),
       mayLead: (group, node, term) => groups.get(group)?.core.mayLead(node, term) ?? false,
@@ -80,6 +83,7 @@ export class NodeStorage implements NodePart {
 
   review(reviewed: readonly Group[]): boolean {
     const { log, clock, schedule } = this.#context.ports
+    this.budget.review()
     this.disk.review()
     this.snapshotter.review(this.#groups.all, reviewed)
     if (log.room !== undefined && log.isDirty) schedule()
