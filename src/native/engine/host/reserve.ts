@@ -35,6 +35,8 @@ export class Reserve {
   readonly baseBytes: number
   /** The size of the largest file that the log may allocate now. */
   segmentBytes = 0
+  /** The room that the log must leave for the snapshots of a sweep. */
+  sweepBytes = 0
   readonly #disk: Disk
   readonly #parts: Part[] = []
   #newest = 0
@@ -78,7 +80,7 @@ export class Reserve {
 
   /** The room into which the log may grow. */
   get logBytes(): number {
-    return this.#disk.space().freeBytes + this.#bytes - this.baseBytes * SWEEP_PART
+    return this.#disk.space().freeBytes + this.#bytes - this.sweepBytes - this.baseBytes * SWEEP_PART
   }
 
   /** Holds enough for a few restarts at once. This takes about a millisecond. */

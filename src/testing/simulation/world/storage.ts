@@ -204,6 +204,8 @@ export class Storage {
   /** Cuts the power of the disk. With `'unreadable'`, the disk cannot read torn pages until `repair`. */
   crash(torn?: 'readable' | 'unreadable'): void {
     this.#disk?.crash(torn)
+    // The crash may undo a deletion. No file system has given these blocks to the other program as well.
+    if (this.#isCrowded) this.#capacity = Math.max(this.#capacity, this.bytes)
     this.#refused = undefined
   }
 

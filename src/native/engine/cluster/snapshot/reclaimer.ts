@@ -40,6 +40,8 @@ const CALM_MS: Millis = 30_000
 const START_MS: Millis = 30_000
 /** The pause after a sweep that has not helped. It doubles with each further one. */
 const PAUSES: Pauses = { firstMs: 250, longestMs: 30_000 }
+/** After so many sweeps in a row that have not helped, the log no longer waits for the next one. */
+const AWAITED_FAILURES = 3
 
 export class Reclaimer {
   readonly #clock: Clock
@@ -126,6 +128,12 @@ export class Reclaimer {
     if (last === undefined || liveBytes < last.liveBytes / 2) return
     const keptBytes = this.#log.usedBytes - (this.#log.loggedBytes - last.loggedBytes)
     return keptBytes >= last.usedBytes * (3 / 4) ? last : undefined
+  }
+
+  /** Returns the room that the log must leave to a sweep. Otherwise fast deletions could take it, and none would fit again. */
+  roomToKeep(use: DiskUse): number {
+    const helps = this.#log.usedBytes > this.#baseBytes / 4 && (this.#last?.failures ?? 0) < AWAITED_FAILURES
+    return helps && use.neededBytes <= use.roomBytes && this.isUrgent(use) ? use.neededBytes + this.#baseBytes / 4 : 0
   }
 
   /** Whether a sweep would give more room than the disk has left. */

@@ -346,7 +346,9 @@ class WriteAheadLog implements LogDevice, LogRoom {
   claim(): boolean {
     const fits = this.#end + this.#staged.size <= this.#segments.current.file.size
     if (this.isBlocked || (fits && !this.#isMoving)) return !this.isBlocked
-    const isFreeing = this.#isMoving || this.#content.usage.entriesIn(this.#segments.oldest.number) === 0
+    const isOldestFree = this.#content.usage.entriesIn(this.#segments.oldest.number) === 0
+    // Tasks delete files, or finish a snapshot.
+    const isFreeing = this.#isMoving || isOldestFree || this.#tasks.length > 0
     if (this.#segments.provide(this.#staged.size + this.#checkpoint(new Batch()).size, isFreeing)) return true
     this.#isMoving = false
     this.isBlocked = !fits

@@ -75,9 +75,9 @@ export class DiskBudget {
     }
   }
 
-  /** Whether the log waits for room. */
-  get isBlocked(): boolean {
-    return this.#own?.log.isBlocked === true
+  /** Whether the log waits for room, and not just for the end of a sweep. */
+  get isStuck(): boolean {
+    return this.#own?.log.isBlocked === true && (this.#own.reserve.sweepBytes === 0 || this.isCongested)
   }
 
   /** Call this before so many bytes may be written. It measures again if they could fill the disk. */
@@ -101,7 +101,7 @@ export class DiskBudget {
    */
   fits(bytes: number, room: keyof typeof LEFT): boolean {
     const leftBytes = LEFT[room] * this.#baseBytes
-    if (this.isBlocked) return false
+    if (this.#own?.log.isBlocked === true) return false
     if (room === 'rest') return bytes <= SMALL_BYTES || this.#roomBytes - bytes >= leftBytes
     return this.#slackBytes - 2 * bytes >= leftBytes
   }
@@ -124,11 +124,16 @@ export class DiskBudget {
   }
 
   /** Returns how much room the disk lacks for a snapshot of another node; at most 0 if it fits. */
-  lackForSnapshot(bytes: number, replacedBytes: number): number {
+  lackForSnapshot(bytes: number, replacedBytes: number, isNeeded: boolean): number {
     this.#measure()
     const growth = bytes - replacedBytes
-    const isLarger = growth > ESTIMATE_ERROR * this.#baseBytes
-    return Math.max(bytes - this.#roomBytes, isLarger ? growth + LEFT.reserve * this.#baseBytes - this.#slackBytes : 0)
+    const left = isNeeded || growth <= ESTIMATE_ERROR * this.#baseBytes ? LEFT.reserve : LEFT.spare
+    return Math.max(bytes - this.#roomBytes, growth > 0 ? growth + left * this.#baseBytes - this.#slackBytes : 0)
+  }
+
+  /** Whether this node has just started. It may not have loaded its data yet, or met its peers. */
+  get isYoung(): boolean {
+    return this.#context.ports.clock.now() - this.#bornAt < YOUTH_MS
   }
 
   /** Whether even deletions would soon take the last room. */
@@ -178,7 +183,7 @@ export class DiskBudget {
 
   #measure(holdings?: readonly Holding[]): DiskUse | undefined {
     if (this.#own === undefined) return
-    const { reserve, log } = this.#own
+    const { reserve, log, reclaimer } = this.#own
     const { snapshots, meters } = this.#context.ports
     const footprint = footprintOf(holdings ?? this.#holdings())
     const neededBytes = Math.max(0, footprint.neededBytes - (snapshots.unfinishedBytes ?? 0))
@@ -192,18 +197,18 @@ export class DiskBudget {
     reserve.leave(spareBytes)
     this.#judge(spareBytes - (this.#context.isDiskFull ? HYSTERESIS * reserve.baseBytes : 0), log.isBlocked)
     meters?.diskMeasured(Math.max(0, spareBytes), this.#context.isDiskFull)
-    return { ...footprint, neededBytes, roomBytes: this.#roomBytes, spareBytes }
+    const use = { ...footprint, neededBytes, roomBytes: this.#roomBytes, spareBytes }
+    reserve.sweepBytes = reclaimer.roomToKeep(use)
+    return use
   }
 
   #judge(spareBytes: number, isBlocked: boolean): void {
     const isFull = spareBytes < 0 || isBlocked
     if (isFull === this.#context.isDiskFull) return
-    const { clock, observe } = this.#context.ports
-    // A node that has just started may not have loaded its data yet.
-    if (!isFull && clock.now() - this.#bornAt < YOUTH_MS) return
+    if (!isFull && this.isYoung) return
     this.#context.isDiskFull = isFull
     const lackingBytes = HYSTERESIS * this.#baseBytes + Math.max(0, -spareBytes)
-    observe(isFull ? { type: 'disk-full', lackingBytes } : { type: 'disk-back' })
+    this.#context.ports.observe(isFull ? { type: 'disk-full', lackingBytes } : { type: 'disk-back' })
     // The review tells the peers.
     this.#context.reviewAfter(0)
   }
@@ -211,7 +216,7 @@ export class DiskBudget {
   #hold(neededBytes: number): void {
     const at = this.#context.ports.clock.now()
     const base = this.#baseBytes
-    if (at - this.#bornAt < YOUTH_MS && neededBytes < base / 32) return
+    if (this.isYoung && neededBytes < base / 32) return
     const bytes = base + Math.min(neededBytes, MOST_HELD * base)
     // A node that starts does not know its data yet.
     if (this.#peak.bytes === 0) this.#peak = { bytes: this.#own?.reserve.bytes ?? 0, at }

@@ -72,7 +72,7 @@ export class FullDisks {
     }
     budget.expect(bytes.length)
     const hasRoom = budget.admits(bytes.length)
-    if ((hasRoom && readiness.full.length === 0) || !(budget.isBlocked || needsMemory(bytes))) return false
+    if ((hasRoom && readiness.full.length === 0) || !(budget.isStuck || needsMemory(bytes))) return false
     const voters = core.configuration
     const refused = this.#refusal(voters, hasRoom ? undefined : self, bytes, operation === OPERATION.commandOnAll)
     if (refused !== undefined) source.reply(id, REPLY.refused, refused)
@@ -122,14 +122,6 @@ export class FullDisks {
     return budget.isCongested || (budget.isExhausted && !this.#isNeededBy(voters()))
   }
 
-  /** Whether the other voters are no majority with room, so that deletions and elections need this node. */
-  #isNeededBy(voters: Voters): boolean {
-    const { self } = this.#context.ports
-    const { transport, readiness } = this.#parts
-    const isWell = (node: NodeId): boolean => node !== self && transport.isUp(node) && !readiness.standsAside(node)
-    return isVoter(voters, self) && countVotes(voters, isWell) !== 'won'
-  }
-
   /** Whether a replica must leave out the entries of an append, and give no answer. */
   declines(id: GroupId, append: Append): boolean {
     const { budget } = this.#parts
@@ -156,7 +148,11 @@ export class FullDisks {
   fitsSnapshot(id: GroupId, bytes: number, dueBytes: number): boolean {
     const { budget, groups } = this.#parts
     const group = groups.get(id)
-    const lackingBytes = budget.lackForSnapshot(bytes + dueBytes, group === undefined ? 0 : sizeOf(group))
+    const lackingBytes = budget.lackForSnapshot(
+      bytes + dueBytes,
+      group === undefined ? 0 : sizeOf(group),
+      this.#isNeededIn(id),
+    )
     if (lackingBytes <= 0) return true
     // A new replica that does not fit only delays its move.
     if (dueBytes > 0 || group?.core.isNew !== false) return false
@@ -178,12 +174,24 @@ export class FullDisks {
   }
 
   #fits(id: GroupId, { bytes, missedBytes, isLatest }: Offer): boolean {
-    const { budget, groups } = this.#parts
-    const voters = groups.get(id)?.core.configuration
-    if (voters === undefined || budget.fits(bytes, 'spare')) return true
-    // Without the meta group, this node could not route the calls of its programs.
-    if (id !== META_GROUP && !this.#isNeededBy(voters)) return false
+    const { budget } = this.#parts
+    if (!this.#isNeededIn(id)) return budget.fits(bytes, 'spare')
     return budget.fits(bytes, 'reserve') || (isLatest && budget.fits(missedBytes, 'rest'))
+  }
+
+  /** Whether the other voters are no majority with room, so that deletions and elections need this node. */
+  #isNeededBy(voters: Voters): boolean {
+    const { self } = this.#context.ports
+    const { transport, readiness, budget } = this.#parts
+    const isWell = (node: NodeId): boolean =>
+      node !== self && (budget.isYoung || transport.isUp(node)) && !readiness.standsAside(node)
+    return isVoter(voters, self) && countVotes(voters, isWell) !== 'won'
+  }
+
+  /** Without the meta group, this node could not route the calls of its programs. */
+  #isNeededIn(id: GroupId): boolean {
+    const voters = this.#parts.groups.get(id)?.core.configuration
+    return id === META_GROUP || (voters !== undefined && this.#isNeededBy(voters))
   }
 
   /** @param tight a node that has no room for this write, even if its disk is not full */

@@ -24,7 +24,7 @@ import type { Transport } from '../contact/transport.ts'
 import type { StoredCharter } from '../join/charter.ts'
 import type { Introductions } from '../join/introductions.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
-import { Deputy } from './deputy.ts'
+import { Detour } from './detour.ts'
 import type { NodeStorage } from './storage.ts'
 
 interface LeaderlessParts {
@@ -71,7 +71,7 @@ export class Leaderless implements NodePart {
   readonly eventual: EventualMaps
   readonly registers: PaxosRegisters
   readonly acceptors: AcceptorChanges
-  readonly #deputy: Deputy
+  readonly #detour: Detour
   readonly #ports: PartPorts
   readonly #parts: LeaderlessParts
   /** When this node learned that it leaves the cluster. */
@@ -101,10 +101,10 @@ export class Leaderless implements NodePart {
       send: (to, frame) => transport.sendForApplications(to, frame),
       diskRefusal: (bytes) => storage.disk.refusalOfEventual(bytes),
       roomFor: (bytes) => storage.disk.roomFor(bytes, members),
-      declined: () => this.#deputy.missed(),
+      declined: () => this.#detour.missed(),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
     })
-    this.#deputy = new Deputy(ports, { ...parts, eventual: this.eventual })
+    this.#detour = new Detour(ports, { ...parts, eventual: this.eventual })
     this.registers = new PaxosRegisters({
       ...shared,
       store: new LoggedStore(storage.registerLog),
@@ -133,7 +133,7 @@ export class Leaderless implements NodePart {
 
   /** Whether the eventually consistent maps lack changes for which the disk had no room. */
   get isBehind(): boolean {
-    return this.#deputy.isBehind
+    return this.#detour.isBehind
   }
 
   /** Whether this node has all data that it should have. */
@@ -200,7 +200,7 @@ export class Leaderless implements NodePart {
     else if (this.#isStranded) source.reply(request.id, REPLY.refused, STRANDED)
     else {
       this.#parts.storage.budget.expect(request.bytes.length)
-      if (!this.#deputy.takes(source, whole, request)) this.#answerEventual(source, request, isFenced)
+      if (!this.#detour.takes(source, whole, request)) this.#answerEventual(source, request, isFenced)
     }
   }
 
@@ -248,7 +248,7 @@ export class Leaderless implements NodePart {
 
   review(): boolean {
     this.#parts.storage.reviewLocalLogs()
-    this.#deputy.review()
+    this.#detour.review()
     if (this.#parts.groups.hasLeft) this.eventual.watches.end(LEFT)
     return this.acceptors.review()
   }

@@ -1,6 +1,6 @@
 /**
  * A node with a full disk can neither store the writes of eventually consistent maps nor keep up with those of others.
- * So it passes its programs' calls to one other member, its *deputy*, until it has caught up with that member.
+ * So it passes its programs' calls to one other member, until it has caught up with that member.
  */
 
 import { BufferView } from '../../../../../base/binary/bytes.ts'
@@ -19,7 +19,7 @@ import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { PartPorts } from '../shared/context.ts'
 
-interface DeputyParts {
+interface DetourParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
@@ -32,16 +32,16 @@ const LOST = refusal('OUTCOME_UNKNOWN', `${PASSED_ON} has not answered: read the
 const CONGESTED = refusal('OVERLOADED', `${PASSED_ON} is busy: slow down and try again`)
 const ASIDE = refusal('UNREACHABLE', 'this node misses changes, because its disk is full: watch again')
 
-export class Deputy {
+export class Detour {
   readonly #ports: PartPorts
-  readonly #parts: DeputyParts
+  readonly #parts: DetourParts
   #node: NodeId | undefined
   /** When this node last left out changes of others; undefined once it has got them. */
   #missedAt: Millis | undefined
   /** The keys with writes under way. Their next writes go to the same node, to stay in order (decision 59). */
   readonly #waves = new Map<string, { readonly node: NodeId; writes: number }>()
 
-  constructor(ports: PartPorts, parts: DeputyParts) {
+  constructor(ports: PartPorts, parts: DetourParts) {
     this.#ports = ports
     this.#parts = parts
   }
@@ -98,7 +98,7 @@ export class Deputy {
     }
   }
 
-  /** Keeps the deputy as long as possible, so that programs read their own writes. A full one can still serve reads. */
+  /** Keeps the same member as long as possible, so that programs read their own writes. A full one can still serve reads. */
   #choose(): NodeId | undefined {
     const { readiness } = this.#parts
     const current = this.#others.filter((node) => !readiness.isBehind(node))
