@@ -216,3 +216,28 @@ test('a watch of an eventual map fails when its node misses a change, and the ne
   expect(await watch()).toBe('COMPACTED')
   expect(await watch()).toMatchObject({ value: { key: 'a' } })
 })
+
+test('while a node stands aside, the cluster makes a backup, adds a node, and removes the full one', async () => {
+  const { scene, troupe, full, second, disk } = await begin()
+  disk.crowd()
+  await write(scene, troupe, 20)
+  const operator = scene.application([second])
+  const backUp = async (): Promise<void> => {
+    for await (const _ of scene.cluster.connect(operator.computer, [second]).backups.blocks());
+  }
+  await scene.settled(backUp())
+  const added = scene.cluster.roster.add()
+  await scene.pass(20_000)
+  expect((await scene.settled(scene.application([added]).troupe.map(eventual).get('19')))?.value).toBe(VALUE)
+  await scene.settled(operator.troupe.cluster.removeNode(full, { timeout: 60_000 }))
+  expect(memberOf(scene, full)).toBeUndefined()
+})
+
+test('a node that stands aside stops in order without waiting for room', async () => {
+  const { scene, troupe, full, disk } = await begin()
+  disk.crowd()
+  await write(scene, troupe, 20)
+  const start = scene.now
+  await scene.settled(new Promise<void>((stopped) => scene.cluster.shutDown(full, 25_000, stopped)))
+  expect(scene.now - start).toBeLessThan(3000)
+})

@@ -82,6 +82,14 @@ export class VersionVector {
     }
   }
 
+  includes(other: VersionVector): boolean {
+    let hasAll = true
+    other.visitRanges((life, from, to) => {
+      hasAll &&= this.hasRange(life, from, to)
+    })
+    return hasAll
+  }
+
   copy(): VersionVector {
     const copied = new VersionVector()
     copied.merge(this)

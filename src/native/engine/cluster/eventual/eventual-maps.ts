@@ -78,6 +78,8 @@ export interface EventualPorts extends TimePorts, Pick<ExchangePorts, 'roomFor' 
   /** Whether the log was damaged, and has begun empty. */
   readonly hasLost: boolean
   isAlive(node: NodeId): boolean
+  /** See `Readiness.standsAside`. Default: no node does. */
+  standsAside?(peer?: NodeId): boolean
   /** Whether this node is near its memory limit. */
   isFull(): boolean
   /** Returns the refusal of a write that adds so many bytes, if this node or a majority has no room for them. */
@@ -196,7 +198,8 @@ export class EventualMaps {
     // One comparison does not suffice, because the other node may be new too.
     const voters = this.#ports.electorate?.() ?? members
     const hasMajority = members.includes(self) && voters.filter(isCompared).length * 2 > voters.length
-    if (!hasMajority || members.some((node) => this.#ports.isAlive(node) && !isCompared(node))) return true
+    const isAwaited = (node: NodeId): boolean => this.#ports.isAlive(node) && this.#ports.standsAside?.(node) !== true
+    if (!hasMajority || members.some((node) => isAwaited(node) && !isCompared(node))) return true
     this.#makeHome()
     return false
   }
@@ -211,9 +214,21 @@ export class EventualMaps {
     return this.#exchange.confirmedAt(nodes) >= at
   }
 
+  /** Like `isConfirmedBy`, but this node need not have their changes if it stands aside. */
+  isKeptBy(heirs: readonly NodeId[], since: Millis): boolean {
+    const hasAll = (node: NodeId): boolean => this.#exchange.seenBy(node, since)?.includes(this.#replica.seen) === true
+    return this.isConfirmedBy(heirs, since) || (this.#ports.standsAside?.() === true && heirs.every(hasAll))
+  }
+
+  /** Whether this node has every change that another one had at a time. */
+  #hasAllOf(node: NodeId, since: Millis): boolean {
+    const seen = this.#ports.standsAside?.(node) === true ? this.#exchange.seenBy(node, since) : undefined
+    return this.isConfirmedBy([node], since) || (seen !== undefined && this.#replica.seen.includes(seen))
+  }
+
   /** Sends these nodes every change that this one had at a time. Returns whether they have them. */
   handOver(heirs: readonly NodeId[], since: Millis): boolean {
-    if (this.isEmpty || this.isConfirmedBy(heirs, since)) return true
+    if (this.isEmpty || this.isKeptBy(heirs, since)) return true
     this.#compareSince(since, this.#ports.clock.now())
     return false
   }
@@ -427,7 +442,7 @@ export class EventualMaps {
     const { self } = this.#ports
     const members = this.#ports.members()
     const missing = members.filter(
-      (node) => node !== self && !without.includes(node) && this.#exchange.confirmedAt([node]) < one.since,
+      (node) => node !== self && !without.includes(node) && !this.#hasAllOf(node, one.since),
     )
     if (missing.length === 0 && members.includes(self)) this.#answer(one, one.request, time)
     else if (time.now >= one.deadline) one.source.reply(one.id, REPLY.refused, neededForBackup(missing, without))

@@ -71,6 +71,8 @@ interface Peer {
   confirmedAt: Millis
   /** Each of the two replicas has every change that the other one had at this time of its wall clock. */
   passed: Stamp
+  /** The changes that the other replica had seen at the beginning of its last comparison, and when it told them. */
+  told?: { readonly seen: VersionVector; readonly at: Millis }
 }
 
 /** The changes for which a disk has room. */
@@ -143,6 +145,15 @@ export class Exchange {
   }
 
   /**
+   * The changes that a replica has seen, if it has told them since this time. A replica without room ends no comparison,
+   * so only they show whether others have its changes.
+   */
+  seenBy(peer: string, since: Millis): VersionVector | undefined {
+    const told = this.#peers.get(peer)?.told
+    return told !== undefined && told.at >= since ? told.seen : undefined
+  }
+
+  /**
    * A time that the wall clocks of these replicas have passed. This replica has all changes that they have made before, so
    * nobody can still extend an earlier deadline. They have the deadlines that this replica had by then, so nobody still adds
    * to an expired part of a counter. It is 0 while one is not connected.
@@ -208,6 +219,7 @@ export class Exchange {
     const peer = this.#peers.get(from)
     if (peer === undefined) return
     const message = readMessage(new ByteReader(frame, 1))
+    if (message.type === 'compare' || message.type === 'differing') peer.told = { seen: message.seen, at: now }
     if ('changes' in message && this.#declines(message.changes, now)) this.#missed(peer, now)
     else this.#handle(from, peer, message, now)
   }

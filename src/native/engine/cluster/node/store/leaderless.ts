@@ -101,6 +101,7 @@ export class Leaderless implements NodePart {
       send: (to, frame) => transport.sendForApplications(to, frame),
       diskRefusal: (bytes) => storage.disk.refusalOfEventual(bytes),
       roomFor: (bytes) => storage.disk.roomFor(bytes, members),
+      standsAside: (peer) => parts.readiness.standsAside(peer),
       declined: () => this.#detour.missed(),
       isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
     })
@@ -143,15 +144,15 @@ export class Leaderless implements NodePart {
 
   /**
    * Whether the cluster needs this node for its eventually consistent maps. A node that leaves is needed until the
-   * members that stay have everything that it had when it began to leave. Those that are down do not count.
+   * members that stay have everything that it had when it began to leave. Those that are down or behind do not count.
    */
   keepsData(): boolean {
     if (this.eventual.isEmpty) return false
     const nodes = staying(this.#parts.groups.memberList)
     this.#leavesSince = nodes.includes(this.#ports.self) ? undefined : (this.#leavesSince ?? this.#ports.clock.now())
     if (this.#leavesSince === undefined) return true
-    const heirs = nodes.filter((node) => this.#parts.transport.isUp(node))
-    return heirs.length === 0 || !this.eventual.isConfirmedBy(heirs, this.#leavesSince)
+    const heirs = nodes.filter((node) => this.#parts.transport.isUp(node) && !this.#parts.readiness.isBehind(node))
+    return heirs.length === 0 || !this.eventual.isKeptBy(heirs, this.#leavesSince)
   }
 
   /** Deletes the registers, because this node's data directory is an older copy. */
