@@ -84,9 +84,9 @@ export function certificateFacts({ all }: Certificates, now: WallMillis): readon
  * reason and the remedy.
  *
  * @param peer the other side, as it has introduced itself
- * @param host the host that this process has dialled; undefined if the other side has dialled
+ * @param hosts the names of the host that this process has dialled; undefined if the other side has dialled
  */
-export function checkCertificate(socket: Socket, peer: Party, host?: string): void {
+export function checkCertificate(socket: Socket, peer: Party, hosts?: readonly string[]): void {
   if (!(socket instanceof TLSSocket))
     throw refusal(
       `the node accepts only TLS, and ${nameOf(peer)} uses none`,
@@ -99,15 +99,16 @@ export function checkCertificate(socket: Socket, peer: Party, host?: string): vo
   if (!socket.authorized) {
     const code = String(socket.authorizationError)
     throw code === 'INVALID_PURPOSE'
-      ? noPurpose(name, host === undefined ? 'client' : 'server')
+      ? noPurpose(name, hosts === undefined ? 'client' : 'server')
       : untrusted(name, certificate, code)
   }
   if (peer.role === 'client') return
-  if (host === undefined ? isForServers(certificate) : names(certificate, host) || names(certificate, peer.node)) return
-  if (host === undefined) throw noPurpose(name, 'server')
+  if (hosts === undefined ? isForServers(certificate) : [...hosts, peer.node].some((host) => names(certificate, host)))
+    return
+  if (hosts === undefined) throw noPurpose(name, 'server')
   const own = shown(certificate.subjectAltName ?? '')
   throw refusal(
-    `${name} is valid for the names ${own}, but neither for ${shown(host)} nor for ${shown(peer.node)}`,
+    `${name} is valid for the names ${own}, but neither for ${shown(hosts[0])} nor for ${shown(peer.node)}`,
     'make a certificate with one of these two names',
   )
 }

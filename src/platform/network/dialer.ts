@@ -11,7 +11,7 @@ import type { Agreement } from '../../native/format/wire/handshake.ts'
 import { type HandshakeLimits, showsVacancy } from './handshake.ts'
 import { ParallelDial, type ParallelDialPorts } from './parallel-dial.ts'
 
-export interface DialerPorts extends Pick<ParallelDialPorts, 'handshake' | 'tls'> {
+export interface DialerPorts extends Pick<ParallelDialPorts, 'handshake' | 'tls' | 'namesOf'> {
   /** Called when a connection was established. The socket is paused. */
   connected(socket: Socket, agreement: Agreement, dialer: Dialer): void
   failed(dialer: Dialer, error: TroupeError): void
@@ -89,6 +89,7 @@ export class Dialer {
     this.#dial = new ParallelDial(this.address, {
       handshake: (identify) => this.#ports.handshake(identify),
       tls: this.#ports.tls,
+      namesOf: this.#ports.namesOf,
       limits: this.#ports.limits.handshake,
       done: (socket, result) => {
         this.#dial = undefined

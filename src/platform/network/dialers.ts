@@ -18,7 +18,15 @@ export class Dialers {
   #isStarted = false
 
   constructor(ports: DialerPorts) {
-    this.#ports = { ...ports, failed: (dialer, error) => this.#failed(dialer, error, ports) }
+    this.#ports = {
+      ...ports,
+      namesOf: (address) => this.#names.namesOf(address),
+      connected: (socket, agreement, dialer) => {
+        this.#names.answered(dialer.address)
+        ports.connected(socket, agreement, dialer)
+      },
+      failed: (dialer, error) => this.#failed(dialer, error, ports),
+    }
   }
 
   start(): void {
@@ -83,6 +91,7 @@ export class Dialers {
 
   #failed(dialer: Dialer, error: TroupeError, ports: DialerPorts): void {
     if (this.#learned.has(dialer)) this.#forget(dialer)
+    if (dialer.isVacant) this.#names.vacated(dialer.address)
     ports.failed(dialer, error)
   }
 

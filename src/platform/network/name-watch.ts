@@ -22,6 +22,8 @@ export class NameWatch {
   readonly #backoff: Backoff
   /** The addresses behind each name that stands for several. */
   readonly #found = new Map<string, readonly string[]>()
+  /** The names at which a node has answered since their last lookup. */
+  readonly #outdated = new Set<string>()
   #addresses: readonly string[] = []
   #timer: NodeJS.Timeout | undefined
   /** Whether there is a name to look up from time to time. */
@@ -46,9 +48,31 @@ export class NameWatch {
     void this.#review()
   }
 
-  /** The names that wait for the first lookup. */
+  /** The names that wait for a lookup, which may find further nodes. */
   get unknown(): readonly string[] {
-    return this.#hasLookedUp ? [] : this.#addresses.filter(hasName)
+    return this.#addresses.filter((address) => (this.#hasLookedUp ? this.#outdated.has(address) : hasName(address)))
+  }
+
+  /** The host names whose lookup has led to this address. */
+  namesOf(found: string): readonly string[] {
+    return this.#addresses
+      .filter((name) => this.#found.get(name)?.includes(found))
+      .map((name) => parseAddress(name).host)
+  }
+
+  /**
+   * Looks a name up at once, because a node has answered there. The last lookup may have failed, or have come too
+   * early. New nodes that took this node for the only one could found a second cluster.
+   */
+  answered(address: string): void {
+    if (!this.#addresses.includes(address) || !hasName(address)) return
+    this.#outdated.add(address)
+    void this.#lookUp(address)
+  }
+
+  /** Ends the wait for a name at which no node runs any more. */
+  vacated(address: string): void {
+    this.#outdated.delete(address)
   }
 
   close(): void {
@@ -56,32 +80,29 @@ export class NameWatch {
     clearTimeout(this.#timer)
   }
 
-  /**
-   * Connects to the found addresses. A name with one address stays a name: certificates contain it, and it may point to
-   * another machine later.
-   */
+  /** Connects to the found addresses. A name with one address stays a name: it may point to another machine later. */
   #redial(): void {
     this.#dial([...new Set(this.#addresses.flatMap((address) => this.#found.get(address) ?? [address]))])
   }
 
   async #review(): Promise<void> {
-    let isNews = false
-    for (const address of this.#addresses.filter(hasName)) {
-      const { host, port } = parseAddress(address)
-      // If the name cannot be looked up now, the nodes that it had before may still be there.
-      const hosts = await this.#lookup(host).catch(() => undefined)
-      if (hosts === undefined) continue
-      const before = this.#found.get(address)
-      const found = hosts.length > 1 ? hosts.map((each) => formatAddress({ host: each, port })).sort() : undefined
-      if (found?.join() === before?.join()) continue
-      isNews = true
-      if (found === undefined) this.#found.delete(address)
-      else this.#found.set(address, found)
-    }
+    for (const address of this.#addresses.filter(hasName)) await this.#lookUp(address)
     if (this.#isClosed) return
     this.#hasLookedUp = true
-    if (isNews) this.#redial()
     this.#timer = setTimeout(() => void this.#review(), this.#backoff.next()).unref()
+  }
+
+  async #lookUp(address: string): Promise<void> {
+    const { host, port } = parseAddress(address)
+    // If the name cannot be looked up now, the nodes that it had before may still be there.
+    const hosts = await this.#lookup(host).catch(() => undefined)
+    if (hosts === undefined || this.#isClosed) return
+    this.#outdated.delete(address)
+    const found = hosts.length > 1 ? hosts.map((each) => formatAddress({ host: each, port })).sort() : undefined
+    if (found?.join() === this.#found.get(address)?.join()) return
+    if (found === undefined) this.#found.delete(address)
+    else this.#found.set(address, found)
+    this.#redial()
   }
 }
 

@@ -19,6 +19,8 @@ const NEXT_ATTEMPT_MS: Millis = 1_000
 export interface ParallelDialPorts {
   handshake(identify: Identify | undefined): Handshake
   readonly tls: Tls | undefined
+  /** The host names that stand for an IP address. The certificate there may have one of them instead. */
+  readonly namesOf?: ((address: string) => readonly string[]) | undefined
   readonly limits: HandshakeLimits
   /** Called once, unless the dial was cancelled; see `shakeHands` for the state of the socket. */
   done(socket: Socket, result: HandshakeResult): void
@@ -26,6 +28,7 @@ export interface ParallelDialPorts {
 
 export class ParallelDial {
   readonly #address: ReturnType<typeof parseAddress>
+  readonly #hosts: readonly string[]
   readonly #ports: ParallelDialPorts
   readonly #attempts = new Set<Socket>()
   readonly #timer: NodeJS.Timeout
@@ -33,6 +36,7 @@ export class ParallelDial {
 
   constructor(address: string, ports: ParallelDialPorts) {
     this.#address = parseAddress(address)
+    this.#hosts = [...(ports.namesOf?.(address) ?? []), this.#address.host]
     this.#ports = ports
     this.#timer = setInterval(() => this.#attemptAgain(), NEXT_ATTEMPT_MS)
     this.#attempt()
@@ -52,7 +56,7 @@ export class ParallelDial {
   #attempt(): void {
     const { limits, tls } = this.#ports
     const socket = tls?.connect(this.#address) ?? connect({ ...this.#address, noDelay: true })
-    const identify: Identify = (peer) => checkCertificate(socket, peer, this.#address.host)
+    const identify: Identify = (peer) => checkCertificate(socket, peer, this.#hosts)
     this.#attempts.add(socket)
     const left = { ...limits, timeoutMs: limits.timeoutMs - this.#elapsedMs }
     const handshake = this.#ports.handshake(tls && identify)

@@ -3,6 +3,7 @@ import type { NodeId } from '../../../../src/base/identity.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import type { Channel } from '../../../../src/native/format/wire/channel.ts'
 import type { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
+import type { Credentials } from '../../../../src/platform/network/credentials.ts'
 import type { NetworkLimits } from '../../../../src/platform/network/network-limits.ts'
 import { TcpNetwork } from '../../../../src/platform/network/tcp-network.ts'
 import { withSecret } from './certificate-files.ts'
@@ -28,6 +29,7 @@ export interface NodeSettings {
   readonly generation?: number
   readonly cluster?: string
   readonly secret?: Uint8Array
+  readonly credentials?: Credentials
   readonly listen?: string
   readonly advertise?: string
   readonly limits?: Partial<NetworkLimits>
@@ -36,7 +38,7 @@ export interface NodeSettings {
 
 export async function startNode(name: string, settings: NodeSettings = {}): Promise<Node> {
   const { generation = 1, cluster = 'shop', secret, listen = '127.0.0.1:0', limits = {}, reclaimer } = settings
-  const credentials = withSecret(secret)
+  const credentials = settings.credentials ?? withSecret(secret)
   const refusals: string[] = []
   const refused = (_: string, { message }: Error) => refusals.push(message)
   const options = { listen, advertise: settings.advertise, credentials, limits, reclaimer, refused }
