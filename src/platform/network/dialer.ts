@@ -3,11 +3,11 @@
 import type { Socket } from 'node:net'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { Backoff, withJitter } from '../../base/backoff.ts'
-import type { TroupeError } from '../../base/error.ts'
+import { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Agreement } from '../../native/format/wire/handshake.ts'
+import type { Agreement, Party } from '../../native/format/wire/handshake.ts'
 import { type HandshakeLimits, showsVacancy } from './handshake.ts'
 import { ParallelDial, type ParallelDialPorts } from './parallel-dial.ts'
 
@@ -17,6 +17,8 @@ export interface DialerPorts extends Pick<ParallelDialPorts, 'handshake' | 'tls'
   failed(dialer: Dialer, error: TroupeError): void
   /** Whether this node already has a connection to the other one. */
   isConnected(node: NodeId): boolean
+  /** Whether another connection already leads to this very process. */
+  reaches(peer: Party, dialer: Dialer): boolean
   readonly random: Random
   readonly limits: {
     readonly handshake: HandshakeLimits
@@ -34,6 +36,8 @@ export class Dialer {
   node: NodeId | undefined
   /** The address that this node has named as its own. It may be another name of the dialled one. */
   announced: string | undefined
+  /** The process that has introduced itself in the running handshake. */
+  meeting: Party | undefined
   /** Whether the last attempt has shown that no node of this cluster runs at the address. Silence does not show that. */
   isVacant = false
   /** How often the node has answered since the last lasting connection. */
@@ -87,20 +91,35 @@ export class Dialer {
     clearTimeout(this.#timer)
     if (this.#stopped || (this.node !== undefined && this.#ports.isConnected(this.node))) return
     this.#dial = new ParallelDial(this.address, {
-      handshake: (identify) => this.#ports.handshake(identify),
+      handshake: (identify) =>
+        this.#ports.handshake((peer) => {
+          identify?.(peer)
+          this.#meet(peer)
+        }),
       tls: this.#ports.tls,
       namesOf: this.#ports.namesOf,
       limits: this.#ports.limits.handshake,
       done: (socket, result) => {
-        this.#dial = undefined
+        this.#dial = this.meeting = undefined
         this.isVacant = result.type === 'refused' && showsVacancy(result.error)
         // If there is a connection already, the next attempt finds it and does nothing. When that connection is lost,
         // the network dials again.
         this.retry()
         if (result.type === 'accepted') this.#ports.connected(socket, result.agreement, this)
-        else this.#ports.failed(this, result.error)
+        else if (result.error.details.isSuperfluous !== true) this.#ports.failed(this, result.error)
       },
     })
+  }
+
+  /** A node can have several addresses. Ends a second handshake with it, which would replace a working connection. */
+  #meet(peer: Party): void {
+    if (!this.#ports.reaches(peer, this)) {
+      this.meeting = peer
+      return
+    }
+    this.node = peer.node as NodeId
+    this.announced = peer.address
+    throw new TroupeError('CLOSED', 'the two nodes already have a connection', { details: { isSuperfluous: true } })
   }
 
   #later(pauseMs: Millis): void {

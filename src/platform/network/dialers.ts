@@ -3,6 +3,7 @@
 import { parseAddress } from '../../api/runtime/address.ts'
 import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
+import type { Party } from '../../native/format/wire/handshake.ts'
 import { Dialer, type DialerPorts } from './dialer.ts'
 import { NameWatch } from './name-watch.ts'
 
@@ -24,6 +25,12 @@ export class Dialers {
       connected: (socket, agreement, dialer) => {
         this.#names.answered(dialer.address)
         ports.connected(socket, agreement, dialer)
+      },
+      reaches: (peer, dialer) => {
+        // Version 0.1.0 does not tell its starts apart.
+        const isReached = peer.start !== 0 && (ports.reaches(peer, dialer) || this.#isMeeting(peer))
+        if (isReached) this.#names.answered(dialer.address)
+        return isReached
       },
       failed: (dialer, error) => this.#failed(dialer, error, ports),
     }
@@ -72,6 +79,10 @@ export class Dialers {
   close(): void {
     this.#names.close()
     for (const dialer of this.#all.values()) dialer.stop()
+  }
+
+  #isMeeting({ node, start }: Party): boolean {
+    return [...this.#all.values()].some(({ meeting }) => meeting?.node === node && meeting.start === start)
   }
 
   #dialExactly(addresses: readonly string[]): void {

@@ -113,6 +113,7 @@ export class TcpNetwork implements Network {
       connected: (socket, agreement, dialer) => this.#dialed(socket, agreement, dialer),
       failed: (dialer, error) => this.#failed(dialer, error),
       isConnected: (peer) => this.#peers.has(peer),
+      reaches: ({ node, start }) => this.#peers.get(node as NodeId)?.start === start,
       random: options.random,
       limits: this.#limits,
     })

@@ -27,6 +27,7 @@ export interface Node {
 
 export interface NodeSettings {
   readonly generation?: number
+  readonly start?: number
   readonly cluster?: string
   readonly secret?: Uint8Array
   readonly credentials?: Credentials
@@ -55,7 +56,7 @@ export async function startNode(name: string, settings: NodeSettings = {}): Prom
     node.clients.push(channel)
     channel.onFrame((frame) => channel.send(frame))
   })
-  network.start({ cluster, node: id, generation })
+  network.start({ cluster, node: id, generation, start: settings.start })
   return node
 }
 

@@ -64,3 +64,16 @@ test('a node repeats a failed lookup as soon as another one answers at the name'
   expect(dns.promises.lookup).toHaveResolved()
   expect(a.network.unanswered).toEqual([])
 })
+
+test.each(['at once', 'one after the other'])(
+  'a node that dials two addresses of a peer %s connects once',
+  async (order) => {
+    const [a, b] = [await startNode('a', { start: 1 }), await startNode('b', { start: 2 })]
+    serveNames({ forSockets: [HERE], forLookups: [HERE] })
+    a.network.dial([b.address])
+    if (order !== 'at once') await until(() => expect(a.log).toEqual(['+b@1']))
+    a.network.dial([b.address, byName(b.address)])
+    await until(() => expect(a.network.unanswered).toEqual([]))
+    expect([a.log, b.log, a.refusals]).toEqual([['+b@1'], ['+a@1'], []])
+  },
+)
