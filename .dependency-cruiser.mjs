@@ -81,7 +81,7 @@ export default {
       {
         dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'npm-dev'],
         dependencyTypesNot: ['type-only', 'npm-peer'],
-        pathNot: 'node_modules/(@platformatic/kafka|croner|csv-parse|msgpackr|string-width)/',
+        pathNot: 'node_modules/(@platformatic/kafka|age-encryption|croner|csv-parse|msgpackr|string-width)/',
       },
     ),
     {

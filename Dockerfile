@@ -6,9 +6,10 @@ WORKDIR /source
 COPY . .
 RUN npm ci && npm run pack
 WORKDIR /opt/troupe
+# The client of S3 is for the option `backup`.
 # The file has one version, which hadolint cannot see.
 # hadolint ignore=DL3016
-RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz
+RUN npm install --prefix . --ignore-scripts --no-audit --no-fund /source/troupe-*.tgz @aws-sdk/client-s3@3.1194.0
 
 FROM node:24-slim
 COPY --from=build /opt/troupe/node_modules /opt/troupe/node_modules

@@ -31,6 +31,8 @@ export default {
   ignoreWorkspaces: ['tools'],
   ignoreDependencies: Object.keys(tools),
   ignoreBinaries: [
+    'age',
+    'age-keygen',
     'cc',
     'biome',
     'depcruise',

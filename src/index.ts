@@ -277,6 +277,7 @@ export type * from './contract/contract.ts'
 export type {
   Acceptance,
   Accepted,
+  BackupStatus,
   CallOptions,
   ClusterStatus,
   ConsumerStatus,

@@ -50,6 +50,7 @@ export function OverviewPage(): VNode {
         <h2>Nodes</h2>
         <Table caption="Nodes" columns={nodeColumns(answer)} items={answer.nodes} keyOf={({ node }) => node} />
       </section>
+      <Backup answer={answer} />
       <Moves plan={answer.moves} now={answer.now} />
       <div class="pair">
         <SeriesChart title="Written to the logs per second" lines={WRITTEN} unit={{ format: bytes, least: 10_000 }} />
@@ -96,6 +97,27 @@ function Accepted({ answer }: { readonly answer: ClusterAnswer }): VNode | null 
       <p class="note">
         If {away.join(', ')} {away.length === 1 ? 'runs' : 'run'}, see there what the other side accepts.
       </p>
+    </section>
+  )
+}
+
+function Backup({ answer: { backup } }: { readonly answer: ClusterAnswer }): VNode | null {
+  if (backup === undefined) return null
+  const { last, everyMs, target } = backup
+  const columns = [
+    {
+      title: 'Last good backup',
+      width: 160,
+      cell: () => (last === undefined ? 'none' : `${duration(Math.max(1_000, last.ageMs))} old`),
+    },
+    { title: 'Size', width: 120, cell: () => last && bytes(last.bytes) },
+    { title: 'Interval', width: 120, cell: () => duration(everyMs) },
+    { title: 'Target', cell: () => target },
+  ]
+  return (
+    <section>
+      <h2>Backups</h2>
+      <Table caption="Backups" columns={columns} items={[backup]} keyOf={() => 'backup'} />
     </section>
   )
 }

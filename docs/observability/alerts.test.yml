@@ -142,3 +142,37 @@ tests:
     alert_rule_test:
       - { eval_time: 28m, alertname: TroupeDeadLetters, exp_alerts: [] }
       - { eval_time: 34m, alertname: TroupeDeadLetters, exp_alerts: [] }
+
+  # No backup for 20 minutes, then one, and then only failures.
+  - interval: 1m
+    input_series:
+      - series: 'troupe_backup_interval_seconds{node="a"}'
+        values: "600x50"
+      - series: 'troupe_backup_age_seconds{node="a"}'
+        values: "_x20 0+60x30"
+      - series: 'troupe_backup_failing{node="a"}'
+        values: "0x29 1x20"
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: TroupeBackupFailing
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "The backups fail, or none has succeeded yet"
+              description: "`troupe doctor` names the error and its remedy."
+      - { eval_time: 40m, alertname: TroupeBackupFailing, exp_alerts: [] }
+      - { eval_time: 40m, alertname: TroupeBackupLate, exp_alerts: [] }
+      - eval_time: 45m
+        alertname: TroupeBackupLate
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "The last good backup is 25m 0s old"
+              description: "A loss of all disks would cost all writes since then. `troupe doctor` says why no backup succeeds."
+      - eval_time: 46m
+        alertname: TroupeBackupFailing
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "The backups fail, or none has succeeded yet"
+              description: "`troupe doctor` names the error and its remedy."

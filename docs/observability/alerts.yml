@@ -74,6 +74,24 @@ groups:
           summary: "Group {{ $labels.group }} of topic {{ $labels.topic }} falls behind"
           description: "Records come faster than the group reads them. Add members, up to the number of partitions."
 
+      - alert: TroupeBackupLate
+        expr: min by (job) (troupe_backup_age_seconds) > 2 * max by (job) (troupe_backup_interval_seconds) + 60
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The last good backup is {{ $value | humanizeDuration }} old"
+          description: "A loss of all disks would cost all writes since then. `troupe doctor` says why no backup succeeds."
+
+      - alert: TroupeBackupFailing
+        expr: |
+          max by (job) (troupe_backup_failing) == 1
+            or (max by (job) (troupe_backup_failing) unless max by (job) (troupe_backup_age_seconds))
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backups fail, or none has succeeded yet"
+          description: "`troupe doctor` names the error and its remedy."
+
       - alert: TroupeSlowDisk
         expr: |
           histogram_quantile(0.99, sum by (node, le) (rate(troupe_log_stage_duration_seconds_bucket{stage="sync"}[5m])))

@@ -19,6 +19,7 @@ export type * from './facet/registers.ts'
 export type * from './facet/schedule.ts'
 export type * from './facet/topic.ts'
 export type * from './facet/transaction.ts'
+export type { BackupStatus } from './model/backup.ts'
 export type * from './model/measures.ts'
 export type {
   Border,

@@ -9,6 +9,7 @@ import type { Settings } from '../api/runtime/options.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import { restoringReason } from '../contract/model/backup.ts'
 import { type ClusterStatus, isServing } from '../contract/model/status.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
 import type { Log } from '../telemetry/log/log.ts'
@@ -71,6 +72,7 @@ export class FirstContact {
         return status
       })
       if (status !== undefined && status.groups.length > 1 && shardProblems(status).length === 0) {
+        if (status.backup !== undefined) await this.restored(troupe)
         return this.filled(async () => (await troupe.cluster.status({ timeout: STATUS_MS })).migration)
       }
       if (!this.#isWaiting) break
@@ -83,6 +85,17 @@ export class FirstContact {
         'Start the missing nodes, repair the network, or raise `waitForClusterMs`.',
       { details: { missing } },
     )
+  }
+
+  /** Waits while a new cluster restores its backup. Only a failure ends this early, because the work would end with the node. */
+  async restored(troupe: Pick<Troupe, 'cluster'>): Promise<void> {
+    for (;;) {
+      const { backup } = await troupe.cluster.status()
+      if (backup?.isRestoring !== true) return
+      if (backup.failure !== undefined && !this.#isWaiting)
+        throw new TroupeError(backup.failure.code, restoringReason(backup))
+      await this.#pause(async () => restoringReason(backup), 'RESTORING')
+    }
   }
 
   /** Resolves unless `troupe migrate` is filling the engine, or when it has switched. Rejects with `OVERLOADED`. */
@@ -110,11 +123,11 @@ export class FirstContact {
     return this.#waited < this.#settings.waitForClusterMs
   }
 
-  async #pause(reason: () => Promise<string>): Promise<void> {
+  async #pause(reason: () => Promise<string>, code = 'NO_QUORUM'): Promise<void> {
     if (!this.#hasWarned && this.#waited > NOTICE_MS) {
       this.#hasWarned = true
       const message = `\`open\` waits for the cluster: ${await reason()}`
-      this.#log.add({ level: 'warn', module: 'cluster', code: 'NO_QUORUM', message })
+      this.#log.add({ level: 'warn', module: 'cluster', code, message })
     }
     await sleep(PAUSE_MS * (0.5 + Math.random()))
   }

@@ -151,11 +151,14 @@ async function openEngine(settings: Settings, log: ProcessLog, hooks: OpenHooks)
   const contact = new FirstContact(settings, log)
   const isClient = settings.connect.length > 0
   const troupe = await (isClient ? openClient(settings, log, contact) : openNode(settings, log, hooks))
-  if (settings.waitForClusterMs === 0) return troupe
-  await contact.writable(troupe).catch(async (error: unknown) => {
-    await troupe.close()
-    throw error
-  })
+  const restoresAlone = settings.backup?.restores === true && settings.join.length === 0
+  if (settings.waitForClusterMs === 0 && !restoresAlone) return troupe
+  await (settings.waitForClusterMs === 0 ? contact.restored(troupe) : contact.writable(troupe)).catch(
+    async (error: unknown) => {
+      await troupe.close()
+      throw error
+    },
+  )
   return troupe
 }
 

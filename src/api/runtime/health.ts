@@ -5,6 +5,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus, Migration } from '../../contract/contract.ts'
+import { RESTORING } from '../../contract/model/backup.ts'
 import { isServing } from '../../contract/model/status.ts'
 import type { WorkerProblems } from '../message/worker-problems.ts'
 
@@ -76,6 +77,8 @@ export class HealthChecks {
     const asked = status(call)
     const barred = asked.then((known) => barOf(known, this.#ports.migration, call))
     const [cluster, engines, marked] = await Promise.allSettled([asked, ping(call), barred])
+    if (cluster.status === 'fulfilled' && cluster.value.backup?.isRestoring === true)
+      return { isReady: false, isWritable: false, reasons: [RESTORING] }
     const bar = marked.status === 'fulfilled' ? marked.value : undefined
     const { ended, denied } = workerProblems.present()
     const failures = [cluster, engines].flatMap((answer) =>

@@ -9,6 +9,7 @@ import type { Logger } from '../../telemetry/log/logger.ts'
 import type { EntityDefinition } from '../entity/definition/entity.ts'
 import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import { type Address, parseAddress } from './address.ts'
+import { type BackupSettings, parseBackup } from './backup-option.ts'
 import { OTLP, parseCollector, ZIPKIN } from './collector-url.ts'
 import {
   addresses,
@@ -64,6 +65,7 @@ export interface OptionValues extends Defaults {
   readonly tlsAuthority: string
   readonly copies: number
   readonly takeOverAfterMs: Millis
+  readonly backup: BackupSettings
   readonly memory: number
   readonly memoryMb: number
   /** The address of the HTTP server. Without it, this process has none. */
@@ -448,6 +450,16 @@ export const OPTIONS: { readonly [Name in OptionName]: Option<OptionValues[Name]
     meaning: 'The same as `memory`, as a number.',
     cost: 'If both are set, `memory` counts.',
     read: integer(...MEMORY_MB),
+  },
+  backup: {
+    kind: 'text',
+    type: 'target',
+    default: 'none',
+    variable: 'TROUPE_BACKUP',
+    meaning:
+      'The folder or S3 address to which the cluster backs itself up, such as `s3://bucket/shop?every=1h&keep=7d`. Add `key=FILE` to encrypt, and `restore=automatic` to start a new cluster from the newest backup. Set it on all nodes.',
+    cost: 'Each node runs one more thread. Writes wait for some milliseconds during each backup. S3 needs the package `@aws-sdk/client-s3`.',
+    read: (raw, name) => parseBackup(raw, name),
   },
   http: {
     kind: 'text',

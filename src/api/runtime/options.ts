@@ -142,6 +142,11 @@ export interface OpenOptions extends LogOptions {
    * machine.
    */
   readonly memoryMb?: number
+  /**
+   * The folder or S3 address to which the cluster backs itself up, such as `'s3://bucket/shop?every=1h&keep=7d'`. Further
+   * parameters are `restore=automatic`, `key`, `recipient`, `endpoint` and `region`. Default: no backups.
+   */
+  readonly backup?: string
   /** The address `host:port` of the HTTP server with the console, the HTTP API, health checks and metrics. Default: none. */
   readonly http?: string
   /** The names by which browsers reach the HTTP server, for example behind a proxy. Default: none but its addresses. */

@@ -2,6 +2,7 @@
 
 import { compareKeys } from '../../base/key/key-order.ts'
 import type { Millis } from '../../base/time.ts'
+import type { BackupStatus } from './backup.ts'
 
 /** The state of the cluster as one node sees it. */
 export interface ClusterStatus {
@@ -40,6 +41,8 @@ export interface ClusterStatus {
   readonly accepts?: Acceptance
   /** The zones whose loss would stop a part of the cluster. Undefined if no node has a zone. */
   readonly criticalZones?: readonly CriticalZone[]
+  /** The backups that the cluster makes by itself. Undefined if the answering node lacks the option `backup`. */
+  readonly backup?: BackupStatus
 }
 
 /** A zone without which a part of the cluster has no majority. */

@@ -37,7 +37,8 @@ export interface NativeDriverOptions extends RouterOptions {
   readonly sizes?: PieceSizes
 }
 
-export type NativeBackups = Pick<Backup, 'blocks'> & Pick<Restoration, 'restore' | 'cancel'>
+export type NativeBackups = Pick<Backup, 'blocks' | 'blocksOnce' | 'identity'> &
+  Pick<Restoration, 'restore' | 'cancel' | 'content'>
 
 /** The driver of Troupe's own engine, which can also back up and restore a whole cluster. */
 export interface NativeDriver extends CompleteDriver {
@@ -97,11 +98,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     spans: options.spans ?? new NativeSpans(router),
     nodes: new NativeNodes(router),
     migration: new NativeMigration(router, queues, options.sizes),
-    backups: {
-      blocks: (...given) => backup().blocks(...given),
-      restore: (...given) => restoration().restore(...given),
-      cancel: (...given) => restoration().cancel(...given),
-    },
+    backups: backupsOf(backup, restoration),
     keepNotes: (file) => queues().keepNotes(file),
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
@@ -116,4 +113,15 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     },
   }
   return withGetters(driver, later)
+}
+
+function backupsOf(backup: () => Backup, restoration: () => Restoration): NativeBackups {
+  return {
+    blocks: (...given) => backup().blocks(...given),
+    blocksOnce: (...given) => backup().blocksOnce(...given),
+    identity: (...given) => backup().identity(...given),
+    restore: (...given) => restoration().restore(...given),
+    cancel: (...given) => restoration().cancel(...given),
+    content: (...given) => restoration().content(...given),
+  }
 }

@@ -23,6 +23,7 @@ import type { Log } from '../../telemetry/log/log.ts'
 import { LogStore } from '../../telemetry/log/store.ts'
 import { allocateMeters } from '../../telemetry/metric/memory.ts'
 import { Meters } from '../../telemetry/metric/meters.ts'
+import type { NodeBackups } from '../backup/node-backups.ts'
 import { openStorage, type Storage } from '../disk/storage.ts'
 import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
 import { CredentialFiles } from '../network/credentials.ts'
@@ -78,6 +79,10 @@ export async function startInlineEngine(
   const warn: Warn = (module, code, message) => log.add({ level: 'warn', module, code, message })
   const advertise = advertisedAddress(settings)
   const credentials = await CredentialFiles.load(settings, log)
+  const backups = await loadBackups(settings, log).catch((error: unknown) => {
+    credentials.close()
+    throw error
+  })
   const scheduler = new EagerScheduler(new RealScheduler(new RealClock()))
   const reclaimer = ownsProcess ? new BufferReclaimer() : undefined
   const network = await TcpNetwork.bind({
@@ -91,7 +96,8 @@ export async function startInlineEngine(
       warn('network', error.code, `refused a connection from ${from}: ${error.message}`),
     reclaimer,
     input: scheduler,
-  }).catch((error: unknown) => {
+  }).catch(async (error: unknown) => {
+    await backups?.stop()
     credentials.close()
     throw error
   })
@@ -106,15 +112,23 @@ export async function startInlineEngine(
       pieceUsed: () => reclaimer?.expectPieces(),
       notice: (message, code) => warn('disk', code, message),
     })
-    const engine = new InlineEngine(settings, { scheduler, network, credentials, storage, log })
+    const engine = new InlineEngine(settings, { scheduler, network, credentials, storage, backups, log })
     if (settings.invitation !== undefined) await engine.openDoor(settings.invitation.key, warn)
     return engine
   } catch (error) {
     credentials.close()
     network.close()
+    await backups?.stop()
     await storage?.close()
     throw error
   }
+}
+
+async function loadBackups({ backup, dataDir }: EngineSettings, log: Log): Promise<NodeBackups | undefined> {
+  if (backup === undefined) return undefined
+  const backups = new (await import('../backup/node-backups.ts')).NodeBackups(backup, dataDir, log)
+  await backups.load()
+  return backups
 }
 
 interface EngineParts {
@@ -122,6 +136,7 @@ interface EngineParts {
   readonly network: TcpNetwork
   readonly credentials: CredentialFiles
   readonly storage: Storage
+  readonly backups: NodeBackups | undefined
   readonly log: Log
 }
 
@@ -133,6 +148,7 @@ export class InlineEngine implements Engine {
   readonly #node: ClusterNode
   readonly #loaded: Float64Array | undefined
   readonly #storage: Storage
+  readonly #backups: NodeBackups | undefined
   readonly #credentials: CredentialFiles
   readonly #memory: MemoryGuard
   readonly #events: LogStore
@@ -145,10 +161,14 @@ export class InlineEngine implements Engine {
   #closeDoor: (() => void) | undefined
   #closed: Promise<void> | undefined
 
-  constructor(settings: EngineSettings, { scheduler, network, credentials, storage, log: events }: EngineParts) {
+  constructor(
+    settings: EngineSettings,
+    { scheduler, network, credentials, storage, backups, log: events }: EngineParts,
+  ) {
     const clock = new RealClock()
     this.#events = new LogStore(() => clock.wallTime())
     this.#storage = storage
+    this.#backups = backups
     this.#credentials = credentials
     this.#loaded = settings.loaded
     ;({ node: this.node, cluster: this.cluster } = storage.identity)
@@ -167,6 +187,7 @@ export class InlineEngine implements Engine {
       log: events,
       events: this.#events,
       loop: this.#loop,
+      backups,
       credentials: () => ({ certificates: credentials.certificates, formerSecret: network.formerSecret }),
       split: (others, duration) => splitNetwork.split(others, duration),
       sizes: () => sizesOf(this.#node.groups.values()),
@@ -175,6 +196,7 @@ export class InlineEngine implements Engine {
     const ports = {
       ...storage,
       answer,
+      backups,
       memory: this.#memory.budget,
       clock,
       scheduler,
@@ -185,10 +207,7 @@ export class InlineEngine implements Engine {
       log: new MeteredLog(log, meters, clock),
       meters: engineMeters,
     }
-    events.node = this.node
-    events.attach((event) => this.#events.add(event))
-    this.#processEvents.onmessage = ({ data }) => this.record(data as LogEvent)
-    this.#processEvents.unref()
+    this.#keepEvents(events)
     const eventLog = new EventLog(this.node, events)
     this.#node = new ClusterNode(
       {
@@ -205,6 +224,7 @@ export class InlineEngine implements Engine {
     network.onDisplaced((error) => this.#yieldPlace(error))
     network.onClient((channel) => this.#node.accept(channel))
     this.#node.start()
+    backups?.start(this.#node, meters)
     network.start({ ...identity, start: identity.starts.at(-1) })
     this.#alive = setInterval(() => {}, 2 ** 30)
     this.#stopMeasuring = measureThread(meters, 'engine', (delayMs) => {
@@ -258,8 +278,16 @@ export class InlineEngine implements Engine {
     this.#node.announceStop(timeout)
   }
 
-  drain(timeout: Millis): Promise<void> {
+  async drain(timeout: Millis): Promise<void> {
+    await this.#backups?.stop()
     return new Promise((resolve) => this.#node.drain(timeout, resolve))
+  }
+
+  #keepEvents(events: Log): void {
+    events.node = this.node
+    events.attach((event) => this.#events.add(event))
+    this.#processEvents.onmessage = ({ data }) => this.record(data as LogEvent)
+    this.#processEvents.unref()
   }
 
   /** Stops the node, because another process has taken its place. */
@@ -269,7 +297,9 @@ export class InlineEngine implements Engine {
   }
 
   close(): Promise<void> {
-    this.#closed ??= new Promise((resolve) => this.#node.release(RELEASE_MS, () => resolve(this.#stop())))
+    const release = (): Promise<void> =>
+      new Promise((resolve) => this.#node.release(RELEASE_MS, () => resolve(this.#stop())))
+    this.#closed ??= this.#backups?.stop().then(release) ?? release()
     return this.#closed
   }
 

@@ -30,6 +30,7 @@ export interface AnswerPorts {
   /** Cuts the connections to other nodes for a time. */
   readonly split: (others: readonly string[], duration: Millis) => void
   readonly sizes: () => NodeAnswers['sizes']
+  readonly backups?: { readonly firstStart: NodeAnswers['firstStart'] | undefined } | undefined
   readonly measure: (sampleMs: number, done: (measured: Measured) => void) => void
 }
 
@@ -50,6 +51,9 @@ export function nodeAnswers(ports: AnswerPorts): AnswerQuestion {
         return
       case 'sizes':
         reply(ports.sizes())
+        return
+      case 'firstStart':
+        reply(ports.backups?.firstStart ?? null)
         return
       case 'report':
         for (const event of question.events.slice(0, MOST_REPORTS)) ports.events.add({ ...event, node: CLIENT })

@@ -7,7 +7,13 @@ import { brotliDecompressSync } from 'node:zlib'
 import { TroupeError } from '../../base/error.ts'
 import { COMPILE_CACHE } from '../system/compile-cache.ts'
 
-type ThreadName = 'engine-thread' | 'actor-thread' | 'watchdog-thread' | 'telemetry-thread' | 'postgres-thread'
+type ThreadName =
+  | 'engine-thread'
+  | 'actor-thread'
+  | 'watchdog-thread'
+  | 'telemetry-thread'
+  | 'postgres-thread'
+  | 'backup-thread'
 
 /** The flags in `NODE_OPTIONS` that say how to connect, which the threads need too. */
 const NETWORK_FLAGS = /--dns-result-order[= ]+\S+|--(no-)?network-family-autoselection(?!\S)|--tls-(min|max)-v\S+/g

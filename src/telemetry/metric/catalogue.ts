@@ -286,6 +286,23 @@ export const METRICS = {
     help: '1 while this node stores no new data, because its disk is full.',
     labels: [],
   },
+  troupe_backup_age_seconds: {
+    type: 'gauge',
+    unit: 'seconds',
+    help: 'Age of the last good backup of the option `backup`. Absent before the first one.',
+    labels: [],
+  },
+  troupe_backup_interval_seconds: {
+    type: 'gauge',
+    unit: 'seconds',
+    help: 'Time from one backup to the next, as the option `backup` sets it.',
+    labels: [],
+  },
+  troupe_backup_failing: {
+    type: 'gauge',
+    help: '1 while the last attempt to back up, or to restore a new cluster, has failed.',
+    labels: [],
+  },
   troupe_program_info: {
     type: 'gauge',
     help: 'Always 1. The label has the name of the program, as in traces, logs and the console.',

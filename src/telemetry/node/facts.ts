@@ -1,5 +1,6 @@
 /** Declares facts that only a node itself knows, for people and tools. */
 
+import type { ErrorCode } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { LogEvent, LogLevel } from '../log/event.ts'
 import type { LogQuery, StoredEvent } from '../log/store.ts'
@@ -112,6 +113,8 @@ export type NodeQuestion =
   | { readonly type: 'events'; readonly query: LogQuery }
   /** Asks for the size of the data in each group that the node leads. */
   | { readonly type: 'sizes' }
+  /** Asks whether a node still waits for the restoration of its new cluster. Only `restore=automatic` gives an answer. */
+  | { readonly type: 'firstStart' }
   /** Asks a node to keep these events of a program that has no node. */
   | { readonly type: 'report'; readonly events: readonly LogEvent[] }
   /** Asks a node to set the log level of a module, on the node and in its program. */
@@ -129,6 +132,10 @@ export interface NodeAnswers {
   readonly facts: NodeFacts & Times
   readonly events: readonly StoredEvent[]
   readonly sizes: readonly (readonly [group: number, bytes: number])[]
+  readonly firstStart: {
+    readonly isOver: boolean
+    readonly failure?: { readonly code: ErrorCode; readonly message: string } | undefined
+  }
   readonly report: true
   readonly level: true
   readonly split: true

@@ -94,6 +94,29 @@ export class Backup {
     }
   }
 
+  /** Like `blocks`, for a backup that nobody continues: if it ends early, the leaders free their copies at once. */
+  async *blocksOnce(options: BackupOptions): AsyncGenerator<BackupBlock> {
+    let open: BackupHeader | undefined
+    try {
+      for await (const block of this.blocks(options)) {
+        if (block.type === 'header') open = block
+        else if (block.type === 'ending') open = undefined
+        yield block
+      }
+    } finally {
+      if (open !== undefined)
+        await this.#inAll(shardsOf(open), { step: 'end', backup: open.backup, part: 0 }, {}).catch(() => {})
+    }
+  }
+
+  /** Resolves with the number that tells this cluster from all others: see `Topology.identity`. */
+  async identity(options: CallOptions): Promise<number> {
+    await this.#router.whenReady(options)
+    const { identity = 0 } = this.#router
+    if (identity === 0) throw new TroupeError('NO_QUORUM', 'the node has not joined its cluster yet: try again')
+    return identity
+  }
+
   /**
    * Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone.
    */

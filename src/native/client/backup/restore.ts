@@ -87,6 +87,16 @@ export class Restoration {
     return { ...checked, isRepeated: false }
   }
 
+  /** Tells whether the cluster has data, or a part of a backup whose restoration has not ended. */
+  async content(options: CallOptions): Promise<'nothing' | 'part' | 'data'> {
+    const checked = await (await RestoreTurn.next(this.#router, options)).inAll({ type: 'check', backup: 1 })
+    if (checked.some(isClosed)) return 'part'
+    if (checked.some(isFull)) return 'data'
+    const { eventualMaps, registers } = this.#maps
+    const others = [listRangedMaps(this.#router, options), eventualMaps.list(options), registers.list(options)]
+    return (await Promise.all(others)).some((maps) => maps.length > 0) ? 'data' : 'nothing'
+  }
+
   /** Deletes what an interrupted restoration has stored, except for registers and eventually consistent keys. */
   async cancel(options: CallOptions = {}): Promise<Cancellation> {
     const turn = await RestoreTurn.next(this.#router, options)

@@ -3,6 +3,7 @@
 import { parseArgs } from 'node:util'
 import { defined, unknownName } from '../../../base/argument.ts'
 import { parseTime } from '../../../base/calendar/date.ts'
+import { readDuration } from '../../../base/duration.ts'
 import type { ReadLevel } from '../../../contract/contract.ts'
 
 /** An option of a command. */
@@ -50,10 +51,6 @@ export interface Typed {
   /** The words after `--`. */
   readonly command: readonly string[]
 }
-
-const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/
-const DURATION_PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /**
  * Gives typed access to the options and parameters of a command line. Each accessor throws a {@link UsageError} that
@@ -256,7 +253,5 @@ const LEAST_BARE_MS = 100
 /** Reads a duration such as `90s` or `1h30m`. */
 export function parseDuration(text: string): number | undefined {
   if (/^\d+$/.test(text)) return Number(text) === 0 || Number(text) >= LEAST_BARE_MS ? Number(text) : undefined
-  if (!DURATION.test(text)) return undefined
-  const parts = [...text.matchAll(DURATION_PART)]
-  return parts.reduce((sum, [, digits, unit = '']) => sum + Number(digits) * (UNIT_MS[unit] ?? 0), 0)
+  return readDuration(text)
 }

@@ -7,6 +7,7 @@ import { isServing } from '../../../contract/model/status.ts'
 import type { LogEvent } from '../../../telemetry/log/event.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
 import { isWorkflowData } from '../workflow/data.ts'
+import { backupProblems } from './backup.ts'
 import { migrationProblems } from './migration.ts'
 import { zoneProblems } from './zones.ts'
 
@@ -34,6 +35,7 @@ export function findProblems({ status, events, queues = [] }: Situation): readon
     ...shards,
     ...(shards.some(({ code }) => code === 'DISK_FULL') ? [] : asideProblems(status)),
     ...migrationProblems(status),
+    ...backupProblems(status),
     ...nodeProblems(status),
     ...sizeProblems(status),
     ...zoneProblems(status),

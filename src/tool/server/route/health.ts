@@ -4,6 +4,7 @@
  */
 
 import type { Millis } from '../../../base/time.ts'
+import { RESTORING } from '../../../contract/model/backup.ts'
 import type { HttpAnswer, HttpRequest } from '../http/exchange.ts'
 import { jsonAnswer } from '../http/failure.ts'
 import type { HealthAnswer } from '../schema/answer/cluster.ts'
@@ -39,7 +40,8 @@ export async function healthAnswer(
  */
 async function readyAnswer(health: HealthAnswer, ports: HealthPorts, signal: AbortSignal): Promise<HttpAnswer> {
   try {
-    const { accepts } = await ports.services().troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS })
+    const { accepts, backup } = await ports.services().troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS })
+    if (backup?.isRestoring === true) return jsonAnswer({ state: 'starting', reason: RESTORING }, 503)
     return jsonAnswer(accepts === undefined ? health : { ...health, accepts })
   } catch {
     // Ignore the error: the node can serve requests before this server has connected to it.

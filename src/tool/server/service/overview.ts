@@ -67,7 +67,7 @@ export class Overview {
       this.#runs.recent(),
     ])
     const facts = new Map(reports.map((report) => [report.node, report.facts]))
-    const { cluster, answeredBy = '', level, members, groups, accepts } = status
+    const { cluster, answeredBy = '', level, members, groups, accepts, backup } = status
     const since = this.#clock.wallTime() - RECENT_MS
     const events = logged.filter(({ time }) => time > since)
     return {
@@ -80,7 +80,7 @@ export class Overview {
         return known === undefined ? member : { ...member, facts: known }
       }),
       groups,
-      ...defined({ accepts, moves, engine: this.#engine }),
+      ...defined({ accepts, backup, moves, engine: this.#engine }),
       problems: this.#dated(
         diagnose({
           status,

@@ -4,7 +4,7 @@
  */
 
 import { type GroupId, META_GROUP } from '../../../../base/identity.ts'
-import type { Millis } from '../../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../../base/time.ts'
 import type { MemberProgress } from '../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../contract/model/status.ts'
 import { LEVEL } from '../../../format/command/level.ts'
@@ -83,6 +83,11 @@ export class ClusterNode {
 
   get groups(): ReadonlyMap<GroupId, Group> {
     return this.#parts.groups.all
+  }
+
+  /** The time of a majority of the members' clocks. */
+  wallTime(): WallMillis {
+    return this.#parts.majority.wallTime()
   }
 
   status(): ClusterStatus {

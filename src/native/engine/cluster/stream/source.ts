@@ -58,6 +58,8 @@ export class Source implements ReplyTarget {
    */
   #isStuck = false
   isClosed = false
+  /** Whether this is the connection of the node's own backups. */
+  isOfBackups = false
 
   /**
    * @param send gets a view, which is valid only during the call

@@ -1,6 +1,5 @@
 /** `troupe backup` and `troupe restore`: save a whole cluster in a file, and load it into a new one. */
 
-import { type FileHandle, open } from 'node:fs/promises'
 import { unknownName } from '../../../../base/argument.ts'
 import { type CheckedBackup, checkBackup } from '../../../../native/client/backup/check.ts'
 import { isShownQueue } from '../../../server/workflow/data.ts'
@@ -21,7 +20,8 @@ import { progressReporter } from '../../line/progress.ts'
 import { closing, type Result, type Results } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
 import { size } from '../../terminal/text.ts'
-import { openBackupFile, outputTarget, readChunks } from './backup-file.ts'
+import { openBackupFile, outputTarget } from './backup-file.ts'
+import type { BackupSource } from './backup-source.ts'
 
 const REPORT_MS = 2000
 const KEYS_LEFT =
@@ -68,6 +68,7 @@ const restore: Command = {
   parameters: ['[FILE]'],
   flags: {
     paused: { help: "start with paused queues, so that no message is handled before 'troupe queue resume'" },
+    key: { value: 'FILE', help: 'the file of age-keygen that opens an encrypted backup' },
     'dry-run': { help: 'only check the file; no cluster is needed' },
     cancel: { help: 'undo an interrupted restoration, except for registers and eventual maps; takes no FILE' },
     ...CLIENT_FLAGS,
@@ -76,8 +77,11 @@ const restore: Command = {
     ['troupe restore monday.backup', 'into the cluster that runs here, which must have no data'],
     ['troupe restore monday.backup --paused', 'look first, then start one queue after the other'],
     ['troupe restore monday.backup --dry-run', 'check that the file is complete and undamaged'],
+    ['troupe restore s3://bucket/shop --key age.key', 'the newest backup that the option `backup` has made'],
   ],
   notes: [
+    `FILE can also be an object in S3, or a target as the option --backup of 'troupe start' takes it. A target stands for
+its newest backup.`,
     `The cluster can have any number of nodes, and must have as many shards as that of the backup. Until all data is there,
 it answers no program, except for maps with another sharding than 'hash'. After an interruption, the same command
 continues.`,
@@ -144,26 +148,24 @@ function withLeftOut(summary: string, leftOut: readonly string[]): string {
 }
 
 async function* restoreFile(line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
-  const name = line.parameter(0)
-  const file = await open(name).catch((error: NodeJS.ErrnoException) => {
-    throw line.wrong(`${name} cannot be read (${error.code ?? error.message})`)
-  })
+  const { openSource } = await import('./backup-source.ts')
+  const file = await openSource(line)
   try {
-    if (line.has('dry-run')) yield describe(await checkBackup(() => readChunks(file)))
+    if (line.has('dry-run')) yield describe(await checkBackup(file.read))
     else yield* load(file, line, terminal)
   } finally {
     await file.close()
   }
 }
 
-async function* load(file: FileHandle, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
+async function* load(file: BackupSource, line: CommandLine, terminal: Terminal): AsyncGenerator<Result> {
   const pausesQueues = line.has('paused')
   yield* withBackups(line, terminal, async (backups) => {
     const report = progressReporter(terminal, REPORT_MS)
-    const { size: total } = await file.stat()
+    const total = file.bytes
     const onProgress = (done: number): void => report(`${size(done)} of ${size(total)} restored`, { done, total })
     const options = { ...callOptions(line), pausesQueues, onProgress }
-    const { isRepeated, ...restored } = await backups.restore(() => readChunks(file), options)
+    const { isRepeated, ...restored } = await backups.restore(file.read, options)
     if (isRepeated) terminal.printError('troupe: this backup was restored before: nothing was changed')
     return describe(restored)
   })

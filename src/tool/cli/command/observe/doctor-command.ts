@@ -5,6 +5,7 @@ import { findNameProblems } from '../../../../api/data/map/namesakes.ts'
 import type { NodeReport } from '../../../../api/runtime/nodes.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
+import type { BackupStatus } from '../../../../contract/model/backup.ts'
 import { diagnose, needsAction, type Observation } from '../../../server/diagnosis/diagnosis.ts'
 import type { Found } from '../../../server/diagnosis/problems.ts'
 import { findInNamespaces, findRunProblems } from '../../../server/diagnosis/workflows.ts'
@@ -13,7 +14,7 @@ import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { type Layout, loadLayout } from '../../terminal/layout.ts'
-import { size } from '../../terminal/text.ts'
+import { elapsed, size } from '../../terminal/text.ts'
 
 const SAMPLE_MS = 1_000
 /**
@@ -38,7 +39,7 @@ export const DOCTOR_COMMAND: Command = {
     `Finds lost nodes and majorities, partitions, full or slow disks, wrong clocks, blocked event loops, different
 versions, keys with too many calls, full queues, queues without workers, locks that somebody keeps, dead letters that
 are sent back in vain, definitions of maps that hide keys, paused and stuck runs, and workflows that no program
-executes. Each problem comes with a remedy.`,
+executes. It shows the age of the last automatic backup, and why backups fail. Each problem comes with a remedy.`,
     'The exit code is 1 if something is wrong.',
   ],
   run: onCluster(async (client, line, terminal) => {
@@ -51,7 +52,7 @@ executes. Each problem comes with a remedy.`,
       findings(observation, problems, await loadLayout(terminal.width))
     const exitCode = problems.some(needsAction) ? EXIT.failed : EXIT.done
     const note = observation.runs === undefined ? UNCHECKED_RUNS : undefined
-    return { json: { problems, nodes: observation.nodes }, text, note, exitCode }
+    return { json: { problems, nodes: observation.nodes, backup: observation.status.backup }, text, note, exitCode }
   }),
 }
 
@@ -133,9 +134,14 @@ function findings(
   })
   return [
     `cluster ${status.cluster}: ${up} of ${status.members.length} nodes up${starting}`,
+    ...(status.backup === undefined ? [] : [lastBackup(status.backup)]),
     `\n${layout.fitted([HEADS, ...nodes.map(rowOf)]).join('\n')}\n`,
     ...(problems.length === 0 ? ['no problems found'] : described),
   ]
+}
+
+function lastBackup({ last, target }: BackupStatus): string {
+  return `last good backup: ${last === undefined ? 'none' : `${elapsed(last.ageMs)} old, ${size(last.bytes)}`} in ${target}`
 }
 
 const HEADS = ['NODE', 'VERSION', 'CLOCK', 'SYNC', 'DISK FREE', 'ENGINE', 'DELAY', 'MEMORY']

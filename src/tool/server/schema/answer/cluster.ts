@@ -2,6 +2,7 @@
 
 import type { ProgramActors } from '../../../../api/actor/inspect/census.ts'
 import type { EngineProfile } from '../../../../contract/convention/profile.ts'
+import type { BackupStatus } from '../../../../contract/model/backup.ts'
 import type { MovePlan } from '../../../../contract/model/moves.ts'
 import type { Acceptance, ClusterStatus, GroupStatus, MemberStatus } from '../../../../contract/model/status.ts'
 import type { NodeFacts } from '../../../../telemetry/node/facts.ts'
@@ -36,6 +37,8 @@ export interface ClusterAnswer extends Gathered {
   readonly groups: readonly GroupStatus[]
   /** The calls that the answering node and the nodes within its reach accept. Absent if it does not report them. */
   readonly accepts?: Acceptance
+  /** The backups that the cluster makes by itself. Absent without the option `backup`. */
+  readonly backup?: BackupStatus
   /** The other engines of this server's program, and what they lack. Absent if it has only Troupe's own. */
   readonly engine?: EngineProfile
   /** The moves of data. Absent while the cluster does not tell them. */

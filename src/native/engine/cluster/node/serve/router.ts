@@ -30,6 +30,7 @@ import { type ReplyTarget, Source } from '../../stream/source.ts'
 import type { Gathering } from '../contact/gathering.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
+import { holdBack } from './first-start.ts'
 import type { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
 import { localQueryOf, type NodeView } from './node-view.ts'
@@ -81,6 +82,7 @@ export class NodeRouter implements NodePart {
   /** Serves an application until its channel closes. */
   accept(channel: Channel): void {
     const source = new Source(false, (view) => sendView(channel, view), this.#dirty)
+    source.isOfBackups = this.#ports.backups?.owns(channel) === true
     this.#channels.set(channel, source)
     const drop = (): void => this.#drop(channel, source)
     channel.onFrame((frame) => this.#ports.guard(() => this.#receive(source, frame, drop)))
@@ -136,7 +138,8 @@ export class NodeRouter implements NodePart {
   }
 
   status(): ClusterStatus {
-    return statusOf(this.#parts)
+    const backup = this.#ports.backups?.status
+    return { ...statusOf(this.#parts), ...(backup && { backup }) }
   }
 
   /** Handles a request to change the members. Throws if it must be refused, or if this node does not lead the meta group. */
@@ -244,6 +247,8 @@ export class NodeRouter implements NodePart {
 
   /** Checks a request of an application. Requests that other nodes forward were checked there. */
   #admit(source: Source, request: Request): void {
+    const { backups } = this.#ports
+    if (backups?.isRestoring === true && holdBack(source, request, backups)) return
     this.#parts.inspection.activity.note(request)
     const command = commandOf(request)
     if (command !== undefined && command.length > COMMAND_LIMIT_BYTES) {

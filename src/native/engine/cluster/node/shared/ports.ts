@@ -4,7 +4,9 @@ import type { TroupeError } from '../../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../../base/identity.ts'
 import type { Random } from '../../../../../base/random.ts'
 import type { Millis, TimePorts } from '../../../../../base/time.ts'
+import type { BackupStatus } from '../../../../../contract/model/backup.ts'
 import type { NodeQuestion } from '../../../../../telemetry/node/facts.ts'
+import type { Channel } from '../../../../format/wire/channel.ts'
 import type { LogDevice, SnapshotStore } from '../../../host/log-device.ts'
 import type { PieceStores } from '../../../host/piece-files.ts'
 import type { Network } from '../../../host/port.ts'
@@ -44,11 +46,21 @@ export interface NodePorts extends TimePorts {
   readonly memory?: MemoryBudget
   /** Answers questions about the node and its process. Default: all questions are refused. */
   readonly answer?: AnswerQuestion
+  /** Default: the node makes no backups. */
+  readonly backups?: BackupPort | undefined
   /** Called when the node has stopped, because an invariant is broken or its disk failed: its process must end. */
   readonly fatal: (error: unknown) => void
   /** Measures the work of the leaders on this node. */
   readonly meters?: NodeMeters | undefined
   readonly observe: (event: NodeEvent) => void
+}
+
+/** The client beside a node that makes its backups. */
+export interface BackupPort {
+  readonly status: BackupStatus
+  /** Whether only this client may use the data. */
+  readonly isRestoring: boolean
+  owns(channel: Channel): boolean
 }
 
 /** Stores the bytes of the file `charter`. `replace` is atomic. */

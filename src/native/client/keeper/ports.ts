@@ -1,0 +1,43 @@
+/** What the automatic backups need from their node and from their target. */
+
+import { isTroupeError, messageOf } from '../../../base/error.ts'
+import type { TimePorts } from '../../../base/time.ts'
+import type { BackupStatus } from '../../../contract/model/backup.ts'
+import type { Log } from '../../../telemetry/log/log.ts'
+import { redactText } from '../../../telemetry/log/redact.ts'
+import type { NativeDriver } from '../native.ts'
+
+export interface StoredFile {
+  readonly name: string
+  readonly bytes: number
+}
+
+/** The files in a target. The archive encrypts and decrypts them, and each of its calls ends in a limited time. */
+export interface Archive {
+  readonly target: string
+  list(): Promise<readonly StoredFile[]>
+  read(file: StoredFile): AsyncIterable<Uint8Array>
+  /** Stores a file whole or not at all, and reads it back. The name of an encrypted file gets `.age` added. */
+  write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<StoredFile>
+  remove(name: string): Promise<void>
+  /** Removes what the unfinished writes of some files have left. */
+  sweep(isAbandoned: (name: string) => boolean): Promise<void>
+}
+
+export type BackupState = Omit<BackupStatus, 'target' | 'everyMs'>
+export type Failure = NonNullable<BackupStatus['failure']>
+
+export interface BackupPorts extends TimePorts {
+  readonly node: string
+  readonly driver: NativeDriver
+  readonly archive: Archive
+  readonly log: Pick<Log, 'add'>
+  /** Aborts when the node stops. */
+  readonly signal: AbortSignal
+  /** Gives the node the state for its status. */
+  publish(state: BackupState): void
+}
+
+export function failureOf(error: unknown): Failure {
+  return { code: isTroupeError(error) ? error.code : 'INTERNAL', message: redactText(messageOf(error)) }
+}

@@ -1,0 +1,76 @@
+/**
+ * The record through which the nodes share the state of their backups. It is in the catalogue, so a cluster with a record
+ * still counts as empty. Each backup contains it, and thereby tells a restored cluster which history it continues.
+ */
+
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import { ValueCodec } from '../../../base/value/codec.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
+import type { NativeDriver } from '../native.ts'
+import type { BackupName } from './history.ts'
+import type { Failure, StoredFile } from './ports.ts'
+
+export interface LastBackup extends StoredFile {
+  readonly savedAt: WallMillis
+  /** The age of the backup when the record got it. Absent if it was found in the target. */
+  readonly tookMs?: Millis
+}
+
+export interface BackupRecord {
+  readonly cluster: number
+  /** The number of the last backup that was begun. */
+  readonly number: number
+  /** The clusters that this one continues, each with the number of its last backup before that. */
+  readonly inherited: readonly Pick<BackupName, 'cluster' | 'number'>[]
+  /** The cluster whose backup was restored, until it is in `inherited`. */
+  readonly ancestor?: number | undefined
+  /** The target of the last attempt. */
+  readonly target?: string
+  /** The node that has begun a backup, and has not ended it. */
+  readonly worker?: string | undefined
+  readonly last?: LastBackup | undefined
+  readonly failure?: Failure | undefined
+  /** How many attempts in a row have stored no backup. */
+  readonly failures: number
+}
+
+const KEY = 'backups'
+
+export class SharedRecord {
+  readonly #driver: NativeDriver
+  readonly #codec = new ValueCodec()
+  #revision = 0n
+  /** The record as it was last read or written. */
+  value: BackupRecord = { cluster: 0, number: 0, inherited: [], failures: 0 }
+
+  constructor(driver: NativeDriver) {
+    this.#driver = driver
+  }
+
+  async read(options: CallOptions): Promise<BackupRecord> {
+    const cluster = await this.#driver.backups.identity(options)
+    const found = await this.#driver.maps.get(CATALOGUE, KEY, options)
+    const stored = found.value && (this.#codec.decode(found.value) as BackupRecord)
+    const { number = 0, inherited = [], cluster: ancestor } = stored ?? {}
+    this.#revision = found.value === undefined ? 0n : found.revision
+    this.value = stored?.cluster === cluster ? stored : { cluster, number, inherited, ancestor, failures: 0 }
+    return this.value
+  }
+
+  /** Rejects with `CONFLICT` if another node has written since this one has read. */
+  async change(changes: Partial<BackupRecord>): Promise<void> {
+    const value = { ...this.value, ...changes }
+    const written = await this.#driver.maps.set(CATALOGUE, KEY, this.#codec.encode(value), {
+      ifRevision: this.#revision,
+    })
+    this.#revision = written.revision
+    this.value = value
+  }
+
+  /** Whether a backup is in the history of this cluster. */
+  owns(backup: BackupName): boolean {
+    if (backup.cluster === this.value.cluster) return true
+    return this.value.inherited.some(({ cluster, number }) => backup.cluster === cluster && backup.number <= number)
+  }
+}

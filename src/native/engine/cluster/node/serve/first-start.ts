@@ -1,0 +1,20 @@
+/** Keeps programs away from the data of a new cluster until it has restored its backup. */
+
+import { restoringReason } from '../../../../../contract/model/backup.ts'
+import { OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
+import { refusal } from '../../stream/refusal.ts'
+import type { Source } from '../../stream/source.ts'
+import type { BackupPort } from '../shared/ports.ts'
+
+const WITHOUT_DATA: ReadonlySet<number> = new Set(
+  (['ping', 'topology', 'status', 'inspect', 'measures', 'members', 'collect', 'join', 'credit', 'end'] as const).map(
+    (name) => OPERATION[name],
+  ),
+)
+
+/** Refuses a request that would read or write data, and returns whether it has. Clients ask again by themselves. */
+export function holdBack(source: Source, { id, operation }: Request, backups: BackupPort): boolean {
+  if (source.isOfBackups || WITHOUT_DATA.has(operation)) return false
+  source.reply(id, REPLY.refused, refusal('UNREACHABLE', restoringReason(backups.status)))
+  return true
+}

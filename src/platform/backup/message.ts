@@ -1,0 +1,19 @@
+/** The messages between a node and the thread of its backups. */
+
+import type { WallMillis } from '../../base/time.ts'
+import type { BackupState, Failure } from '../../native/client/keeper/ports.ts'
+import type { LogReport } from '../../telemetry/log/event.ts'
+import type { PortEnd } from '../thread/port-channel.ts'
+
+export type ToBackups =
+  | { readonly type: 'start'; readonly node: string; readonly isRestoring: boolean }
+  /** The time of a majority of the clocks. */
+  | { readonly type: 'time'; readonly time: WallMillis }
+  | { readonly type: 'stop' }
+
+export type FromBackups =
+  /** The thread has read its keys and loaded its packages, or has failed to. */
+  | { readonly type: 'loaded'; readonly failure?: Failure }
+  | { readonly type: 'connect'; readonly end: PortEnd }
+  | { readonly type: 'state'; readonly state: BackupState }
+  | { readonly type: 'event'; readonly report: LogReport }

@@ -1,0 +1,167 @@
+/** The backups of a node, as its engine sees them. A thread does the work, so no target and no cipher delays the engine. */
+
+import { existsSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { performance } from 'node:perf_hooks'
+import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers'
+import type { Worker } from 'node:worker_threads'
+import type { BackupSettings } from '../../api/runtime/backup-option.ts'
+import { TroupeError } from '../../base/error.ts'
+import { lazy } from '../../base/lazy.ts'
+import type { Millis } from '../../base/time.ts'
+import type { BackupStatus } from '../../contract/model/backup.ts'
+import { type BackupState, failureOf } from '../../native/client/keeper/ports.ts'
+import type { ClusterNode } from '../../native/engine/cluster/node/node.ts'
+import type { BackupPort } from '../../native/engine/cluster/node/shared/ports.ts'
+import type { Channel } from '../../native/format/wire/channel.ts'
+import type { Log } from '../../telemetry/log/log.ts'
+import type { Meters } from '../../telemetry/metric/meters.ts'
+import type { NodeAnswers } from '../../telemetry/node/facts.ts'
+import { PortChannel } from '../thread/port-channel.ts'
+import { startOwnThread, threadFile } from '../thread/thread-file.ts'
+import type { FromBackups, ToBackups } from './message.ts'
+
+/** This file in the data directory says that the first start is over. With it, a restarted node needs no other to serve. */
+const STARTED = 'started'
+/** How long the thread may take to give up its work and its lock. */
+const STOP_MS: Millis = 1000
+const MEASURE_MS: Millis = 1000
+const RESTART_MS: Millis = 10_000
+
+export class NodeBackups implements BackupPort {
+  readonly #settings: BackupSettings
+  readonly #log: Log
+  readonly #dataDir: string | undefined
+  readonly #channels = new WeakSet<Channel>()
+  #state: BackupState = { isRestoring: false }
+  #stateAt: Millis = 0
+  #node: ClusterNode | undefined
+  #worker: Worker | undefined
+  #measuring: NodeJS.Timeout | undefined
+  #restart: NodeJS.Timeout | undefined
+  #stopped: Promise<void> | undefined
+
+  constructor(settings: BackupSettings, dataDir: string | undefined, log: Log) {
+    this.#settings = settings
+    this.#dataDir = dataDir
+    this.#log = log
+  }
+
+  get isRestoring(): boolean {
+    return this.#state.isRestoring
+  }
+
+  get status(): BackupStatus {
+    const { target, everyMs } = this.#settings
+    const { last } = this.#state
+    const aged = last && { last: { ...last, ageMs: Math.round(last.ageMs + performance.now() - this.#stateAt) } }
+    return { target, everyMs, ...this.#state, ...aged }
+  }
+
+  get firstStart(): NodeAnswers['firstStart'] | undefined {
+    return this.#settings.restores ? { isOver: !this.isRestoring, failure: this.#state.failure } : undefined
+  }
+
+  owns(channel: Channel): boolean {
+    return this.#channels.has(channel)
+  }
+
+  /** Starts the thread. Rejects if a key is invalid, or if a package is missing. */
+  load(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const worker = startOwnThread(threadFile('backup-thread'), { workerData: this.#settings, name: 'troupe backups' })
+      this.#worker = worker
+      let failed = reject
+      worker.on('error', (error) => failed(error))
+      worker.on('exit', () => {
+        this.#worker = undefined
+      })
+      worker.on('message', (message: FromBackups) => {
+        if (message.type !== 'loaded') return this.#received(message)
+        if (message.failure !== undefined) return reject(new TroupeError(message.failure.code, message.failure.message))
+        failed = (error) => this.#crashed(error)
+        resolve()
+      })
+    })
+  }
+
+  /** Begins the work. Call this before the node serves. */
+  start(node: ClusterNode, meters: Meters): void {
+    const hasStarted = node.isFounded && this.#dataDir !== undefined && existsSync(join(this.#dataDir, STARTED))
+    this.#node = node
+    this.#state = { isRestoring: this.#settings.restores && !hasStarted }
+    this.#begin()
+    this.#measure(meters)
+  }
+
+  stop(): Promise<void> {
+    this.#stopped ??= new Promise((resolve) => {
+      clearInterval(this.#measuring)
+      clearTimeout(this.#restart)
+      const worker = this.#worker
+      if (worker === undefined) return resolve()
+      this.#tell({ type: 'stop' })
+      const end = (): void => {
+        clearTimeout(timer)
+        void worker.terminate()
+        resolve()
+      }
+      const timer = setTimeout(end, STOP_MS)
+      worker.once('exit', end)
+    })
+    return this.#stopped
+  }
+
+  #measure(meters: Meters): void {
+    meters.fixed('troupe_backup_interval_seconds').set(this.#settings.everyMs / 1000)
+    const failing = meters.fixed('troupe_backup_failing')
+    const age = lazy(() => meters.fixed('troupe_backup_age_seconds'))
+    this.#measuring = setInterval(() => {
+      const { last, failure } = this.status
+      failing.set(failure === undefined ? 0 : 1)
+      if (last !== undefined) age().set(last.ageMs / 1000)
+    }, MEASURE_MS)
+  }
+
+  #begin(): void {
+    this.#tell({ type: 'start', node: this.#node?.settings.node ?? '', isRestoring: this.isRestoring })
+  }
+
+  #received(message: Exclude<FromBackups, { readonly type: 'loaded' }>): void {
+    if (message.type === 'event') this.#log.add(message.report)
+    else if (message.type === 'state') this.#adopt(message.state)
+    else {
+      const channel = new PortChannel(message.end)
+      this.#channels.add(channel)
+      this.#node?.accept(channel)
+    }
+    if (this.#node !== undefined) this.#tell({ type: 'time', time: this.#node.wallTime() })
+  }
+
+  #adopt(state: BackupState): void {
+    // If the write fails, the next start only has to ask the cluster again.
+    if (this.isRestoring && !state.isRestoring && this.#dataDir !== undefined)
+      writeFile(join(this.#dataDir, STARTED), '', { mode: 0o600 }).catch(() => {})
+    this.#state = state
+    this.#stateAt = performance.now()
+  }
+
+  #crashed(error: unknown): void {
+    if (this.#stopped !== undefined) return
+    const { code, message } = failureOf(error)
+    const failure = { code, message: `the thread of the backups has failed, and starts again: ${message}` }
+    this.#state = { ...this.#state, failure }
+    this.#log.add({ level: 'error', module: 'backup', ...failure })
+    this.#restart = setTimeout(() => {
+      this.load().then(
+        () => this.#begin(),
+        (next: unknown) => this.#crashed(next),
+      )
+    }, RESTART_MS)
+  }
+
+  #tell(message: ToBackups): void {
+    this.#worker?.postMessage(message)
+  }
+}

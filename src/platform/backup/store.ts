@@ -1,0 +1,18 @@
+/** The requests that a folder and a bucket both answer. */
+
+import type { StoredFile } from '../../native/client/keeper/ports.ts'
+
+/** Runs one request to the target within its time. `action` names it in errors, such as `list`. */
+export type Ask = <Answer>(action: string, request: (signal: AbortSignal) => Promise<Answer>) => Promise<Answer>
+
+/** Files are written in parts of this size. S3 takes 10,000 parts, so a backup there has at most 156 GiB. */
+export const PART_BYTES: number = 16 * 2 ** 20
+
+export interface Store {
+  list(): Promise<readonly StoredFile[]>
+  read(name: string, offset: number, length: number): Promise<Uint8Array>
+  /** Stores a file whole or not at all. Each part but the last has {@link PART_BYTES}. */
+  write(name: string, parts: AsyncIterable<Uint8Array>): Promise<void>
+  remove(name: string): Promise<void>
+  sweep(isAbandoned: (name: string) => boolean): Promise<void>
+}

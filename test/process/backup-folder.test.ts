@@ -1,0 +1,167 @@
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, expect, test } from 'vitest'
+import { defineMap, defineQueue, open } from '../../src/index.ts'
+import {
+  backupOf,
+  failsWith,
+  newKey,
+  nextBackup,
+  opened,
+  PATIENT,
+  scratch,
+  startNode,
+  things,
+} from './automatic-backup.ts'
+import { endAll, freePorts, troupe, until } from './os-process.ts'
+
+afterEach(endAll)
+
+const HAS_AGE = spawnSync('age', ['--version']).status === 0
+const eventual = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
+
+/** Runs a cluster until two of its backups have a key, and returns the path of the newest backup. */
+async function leaveBackups(folder: string, parameters = ''): Promise<string> {
+  const old = await open({ backup: `${folder}?every=1s&${parameters}` })
+  await old.map(things).set('key', 'a private value', PATIENT)
+  await nextBackup(old)
+  await nextBackup(old)
+  await old.close()
+  return join(
+    folder,
+    readdirSync(folder)
+      .sort()
+      .findLast((name) => !name.endsWith('.partial')) ?? '',
+  )
+}
+
+test('doctor and the metrics tell the age of the last good backup', async () => {
+  const folder = join(scratch(), 'not/there')
+  const { client, connect, http } = await startNode(folder)
+  await until(async () => (await backupOf(client)).last !== undefined)
+  expect(readdirSync(folder).map((name) => statSync(join(folder, name)).mode & 0o777)).toEqual([0o600])
+  expect((await troupe(['doctor'], connect)).stdout).toMatch(/last good backup: \d+ \w+ old/)
+  const headers = { authorization: `Bearer ${(await troupe(['token'], connect)).stdout.trim()}` }
+  const metrics = async (): Promise<string> => (await fetch(`${http}/metrics`, { headers })).text()
+  await expect.poll(metrics).toMatch(/^troupe_backup_age_seconds\S* \d{1,3}\.\d/m)
+  expect(await metrics()).toMatch(/^troupe_backup_interval_seconds\S* 3600$/m)
+})
+
+test.skipIf(!HAS_AGE)(
+  'age opens an encrypted backup, and troupe restore opens one that age has encrypted',
+  async () => {
+    const [folder, files] = [scratch(), scratch()]
+    const [key, clear, again] = [join(files, 'key'), join(files, 'clear'), join(files, 'again')]
+    execFileSync('age-keygen', ['-o', key], { stdio: 'ignore' })
+    const recipient = execFileSync('age-keygen', ['-y', key], { encoding: 'utf8' }).trim()
+    const newest = await leaveBackups(folder, `recipient=${recipient}`)
+    expect(readFileSync(newest).includes('a private value')).toBe(false)
+    execFileSync('age', ['-d', '-i', key, '-o', clear, newest])
+    expect(readFileSync(clear).includes('a private value')).toBe(true)
+    execFileSync('age', ['-r', recipient, '-o', again, clear])
+    for (const words of [[clear], [again, '--key', key], [`${folder}?key=${key}`]])
+      expect(await troupe(['restore', '--dry-run', ...words])).toMatchObject({ code: 0, stderr: '' })
+    expect((await troupe(['restore', '--dry-run', newest])).stderr).toMatch(/UNAUTHENTICATED.*is encrypted/s)
+  },
+)
+
+test('with a wrong key, a new cluster serves no kind of data and changes no backup', async () => {
+  const [folder, key, other] = [scratch(), await newKey(), await newKey()]
+  await leaveBackups(folder, `key=${key}`)
+  const before = readdirSync(folder)
+  const backup = `${folder}?every=1s&keep=1&restore=automatic&key=${other}`
+  const dataDir = scratch()
+  await expect(open({ backup, dataDir })).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  const { client, connect, http } = await startNode(backup)
+  await failsWith(client, 'UNAUTHENTICATED')
+  const soon = { timeout: 1000 }
+  const calls = await Promise.allSettled([
+    client.map(things).get('key', soon),
+    client.map(things).get('key', { ...soon, read: 'local' }),
+    client.map(eventual).set('key', 'new', soon),
+    client.map(defineMap('registers', { consensus: 'paxos' })).get('key', soon),
+    client.map(defineMap('ranged', { sharding: 'range' })).set('key', 'new', soon),
+    client.queue(defineQueue('jobs')).send('job', soon),
+  ])
+  expect(calls.filter(({ status }) => status === 'fulfilled')).toEqual([])
+  expect((await fetch(`${http}/ready`)).status).toBe(503)
+  expect((await client.health()).isReady).toBe(false)
+  expect((await troupe(['doctor'], connect)).stdout).toMatch(/ERROR RESTORING.*another\s+key/s)
+  expect(readdirSync(folder)).toEqual(before)
+
+  // A file of keys has the new one first, and the former ones after it.
+  writeFileSync(other, readFileSync(key), { flag: 'a' })
+  const restored = await opened({ backup, dataDir })
+  expect((await restored.map(things).get('key'))?.value).toBe('a private value')
+})
+
+test('an invalid key fails the start before it writes, and the error does not quote the key', async () => {
+  const [key, dataDir] = [await newKey(), join(scratch(), 'data')]
+  writeFileSync(key, readFileSync(key, 'utf8').slice(0, -3))
+  for (const parameter of [`key=${key}`, `key=${key}.absent`, 'recipient=age1wrong'])
+    await expect(open({ dataDir, backup: `${scratch()}?${parameter}` })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.not.stringMatching(/AGE-SECRET/i),
+    })
+  expect(existsSync(dataDir)).toBe(false)
+})
+
+test('a new cluster passes over an encrypted backup that is cut off, and doctor says so', async () => {
+  const [folder, key] = [scratch(), await newKey()]
+  const newest = await leaveBackups(folder, `key=${key}`)
+  truncateSync(newest, statSync(newest).size - 20)
+  const { client, connect } = await startNode(`${folder}?restore=automatic&key=${key}`)
+  expect((await client.map(things).get('key', PATIENT))?.value).toBe('a private value')
+  expect((await troupe(['doctor'], connect)).stdout).toMatch(/DATA_DAMAGED.*cut\s+off/s)
+})
+
+test('an empty cluster stays out of a history until troupe restore has loaded it', async () => {
+  const folder = scratch()
+  await leaveBackups(folder)
+  const before = readdirSync(folder)
+  const { client, connect } = await startNode(`${folder}?every=1s&keep=1`)
+  await failsWith(client, 'WRONG_CLUSTER')
+  expect((await troupe(['doctor'], connect)).stdout).toMatch(/ERROR BACKUP_FAILED.*WRONG_CLUSTER/s)
+  expect(readdirSync(folder)).toEqual(before)
+  expect((await troupe(['restore', folder], connect)).code).toBe(0)
+  await nextBackup(client)
+  expect(readdirSync(folder).filter((name) => before.includes(name))).toEqual([])
+})
+
+test('a cluster with data serves although its new target is unusable', async () => {
+  const dataDir = scratch()
+  const first = await open({ dataDir })
+  await first.map(eventual).set('key', 'kept', PATIENT)
+  await first.close()
+  const second = await opened({ dataDir, backup: `${await newKey()}/below-a-file?restore=automatic` })
+  expect((await second.map(eventual).get('key'))?.value).toBe('kept')
+  await failsWith(second, 'DIRECTORY_UNUSABLE')
+})
+
+test('early calls of all kinds wait for the restoration, and a later start needs no majority', async () => {
+  const backup = `${scratch()}?every=1s&restore=automatic`
+  const [registers, ranged] = [
+    defineMap('registers', { consensus: 'paxos' }),
+    defineMap('ranged', { sharding: 'range' }),
+  ]
+  const jobs = defineQueue('jobs')
+  const old = await open({ backup })
+  for (const map of [old.map(eventual), old.map(registers), old.map(ranged)]) await map.set('key', 'old', PATIENT)
+  await old.queue(jobs).send('job')
+  await nextBackup(old)
+  await old.close()
+
+  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+  const [own, ...others] = addresses.map((listen) => ({ backup, listen, join: addresses, dataDir: scratch() }))
+  const early = await open(own)
+  const reads = [early.map(eventual), early.map(registers), early.map(ranged)].map((map) => map.get('key', PATIENT))
+  const handled = new Promise((resolve) => early.queue(jobs).work(resolve))
+  const rest = await Promise.all(others.map((options) => open(options)))
+  expect((await Promise.all(reads)).map((entry) => entry?.value)).toEqual(['old', 'old', 'old'])
+  await handled
+  await Promise.all([early, ...rest].map((each) => each.close()))
+
+  const alone = await opened(own)
+  expect((await alone.map(eventual).get('key', PATIENT))?.value).toBe('old')
+})

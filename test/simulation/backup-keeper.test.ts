@@ -1,0 +1,234 @@
+import { expect, onTestFinished, test } from 'vitest'
+import { defineMap } from '../../src/api/data/map/map.ts'
+import { TroupeError } from '../../src/base/error.ts'
+import type { NodeId } from '../../src/base/identity.ts'
+import { FirstStart } from '../../src/native/client/keeper/first-start.ts'
+import { BackupKeeper } from '../../src/native/client/keeper/keeper.ts'
+import type { Archive, BackupPorts, BackupState } from '../../src/native/client/keeper/ports.ts'
+import { Computer } from '../../src/testing/simulation/world/computer.ts'
+import { Scene } from './scene.ts'
+
+const things = defineMap<string>('things')
+const EVERY_MS = 60_000
+const YEAR_MS = 365 * 86_400_000
+
+class MemoryArchive implements Archive {
+  readonly target = 'memory'
+  readonly files = new Map<string, Uint8Array>()
+  writes = 0
+  /** Runs before a file gets its name. */
+  beforeEnd = async (): Promise<void> => {}
+
+  get names(): readonly string[] {
+    return [...this.files.keys()].sort()
+  }
+
+  list = async () => Array.from(this.files, ([name, { length }]) => ({ name, bytes: length }))
+  remove = async (name: string) => void this.files.delete(name)
+  sweep = async () => {}
+
+  async *read({ name }: { readonly name: string }): AsyncGenerator<Uint8Array> {
+    yield this.files.get(name) ?? new Uint8Array()
+  }
+
+  async write(name: string, chunks: AsyncIterable<Uint8Array>) {
+    this.writes++
+    const parts: Uint8Array[] = []
+    for await (const chunk of chunks) parts.push(chunk)
+    await this.beforeEnd()
+    const file = Buffer.concat(parts)
+    this.files.set(name, file)
+    return { name, bytes: file.length }
+  }
+}
+
+interface Keeper {
+  readonly computer: Computer
+  state?: BackupState
+}
+
+async function begin(seed = 5): Promise<Scene> {
+  const scene = await Scene.begin({ shards: 2, seed })
+  onTestFinished(() => scene.close())
+  return scene
+}
+
+function startKeeper(scene: Scene, archive: Archive, { at = 0, aheadMs = 0, restores = false } = {}): Keeper {
+  const node = scene.cluster.nodes[at] as NodeId
+  const computer = new Computer(scene.cluster.queue, `backups-${node}`)
+  computer.stepWall(aheadMs)
+  const driver = scene.cluster.connect(computer, [node])
+  // All simulated clusters have the same names for their directories, and so the same identity.
+  driver.backups.identity = async () => scene.cluster.scenario.seed
+  const keeper: Keeper = { computer }
+  const ports: BackupPorts = {
+    clock: computer,
+    scheduler: computer,
+    node,
+    archive,
+    driver,
+    log: { add: () => {} },
+    signal: new AbortController().signal,
+    publish: (state) => Object.assign(keeper, { state }),
+  }
+  const started = restores ? new FirstStart(ports).run() : Promise.resolve()
+  void started.then(() => new BackupKeeper(ports, { everyMs: EVERY_MS, keep: 3 }).run())
+  return keeper
+}
+
+async function write(scene: Scene, value: string): Promise<void> {
+  await scene.settled(scene.application().troupe.map(things).set('key', value))
+}
+
+/** Starts a new cluster from the archive. */
+async function successor(archive: Archive, seed = 6) {
+  const scene = await begin(seed)
+  const keeper = startKeeper(scene, archive, { restores: true })
+  await scene.pass(5000)
+  return { scene, keeper, value: (await scene.settled(scene.application().troupe.map(things).get('key')))?.value }
+}
+
+async function backedUp() {
+  const [scene, archive] = [await begin(), new MemoryArchive()]
+  await write(scene, 'first')
+  const keeper = startKeeper(scene, archive)
+  await scene.pass(5000)
+  return { scene, archive, keeper }
+}
+
+test.each([0, YEAR_MS, -YEAR_MS])(
+  'three nodes make one backup each interval if a clock is %d ms ahead',
+  async (aheadMs) => {
+    const [scene, archive] = [await begin(), new MemoryArchive()]
+    archive.files.set('monday.backup', new Uint8Array())
+    const keepers = [0, 1, 2].map((at) => startKeeper(scene, archive, { at, aheadMs: at === 0 ? aheadMs : 0 }))
+    await scene.pass(5.5 * EVERY_MS)
+    expect(archive.writes).toBe(6)
+    expect(archive.names.map((name) => name.split('-')[0])).toEqual([
+      '00000004',
+      '00000005',
+      '00000006',
+      'monday.backup',
+    ])
+    for (const { state } of keepers) expect(state?.last?.ageMs).toSatisfy((age) => age > 15_000 && age < EVERY_MS)
+  },
+)
+
+test('a backup with a date in the future neither stops later ones nor counts as the newest', async () => {
+  const [scene, archive] = [await begin(), new MemoryArchive()]
+  const wrong = startKeeper(scene, archive, { aheadMs: YEAR_MS })
+  await scene.pass(5000)
+  scene.cluster.abandon(wrong.computer)
+  await write(scene, 'later')
+  startKeeper(scene, archive)
+  await scene.pass(5000)
+  expect(archive.names).toHaveLength(2)
+  expect((await successor(archive)).value).toBe('later')
+})
+
+test('a node that starts makes no backup before its time', async () => {
+  const { scene, archive } = await backedUp()
+  const { 1: started } = [1, 2].map((at) => startKeeper(scene, archive, { at }))
+  await scene.pass(EVERY_MS / 2)
+  expect(archive.writes).toBe(1)
+  expect(started?.state?.last?.name).toBe(archive.names[0])
+})
+
+test('another node takes over from a member that is lost, whose late backup is not the newest', async () => {
+  const { scene, archive, keeper } = await backedUp()
+  let finish: (() => void) | undefined
+  archive.beforeEnd = async () => {
+    if (finish === undefined)
+      await new Promise<void>((resolve) => {
+        finish = resolve
+      })
+  }
+  await scene.pass(EVERY_MS)
+  scene.cluster.abandon(keeper.computer)
+  scene.cluster.crash(scene.cluster.nodes[0] as NodeId)
+  await write(scene, 'later')
+  const other = startKeeper(scene, archive, { at: 1 })
+  await scene.pass(EVERY_MS / 2)
+  finish?.()
+  await scene.pass(1000)
+  expect(archive.names).toHaveLength(3)
+  expect(other.state?.failure).toBeUndefined()
+  expect((await successor(archive)).value).toBe('later')
+})
+
+test('all nodes report a full target, try it ever more rarely, and delete nothing', async () => {
+  const { scene, archive, keeper } = await backedUp()
+  const keepers = [keeper, startKeeper(scene, archive, { at: 1 })]
+  const { names } = archive
+  archive.beforeEnd = () => Promise.reject(new TroupeError('FULL', 'no room'))
+  await scene.pass(6 * EVERY_MS)
+  expect(archive.writes).toBeLessThan(12)
+  expect(archive.names).toEqual(names)
+  for (const { state } of keepers) expect(state).toMatchObject({ failure: { code: 'FULL' }, last: { name: names[0] } })
+})
+
+test('a node that cannot reach the target leaves the work to the others', async () => {
+  const [scene, archive, away] = [await begin(), new MemoryArchive(), new MemoryArchive()]
+  away.list = () => Promise.reject(new TroupeError('UNREACHABLE', 'no route'))
+  startKeeper(scene, away)
+  startKeeper(scene, archive, { at: 1 })
+  await scene.pass(3.8 * EVERY_MS)
+  expect(archive.writes).toBe(4)
+})
+
+test('each new cluster continues the history of the one before it', async () => {
+  const { archive } = await backedUp()
+  let expected = 'first'
+  for (const seed of [6, 7, 8]) {
+    const { scene, keeper, value } = await successor(archive, seed)
+    expect(value).toBe(expected)
+    expected = `from ${seed}`
+    await write(scene, expected)
+    await scene.pass(EVERY_MS)
+    expect(keeper.state?.failure).toBeUndefined()
+  }
+  expect(archive.names.map((name) => Number.parseInt(name, 10))).toEqual([2, 3, 4])
+})
+
+test('the restoration of an eventually consistent map waits for a member that is down, and does not fail', async () => {
+  const notes = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
+  const { scene: old, archive } = await backedUp()
+  await old.settled(old.application().troupe.map(notes).set('key', 'note'))
+  await old.pass(EVERY_MS)
+  const scene = await begin(6)
+  const away = scene.cluster.nodes[2] as NodeId
+  scene.cluster.crash(away)
+  const keeper = startKeeper(scene, archive, { restores: true })
+  await scene.until(scene.now + 40_000, () => keeper.state?.failure !== undefined)
+  expect(keeper.state).toEqual({ isRestoring: true })
+  scene.cluster.restart(away)
+  await scene.pass(30_000)
+  expect((await scene.settled(scene.application().troupe.map(notes).get('key')))?.value).toBe('note')
+})
+
+test('a new cluster does not start empty if all backups are damaged', async () => {
+  const { archive } = await backedUp()
+  for (const [name, bytes] of archive.files) archive.files.set(name, bytes.subarray(0, 5))
+  expect((await successor(archive)).keeper.state).toMatchObject({
+    isRestoring: true,
+    failure: { code: 'DATA_DAMAGED' },
+  })
+})
+
+test('a copy of a running cluster leaves the target to the original', async () => {
+  const { scene, archive, keeper } = await backedUp()
+  const copy = await successor(archive)
+  await scene.pass(EVERY_MS)
+  await copy.scene.pass(2 * EVERY_MS)
+  expect(archive.writes).toBe(2)
+  expect([keeper, copy.keeper].map(({ state }) => state?.failure?.code)).toEqual([undefined, 'WRONG_CLUSTER'])
+})
+
+test('two clusters that have both written keep their own backups, and no new cluster chooses between them', async () => {
+  const { scene, archive, keeper } = await backedUp()
+  const copy = await successor(archive)
+  for (let round = 0; round < 4; round++) for (const each of [copy.scene, scene]) await each.pass(EVERY_MS)
+  expect(archive.names).toHaveLength(6)
+  expect([keeper, copy.keeper].map(({ state }) => state?.failure?.code)).toEqual(['WRONG_CLUSTER', 'WRONG_CLUSTER'])
+  expect((await successor(archive, 7)).keeper.state).toMatchObject({ isRestoring: true, failure: { code: 'CONFLICT' } })
+})
