@@ -19,6 +19,8 @@ export interface AcquireOptions extends CallOptions {
    * Default: only for the rest of `ttl`.
    */
   readonly pauseLimit?: Millis
+  /** Whether the engine may free the lock before the end of `ttl`, once the holder's connection has closed. */
+  readonly isTied?: boolean
   /** How long the lock stays closed after its holder was lost, in milliseconds. */
   readonly lockDelay: Millis
   /**

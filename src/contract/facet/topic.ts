@@ -68,6 +68,11 @@ export interface SubscribeOptions {
    * commit. Default: `'latest'`, and `'earliest'` for a group.
    */
   readonly from?: Position
+  /**
+   * Aborts when a member of a group takes no further batch, and ends after its present one. The engine may then give
+   * the member's other partitions away.
+   */
+  readonly draining?: AbortSignal
   /** The most records in one batch. */
   readonly batch: number
   /** How long the group keeps its offsets while it has no members; default 30 days. */

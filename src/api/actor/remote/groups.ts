@@ -25,7 +25,7 @@ import { SIGNAL } from './signal.ts'
  * How long the members of a lost program stay, in case only its connection was lost. A program that closes says
  * goodbye, so its members leave at once.
  */
-const GRACE_MS: Millis = 2000
+const GRACE_MS: Millis = 1000
 /** How long a program waits for the lists of others when it asks for members the first time. */
 const LISTING_MS: Millis = 2000
 /** The most bytes of a member's `meta`. */

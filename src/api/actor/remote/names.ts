@@ -15,7 +15,7 @@ import { referredTarget, targetOf } from '../process/reference.ts'
 import type { Monitor, Target } from '../process/target.ts'
 import type { ActorPeers } from './peers.ts'
 
-/** How long the name of an actor stays taken after its program was killed. */
+/** How long the name of an actor stays taken while its program hangs or is cut off. */
 const TTL_MS: Millis = 5000
 /**
  * How long to wait for a name whose holder has ended, before looking at the holder again. The time doubles with each
@@ -83,7 +83,7 @@ export class GlobalNames {
     for (let attempt = 0; ; attempt++) {
       try {
         const wait = attempt === 0 ? { wait: false } : { timeout: pauseLength(PATIENCE, attempt - 1) }
-        return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal })
+        return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal }, true)
       } catch (error) {
         if (!isTroupeError(error, 'LOCKED', 'TIMEOUT')) throw error
       }

@@ -4,7 +4,7 @@ import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../ba
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
-import type { CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
+import type { AcquireOptions, CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
 import { checkBound, checkKey, checkKeyOf, checkValue } from '../key.ts'
@@ -125,7 +125,13 @@ const LOCK_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl', 'lock
 const READ_WRITE_OPTIONS: ReadonlySet<string> = new Set([...LOCK_OPTIONS, 'shared'])
 const LEASE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'ttl'])
 
-export async function acquireLock(parts: LockParts, name: string, options: ReadWriteLockOptions): Promise<Lock> {
+/** @param isTied see `AcquireOptions` */
+export async function acquireLock(
+  parts: LockParts,
+  name: string,
+  options: ReadWriteLockOptions,
+  isTied = false,
+): Promise<Lock> {
   checkCall('troupe.lock', options, READ_WRITE_OPTIONS)
   const { shared = false, ...rest } = options
   checkFlag('shared', shared)
@@ -134,7 +140,7 @@ export async function acquireLock(parts: LockParts, name: string, options: ReadW
     await acquire(
       { locks: parts.driver.locks, codec: parts.codec, program: parts.program },
       name,
-      { permits, of: LOCK_SHARES },
+      { permits, of: LOCK_SHARES, ...(isTied && { isTied }) },
       rest,
     ),
   )
@@ -161,7 +167,7 @@ export async function acquireSemaphore(
 export async function acquire(
   { locks, codec, program }: Omit<LockParts, 'driver'> & { readonly locks: Pick<Locks, 'acquire'> },
   name: string,
-  share: { readonly permits: number; readonly of: number },
+  share: Pick<AcquireOptions, 'permits' | 'of' | 'isTied'>,
   options: LockOptions,
 ): Promise<Hold> {
   const {

@@ -108,7 +108,8 @@ export class EntityRouter implements Route, Caller, CallReceiver {
       if (call.mayRun()) owned.residents.add(call)
       return
     }
-    const owner = this.network.directory.ownerOf(this.entity, shard)
+    const { directory } = this.network
+    const owner = directory.keeperOf(this.entity, call.id) ?? directory.ownerOf(this.entity, shard)
     const failure = this.ownership?.failureOf(shard)
     if (failure !== undefined) call.reject(failure.error)
     else if (owner === undefined) this.seek(call)
@@ -196,7 +197,9 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   moved(shard: number, from: OtherProgram | undefined): void {
     const owner = this.network.directory.ownerOf(this.entity, shard)
     this.ownership?.moved(shard, owner?.id ?? this.network.id)
-    if (from !== undefined && from !== owner) this.#recall(from, (call) => call.shard === shard)
+    const hasMoved = (call: EntityCall): boolean =>
+      call.shard === shard && this.network.directory.keeperOf(this.entity, call.id) !== from
+    if (from !== undefined && from !== owner) this.#recall(from, hasMoved)
     this.#resend(shard)
   }
 

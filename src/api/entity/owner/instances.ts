@@ -29,6 +29,15 @@ export class Instances implements Residents {
     return true
   }
 
+  get busy(): readonly string[] {
+    return [...this.#recent.values(), ...this.#older.values()].filter(({ isIdle }) => !isIdle).map(({ id }) => id)
+  }
+
+  keepOnly(ids: ReadonlySet<string>): void {
+    for (const instances of [this.#recent, this.#older])
+      for (const id of instances.keys()) if (!ids.has(id)) instances.delete(id)
+  }
+
   get runs(): readonly EntityRun[] {
     const runs: EntityRun[] = []
     for (const instances of [this.#recent, this.#older])

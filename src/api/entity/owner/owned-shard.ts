@@ -1,6 +1,7 @@
 /** The entities of one shard, while this program runs them. */
 
 import type { Millis } from '../../../base/time.ts'
+import { JoinedSignal } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Fence, Hold } from '../../../contract/contract.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
@@ -8,19 +9,28 @@ import { GroupCommit } from '../run/group-commit.ts'
 import type { EntityShard } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
+import { MOST_STRAGGLERS, type Stragglers } from './stragglers.ts'
 
 /** How long a busy shard takes calls after a handover has failed, if the next one is not urgent. */
 const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
+/** How long a draining program waits for the handlers of a shard. Entities that are still busy then become stragglers. */
+const PARTING_MS: Millis = 50
 
 /** The entities or runs of a shard that are in memory. */
 export interface Residents {
   /** Whether the shard can be handed over without stopping any work. */
   readonly isIdle: boolean
+  /** The ids of those that are not idle. */
+  readonly busy: readonly string[]
   /** The present runs of handlers. */
   readonly runs?: readonly EntityRun[]
   add(request: Request): void
   runOf?(id: string): EntityRun | undefined
+  /** Drops all others, which are idle, because another program runs them from now on. */
+  keepOnly(ids: ReadonlySet<string>): void
+  /** Called when the former owner of the shard has let a straggler go. */
+  arrived?(id: string): void
   /** Drops those that were not used since the sweep before this one. */
   sweep?(): void
   /** Stops all work, because this program does not own the shard any more. */
@@ -30,8 +40,14 @@ export interface Residents {
 interface OwnedShardParts {
   readonly number: number
   readonly definition: EntityDefinition
-  readonly parts: EntityShard['parts'] & { readonly residentsOf: (shard: OwnedShard) => Residents }
+  readonly parts: EntityShard['parts'] & {
+    readonly closed: AbortSignal
+    readonly residentsOf: (shard: OwnedShard) => Residents
+  }
   readonly unanswered: EntityShard['unanswered']
+  readonly stragglers: Stragglers
+  /** Tells the other programs that a straggler stays here, or no longer does. */
+  readonly tellKept: (id: string, isKept: boolean) => void
   /** Asks the programs with the handler, or with a newer definition, to take over. See {@link EntityShard.yields}. */
   readonly askSuccessors: (handler: string | undefined) => readonly string[]
 }
@@ -53,6 +69,16 @@ export class OwnedShard implements EntityShard {
   readonly successors: Set<string> = new Set()
   readonly #askSuccessors: OwnedShardParts['askSuccessors']
   readonly #hold: Hold
+  readonly #stragglers: Stragglers
+  readonly #tellKept: OwnedShardParts['tellKept']
+  /** Ends the wait for the stragglers of earlier owners. */
+  readonly #following: JoinedSignal
+  /** The entities that stay here while the rest of the shard moves on. */
+  #kept: Set<string> | undefined
+  /** Their locks, once this program no longer needs that of the shard. */
+  #keptHolds: Map<string, Hold> | undefined
+  /** Resolves when no straggler is left here. */
+  parted: Promise<void> | undefined
   #end: (to: string) => void = () => {}
   #state: 'open' | 'leaving' | 'over' = 'open'
   /** Undefined until the first attempt at a handover. */
@@ -70,21 +96,36 @@ export class OwnedShard implements EntityShard {
     this.parts = ports.parts
     this.number = ports.number
     this.#hold = hold
+    this.#stragglers = ports.stragglers
+    this.#tellKept = ports.tellKept
+    this.#following = new JoinedSignal([ports.parts.closed])
     this.since = ports.parts.clock.now()
     this.fence = { name: hold.name, token: hold.token }
     this.commits = new GroupCommit(ports.definition.map, this.fence, ports.parts.driver.transactions)
     this.ended = new Promise((resolve) => {
       this.#end = resolve
     })
-    hold.lost.addEventListener('abort', () => this.lose(), { once: true })
+    hold.lost.addEventListener('abort', () => this.#keptHolds ?? this.lose(), { once: true })
     this.residents = ports.parts.residentsOf(this)
+    ports.stragglers.follow(this.#following.signal, (id) => this.residents.arrived?.(id))
     // A lock that was lost before this moment has fired no event here.
     if (hold.lost.aborted) this.lose()
   }
 
   get isHeld(): boolean {
     // The lease compares the clock now, so this answer is right even after the process was suspended.
-    return this.#state !== 'over' && !this.#hold.lost.aborted
+    return this.#state !== 'over' && this.#lostHold === undefined
+  }
+
+  get #lostHold(): Hold | undefined {
+    if (this.#keptHolds !== undefined) return [...this.#keptHolds.values()].find(({ lost }) => lost.aborted)
+    return this.#hold.lost.aborted ? this.#hold : undefined
+  }
+
+  /** Whether an entity of the shard belongs here, and not to an earlier or a later owner. */
+  has(id: string): boolean {
+    const { awaited } = this.#stragglers
+    return this.#kept?.has(id) ?? (awaited.size === 0 || !awaited.has(id))
   }
 
   /** Whether the shard is held, and no handover is under way or urgent. */
@@ -97,8 +138,15 @@ export class OwnedShard implements EntityShard {
    * handover would wait for the handler, and the handler for the handover.
    */
   takes(request: Request): boolean {
+    if (!this.has(request.id)) return false
+    if (this.#kept !== undefined) return this.#staysWithStraggler(request) && this.isHeld
     const isOpen = this.#state === 'open' && !this.#holdsBack(request)
     return (isOpen || (this.#isCalling && request.callers.length > 0)) && this.isHeld
+  }
+
+  /** A straggler answers queries. Other calls wait behind its handler, and then move on in their order. */
+  #staysWithStraggler({ id, handler }: Request): boolean {
+    return Object.hasOwn(this.definition.queries, handler) || this.residents.runOf?.(id) !== undefined
   }
 
   #holdsBack(request: Request): boolean {
@@ -146,6 +194,64 @@ export class OwnedShard implements EntityShard {
     return true
   }
 
+  /** Whether `part` can begin. */
+  get mayPart(): boolean {
+    return this.#state === 'open' && this.residents.busy.length + this.#stragglers.awaited.size <= MOST_STRAGGLERS
+  }
+
+  /** Hands the shard over at once, and each of its busy entities as soon as that is idle. */
+  part(to: string): Promise<void> {
+    this.#state = 'leaving'
+    this.#isCalling = false
+    this.#following.abort(undefined)
+    this.parted = this.#part(to)
+    return this.parted
+  }
+
+  async #part(to: string): Promise<void> {
+    const { clock } = this.parts
+    const end = clock.now() + PARTING_MS
+    await this.#until(() => this.isIdle || clock.now() >= end)
+    if (this.isHeld && !this.isIdle) await this.#keepBusy(to)
+    else this.#close(to)
+  }
+
+  /** Without their own locks, the busy entities keep the whole shard until they are idle. */
+  async #keepBusy(to: string): Promise<void> {
+    const kept = new Set(this.residents.busy)
+    this.#kept = kept
+    this.residents.keepOnly(kept)
+    for (const id of kept) this.#tellKept(id, true)
+    const holds = await this.#stragglers.keep([...kept])
+    if (holds !== undefined) {
+      this.commits.separate(holds)
+      await this.#until(() => !this.commits.needsShard)
+      if (this.isHeld) this.#keptHolds = holds
+      this.#end(to)
+    }
+    await this.#until(() => {
+      const busy = new Set(this.residents.busy)
+      this.residents.keepOnly(busy)
+      for (const id of kept) if (!busy.has(id)) this.#letGo(id, holds)
+      return kept.size === 0
+    })
+    this.#close(to)
+    for (const id of kept) this.#letGo(id, holds)
+  }
+
+  #letGo(id: string, holds: Map<string, Hold> | undefined): void {
+    const hold = holds?.get(id)
+    holds?.delete(id)
+    this.#kept?.delete(id)
+    this.#tellKept(id, false)
+    hold?.release({}).catch(() => {})
+  }
+
+  /** Waits for a condition, as long as this program has its locks. */
+  async #until(isSo: () => boolean): Promise<void> {
+    while (this.isHeld && !this.parts.closed.aborted && !isSo()) await pause(this.parts, LEAVE_STEP_MS)
+  }
+
   /** Whether all handlers have ended, and some wait for their commits. New calls would wait as long for theirs. */
   get #onlyCommits(): boolean {
     const { runs = [] } = this.residents
@@ -164,22 +270,22 @@ export class OwnedShard implements EntityShard {
    * can no longer commit.
    */
   lose(): void {
-    if (this.#state === 'over') return
     this.#close('')
   }
 
   #close(to: string): void {
+    if (this.#state === 'over') return
     this.#state = 'over'
-    const reason = this.#hold.lost.aborted
-      ? this.#hold.lost.reason
-      : new Error('another program has taken over this entity')
+    this.#following.abort(undefined)
+    this.#following.release()
+    const reason = this.#lostHold?.lost.reason ?? new Error('another program has taken over this entity')
     this.residents.close(reason)
     this.#end(to)
   }
 }
 
 /** How long a shard waits for its handlers before a handover, at most. A handler that takes longer is slow. */
-const QUIET_MS: Millis = 500
+const QUIET_MS: Millis = 250
 /** The same for a run whose handler has ended, because a distant program needs longer for each commit. */
 const COMMIT_MS: Millis = 2000
 /** How long a handover stays urgent after the last demand for it. */

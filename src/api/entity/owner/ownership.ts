@@ -12,6 +12,7 @@ import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/ne
 import type { Offer, OtherProgram } from '../peer/program.ts'
 import { OwnedShard } from './owned-shard.ts'
 import { planOf } from './plan.ts'
+import { lockOf, Stragglers } from './stragglers.ts'
 
 /**
  * How long the owner of a shard may be out of touch before another program takes over. A program that loses its locks
@@ -48,11 +49,16 @@ const LEAVE_MS: Millis = 50
 
 export interface OwnershipParts {
   readonly definition: EntityDefinition
-  readonly parts: OwnedShard['parts'] & { readonly closed: AbortSignal }
+  readonly parts: OwnedShard['parts']
   readonly network: EntityNetwork
   readonly shards: Shards
   /** Called when this program begins to run a shard, or takes its calls again after a handover has failed. */
   readonly opened: (shard: number) => void
+}
+
+interface Acquired {
+  readonly hold: Hold
+  readonly stragglers: Stragglers
 }
 
 export class Ownership implements OwnerEvents {
@@ -218,7 +224,9 @@ export class Ownership implements OwnerEvents {
 
   async #giveUp(shard: number, owned: OwnedShard): Promise<void> {
     while (owned.isHeld && !this.#parts.closed.aborted) {
-      await this.#leave(shard, owned, this.#plan[shard]?.find((other) => this.#others.has(other)) ?? '', true)
+      const to = this.#plan[shard]?.find((other) => this.#others.has(other)) ?? ''
+      const areAwaited = this.#hasOthers && [...this.#others.values()].every((offer) => offer.awaitsStragglers)
+      await (areAwaited && owned.mayPart ? owned.part(to) : this.#leave(shard, owned, to, true))
       if (owned.isHeld) await pause(this.#parts, LEAVE_MS)
     }
   }
@@ -296,7 +304,7 @@ export class Ownership implements OwnerEvents {
     if (!closed.aborted && this.#isCandidate(shard)) this.#update()
   }
 
-  async #hold(shard: number, hold: Hold): Promise<void> {
+  async #hold(shard: number, { hold, stragglers }: Acquired): Promise<void> {
     const askSuccessors = (handler?: string): readonly string[] => this.#askSuccessors(shard, owned, handler)
     const ports = {
       number: shard,
@@ -304,6 +312,8 @@ export class Ownership implements OwnerEvents {
       parts: this.#parts,
       unanswered: this.#network.unanswered,
       askSuccessors,
+      stragglers,
+      tellKept: (id: string, isKept: boolean) => this.#network.keeps(this.#definition.name, id, isKept),
     }
     const owned: OwnedShard = new OwnedShard(ports, hold)
     this.ownedShards[shard] = owned
@@ -316,27 +326,31 @@ export class Ownership implements OwnerEvents {
     else if (hold.lost.aborted) this.#ttl = LONGEST_TTL_MS
     if (to !== '') this.#recipients.set(shard, to)
     await hold.release(to === '' ? {} : { to: this.#parts.codec.encode(to) }).catch(() => {})
+    await owned.parted
     this.ownedShards[shard] = undefined
     this.#ask()
   }
 
-  async #acquire(shard: number, signal: AbortSignal): Promise<Hold> {
+  async #acquire(shard: number, signal: AbortSignal): Promise<Acquired> {
     const parts = this.#parts
-    const { name, map } = this.#definition
-    const placement = map.slice(map.indexOf('@') + 1)
-    const lock = `entity/${name}@${placement}#${this.#shards.keys[shard]}`
     const options = { permits: 1, of: 1, lockDelay: 0, wait: true, value: parts.codec.encode(this.#network.id) }
     for (;;) {
       signal.throwIfAborted()
+      const place = { definition: this.#definition, key: this.#shards.keys[shard] ?? '', ttl: this.#ttl }
+      let hold: Hold | undefined
       try {
-        return await parts.driver.locks.acquire(lock, {
+        hold = await parts.driver.locks.acquire(lockOf(place), {
           ...options,
           ttl: this.#ttl,
           pauseLimit: PAUSE_LIMIT_MS,
           signal,
           timeout: Number.POSITIVE_INFINITY,
         })
+        const stragglers = new Stragglers(parts, place, hold)
+        await stragglers.read(signal)
+        return { hold, stragglers }
       } catch (error) {
+        hold?.release({}).catch(() => {})
         signal.throwIfAborted()
         if (isTransient(error)) this.#failures.delete(shard)
         else this.#refusedLock(shard, error)

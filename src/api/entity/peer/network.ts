@@ -87,7 +87,14 @@ export class EntityNetwork implements PeerHandler {
     this.id = randomId(parts.random).toString(36)
     this.#offers = definitions.map(({ name, version, map, handlers, queries }) => {
       const asking = Object.keys(queries)
-      return { name, version, map, handlers: [...Object.keys(handlers), ...asking], queries: asking }
+      return {
+        name,
+        version,
+        map,
+        handlers: [...Object.keys(handlers), ...asking],
+        queries: asking,
+        awaitsStragglers: true,
+      }
     })
     this.#receiverOf = receiverOf
     this.#answered = new AnsweredCalls(parts.engineClock)
@@ -178,6 +185,14 @@ export class EntityNetwork implements PeerHandler {
     for (const program of this.#programs.values()) this.tellOwner(program, name, shard, token)
   }
 
+  /** Tells all programs that a straggler stays with this one, or no longer does. */
+  keeps(definition: string, id: string, isKept: boolean): void {
+    for (const program of this.#programs.values()) {
+      beginPlace(program, SIGNAL.keeps, definition, Number(isKept)).text(id)
+      program.end()
+    }
+  }
+
   tellOwner(program: OtherProgram, definition: string, shard: number, token: bigint): void {
     beginPlace(program, SIGNAL.owns, definition, shard).u53(Number(token))
     program.end()
@@ -238,6 +253,7 @@ export class EntityNetwork implements PeerHandler {
       else if (signal === SIGNAL.cancel) program.received.get(reader.u53())?.abort(new Error('the caller has given up'))
       else if (signal === SIGNAL.origin) program.origin = readOrigin(reader)
       else if (signal === SIGNAL.settled) this.#answered.steps.add(reader.text(), reader.u32())
+      else if (signal === SIGNAL.keeps) this.directory.keeps(program, reader.text(), reader.u32() === 1, reader.text())
       else if (signal === SIGNAL.near) this.#near(program, reader)
       else this.#place(signal, program, reader)
     }
@@ -314,6 +330,18 @@ class Directory {
   /** The owner of each shard, by definition: undefined for this program, and for one that is gone. */
   readonly #owners = new Map<string, ({ program: OtherProgram | undefined; readonly token: number } | undefined)[]>()
 
+  /** The programs that have stragglers, by definition and id. */
+  readonly #keepers = new Map<string, OtherProgram>()
+
+  keeperOf(definition: string, id: string): OtherProgram | undefined {
+    return this.#keepers.size === 0 ? undefined : this.#keepers.get(`${definition}\0${id}`)
+  }
+
+  keeps(program: OtherProgram, definition: string, isKept: boolean, id: string): void {
+    if (isKept) this.#keepers.set(`${definition}\0${id}`, program)
+    else if (this.keeperOf(definition, id) === program) this.#keepers.delete(`${definition}\0${id}`)
+  }
+
   ownerOf(definition: string, shard: number): OtherProgram | undefined {
     return this.#owners.get(definition)?.[shard]?.program
   }
@@ -328,6 +356,7 @@ class Directory {
   }
 
   left(program: OtherProgram): void {
+    for (const [name, keeper] of this.#keepers) if (keeper === program) this.#keepers.delete(name)
     for (const owners of this.#owners.values())
       for (const owner of owners) if (owner?.program === program) owner.program = undefined
   }

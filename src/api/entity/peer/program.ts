@@ -19,6 +19,8 @@ export interface Offer {
   readonly queries?: readonly string[]
   /** The map of the entities, which decides their shards. Programs of version 0.2.0 do not tell it. */
   readonly map?: string
+  /** Whether the program waits for the stragglers of a shard that it takes over. Versions before 0.4.0 do not. */
+  readonly awaitsStragglers?: boolean
 }
 
 /** The bytes with which a program joins the others, decoded. */

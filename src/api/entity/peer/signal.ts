@@ -17,6 +17,7 @@ import type { DueTimer, Order, Request } from '../run/request.ts'
  *   given up.
  * - `origin` `[step text, 0 u32, since f64]` belongs to the call that follows; see {@link CallOrigin}. `settled` `[step
  *   text, delay u32]`: the receiver may forget a step. Version 0.2.0 ignores both, because they begin like `owns`.
+ * - `keeps` `[definition text, isKept u32, id text]`: the sender has a straggler, and takes its calls, or no longer does.
  */
 export const SIGNAL = {
   owns: 1,
@@ -28,6 +29,7 @@ export const SIGNAL = {
   near: 7,
   origin: 16,
   settled: 17,
+  keeps: 18,
 } as const
 
 /**

@@ -36,6 +36,10 @@ export class GroupCommit {
   readonly #transactions: Transactions
   /** The group of changes that takes further ones. */
   #open: Group | undefined
+  /** The locks of the entities that no longer rely on that of the shard. */
+  #ownLocks: ReadonlyMap<string, Fence> | undefined
+  /** How many commits under the lock of the shard are under way. */
+  #shared = 0
 
   constructor(map: string, fence: Fence, transactions: Transactions) {
     this.#map = map
@@ -43,10 +47,21 @@ export class GroupCommit {
     this.#transactions = transactions
   }
 
+  /** Whether a commit still needs the lock of the shard. */
+  get needsShard(): boolean {
+    return this.#shared > 0 || this.#open !== undefined
+  }
+
+  /** Commits the further changes of these entities under their own locks. */
+  separate(locks: ReadonlyMap<string, Fence>): void {
+    this.#ownLocks = new Map(Array.from(locks, ([id, { name, token }]) => [id, { name, token }]))
+  }
+
   /** Adds changes to the transaction of this turn of the event loop. Resolves with the new revision of the entity. */
   async commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
     const [change] = effects
-    if (effects.length !== 1 || change?.type !== 'set') return this.#commitAlone(id, effects)
+    if (effects.length !== 1 || change?.type !== 'set' || this.#ownLocks !== undefined)
+      return this.#commitAlone(id, effects)
     const group = this.#open ?? this.#begin(id)
     const { changes } = group
     const place = changes.push(change)
@@ -56,7 +71,7 @@ export class GroupCommit {
       return (await group.committed) - BigInt(changes.length - place)
     } catch (error) {
       // If one change is refused, none is made. So commit each change by itself.
-      if (changes.length > 1 && isTroupeError(error, 'CONFLICT', 'TOO_LARGE')) return this.#commit(id, effects)
+      if (changes.length > 1 && isTroupeError(error, 'CONFLICT', 'TOO_LARGE')) return this.commitOnce(id, effects)
       throw error
     }
   }
@@ -65,7 +80,7 @@ export class GroupCommit {
   async #commitAlone(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
     for (let left = CONFLICT_ATTEMPTS; ; left--) {
       try {
-        return await this.#commit(id, effects)
+        return await this.commitOnce(id, effects)
       } catch (error) {
         if (left === 1 || !isKeyConflict(error) || effects.filter((effect) => 'map' in effect).length < 2) throw error
       }
@@ -78,15 +93,25 @@ export class GroupCommit {
     // microtask.
     const committed = Promise.resolve().then(() => {
       if (this.#open === group) this.#open = undefined
-      return this.#commit(id, changes)
+      return this.#commit(id, changes, this.#fence)
     })
     const group = { changes, bytes: 0, committed }
     this.#open = group
     return group
   }
 
-  async #commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
+  /** Commits changes by themselves, and does not try again. */
+  commitOnce(id: string, effects: readonly TransactionEffect[]): Promise<Revision> {
+    return this.#commit(id, effects, this.#ownLocks?.get(id) ?? this.#fence)
+  }
+
+  async #commit(id: string, effects: readonly TransactionEffect[], fence: Fence): Promise<Revision> {
     const place = { map: this.#map, key: id }
-    return (await this.#transactions.commit(place, effects, { fence: this.#fence })).revision
+    if (fence === this.#fence) this.#shared++
+    try {
+      return (await this.#transactions.commit(place, effects, { fence })).revision
+    } finally {
+      if (fence === this.#fence) this.#shared--
+    }
   }
 }

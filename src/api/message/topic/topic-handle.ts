@@ -45,6 +45,7 @@ import {
   type TroupeTopic,
   topicPattern,
 } from '../topic.ts'
+import { GroupLoop } from './group-loop.ts'
 import { RecordReader } from './record-reader.ts'
 import { openTable } from './table-view.ts'
 
@@ -133,11 +134,17 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     checkExpiry(options)
     if (options.from !== undefined) this.#checkPosition(options.from)
     const reader = new RecordReader(this.#definition, this.#parts, options)
-    const batches = mapStream(
-      () => this.#parts.driver.topics.subscribe(this.#topic, { ...subscribe, batch, onSkipped: reader.noteSkipped }),
-      (records) => batchOf(records, reader.read(records)),
-      orderlyEnd(this.#parts.ending),
-    )
+    const { driver, ending } = this.#parts
+    // With the Troupe's own signal, a member would cut off its drain.
+    if (options.group !== undefined && options.signal === ending && !ending.aborted) delete subscribe.signal
+    const read = (more?: { readonly draining: AbortSignal }): AsyncIterable<TopicBatch<Value>> =>
+      mapStream(
+        () => driver.topics.subscribe(this.#topic, { ...subscribe, ...more, batch, onSkipped: reader.noteSkipped }),
+        (records) => batchOf(records, reader.read(records)),
+        orderlyEnd(ending),
+      )
+    const join = (): GroupLoop<Value> => new GroupLoop(this.#parts, (draining) => read({ draining }))
+    const batches = options.group === undefined ? read() : { [Symbol.asyncIterator]: join }
     const { hotReload } = this.#parts
     const name = `group ${options.group} ${this.#definition.name}` as const
     const loops = options.group === undefined || hotReload === undefined ? batches : hotReload.loops(name, batches)

@@ -74,20 +74,39 @@ export class ShardRuns implements Residents, Home {
     return true
   }
 
+  get busy(): readonly string[] {
+    return [...this.#residents].filter(([, { isIdle }]) => !isIdle).map(([id]) => id)
+  }
+
   add(request: Request): void {
     const answer = request.handler === AWAIT_END ? this.#awaitEnd(request) : this.#command(request)
     answer.catch((error: unknown) => {
       this.#forget(request)
-      if (this.writer.isHeld) request.reject(error)
+      if (this.#has(request.id)) request.reject(error)
       else request.moved()
     })
   }
 
   close(): void {
     this.#unlisten()
-    for (const resident of this.#residents.values()) this.#drop(resident, this.#moved(resident.log.id))
-    for (const waiting of this.#waiting.values()) for (const request of waiting) request.moved()
-    this.#waiting.clear()
+    this.keepOnly(new Set())
+  }
+
+  keepOnly(ids: ReadonlySet<string>): void {
+    for (const [id, resident] of this.#residents) if (!ids.has(id)) this.#drop(resident, this.#moved(id))
+    for (const [id, waiting] of this.#waiting) {
+      if (ids.has(id)) continue
+      this.#waiting.delete(id)
+      for (const request of waiting) request.moved()
+    }
+  }
+
+  arrived(id: string): void {
+    void this.#recover(id)
+  }
+
+  #has(id: string): boolean {
+    return this.writer.isHeld && this.#shard.has(id)
   }
 
   mayBegin(): boolean {
@@ -139,7 +158,7 @@ export class ShardRuns implements Residents, Home {
   }
 
   #residentOf(id: string): Resident {
-    if (!this.writer.isHeld) throw this.#moved(id)
+    if (!this.#has(id)) throw this.#moved(id)
     const resident = this.#residents.get(id) ?? new Resident(this, id)
     this.#residents.set(id, resident)
     return resident
@@ -175,11 +194,9 @@ export class ShardRuns implements Residents, Home {
   }
 
   async #commit(id: string, effects: readonly TransactionEffect[]): Promise<bigint> {
-    const { commits, fence } = this.#shard
+    const { commits } = this.#shard
     try {
-      if (effects.length === 1) return await commits.commit(id, effects)
-      return (await this.parts.driver.transactions.commit({ map: this.store.map, key: id }, effects, { fence }))
-        .revision
+      return await (effects.length === 1 ? commits.commit(id, effects) : commits.commitOnce(id, effects))
     } catch (error) {
       if (isFencedOut(error)) this.#shard.lose()
       throw error
@@ -223,7 +240,7 @@ export class ShardRuns implements Residents, Home {
     try {
       await this.#residentOf(id).recover()
     } catch (error) {
-      if (!this.writer.isHeld) return
+      if (!this.#has(id)) return
       this.observer.warn(id, 'RUN_INTERRUPTED', `the run cannot be loaded: ${messageOf(error)}`)
       void pause(this.parts, 60 * AGAIN_MS).then(() => this.#recover(id))
     }

@@ -5,13 +5,17 @@ import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
+import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done } from '../route/body.ts'
 import type { Renewals } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
 import type { Router, Subscriber } from '../route/router.ts'
+import { ShardStream } from '../stream/shard-stream.ts'
 import { KEEP_ALIVE } from './delegation.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)
+const TIE = commandVerb(LEASE_COMMAND.tie)
 /** A lease may be revoked twice, so the command needs no session and may be sent again. */
 const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: false, isRelease: true }
 
@@ -37,6 +41,9 @@ export class SessionLease implements Subscriber {
   #renewals: Renewals | undefined
   #timer: Timer | undefined
   #isEnded = false
+  #tie: 'none' | 'wanted' | 'asked' = 'none'
+  /** Shows the leader that the holder of a tied lease is connected. */
+  #presence: ShardStream | undefined
   /** Whether the cluster has confirmed that the lease is over. */
   #isGone = false
   /** Whether the lease is being revoked in the background, because the cluster could not be reached. */
@@ -96,6 +103,29 @@ export class SessionLease implements Subscriber {
   delegate(pauseLimit: Millis): void {
     const delegation = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
     this.#renewals = this.#router.options.deputy?.take(delegation, this.#renewedAt)
+  }
+
+  /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
+  tie(): void {
+    const router = this.#router
+    this.#tie = 'wanted'
+    if (this.#isEnded || router.sessions.level < STRICT_LEVEL) return
+    this.#tie = 'asked'
+    this.#presence ??= this.#showPresence()
+    router.submit(new Operation(TIE, { shard: this.shard, value: this.#body() }), {}).catch(() => {
+      this.#tie = 'wanted'
+    })
+  }
+
+  #showPresence(): ShardStream {
+    const stream = new ShardStream({ operation: OPERATION.presence, shard: this.shard }, this.#router, {
+      encode: (writer) => encodeLease(writer, this.id),
+      // The leader may have ended the lease while the stream was closed.
+      event: () => this.#keep(),
+      lost: () => {},
+    })
+    stream.begin()
+    return stream
   }
 
   /** Ends the lease at once, so that others need not wait until it runs out. */
@@ -179,6 +209,7 @@ export class SessionLease implements Subscriber {
 
   #keepFrom(last: Millis): void {
     const at = Math.min(last + this.ttl / 3, this.#validUntil)
+    this.#timer?.cancel()
     this.#timer = this.#router.scheduler.at(at, () => this.#keep())
   }
 
@@ -192,6 +223,7 @@ export class SessionLease implements Subscriber {
       return
     }
     this.#keepFrom(now)
+    if (this.#tie === 'wanted') this.tie()
     const asked = new Operation(KEEP_ALIVE, { shard: this.shard, value: this.#body() })
     this.#router.submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl }).then(
       (exists) => {
@@ -216,6 +248,7 @@ export class SessionLease implements Subscriber {
   #stop(): void {
     this.#isEnded = true
     this.#router.subscribers.delete(this)
+    this.#presence?.end()
     this.#timer?.cancel()
     if (this.#renewals !== undefined) this.#renewals.isEnded = true
   }

@@ -9,7 +9,8 @@ import type { Topology } from '../../format/wire/topology.ts'
 import { Link, type LinkPorts } from './link.ts'
 import { RetryTimer } from './retry-timer.ts'
 
-const DIAL_PAUSES: Pauses = { firstMs: 20, longestMs: 1000 }
+/** A node that has restarted waits only a second for its workers, so the longest pause is well below that. */
+const DIAL_PAUSES: Pauses = { firstMs: 20, longestMs: 500 }
 /** How long a replaced link is remembered. Another silence in this time means that the network may only be slow. */
 const REMEMBERED_MS: Millis = 300_000
 /** For how many checks of a link a ping may stay without an answer, at most. That is 16 seconds. */

@@ -9,12 +9,14 @@ import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type { CallOptions, Change, RecordBatch, SubscribeOptions } from '../../../contract/contract.ts'
 import { batchLost, groupDeleted } from '../../../contract/errors.ts'
+import { STRICT_LEVEL } from '../../format/command/level.ts'
 import {
   decodeGroupState,
   encodeCommit,
   encodeGroupDelete,
   encodeGroupKeep,
   encodeJoin,
+  encodeWithdraw,
   encodeYield,
   GROUP_MAP,
   type GroupState,
@@ -32,6 +34,7 @@ import { AGAIN_MS, type SubscriptionParts, TRANSIENT } from './subscription.ts'
 
 const JOIN = commandVerb(TOPIC_COMMAND.join)
 const YIELD = commandVerb(TOPIC_COMMAND.yield)
+const WITHDRAW = commandVerb(TOPIC_COMMAND.withdraw)
 const KEEP = commandVerb(TOPIC_COMMAND.groupKeep)
 const DELETE = commandVerb(TOPIC_COMMAND.groupDelete)
 const COMMIT = commandVerb(TOPIC_COMMAND.commit, { kind: 'topic', operation: 'commit' })
@@ -76,6 +79,9 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
    * beginning.
    */
   #isAnew = false
+  /** The partition of the batch that the consumer has taken last. */
+  #taken: number | undefined
+  #isWithdrawn = false
 
   constructor(
     name: { readonly topic: string; readonly group: string; readonly partitions: number },
@@ -91,14 +97,33 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
   }
 
   begin(): void {
+    this.#options.draining?.addEventListener('abort', this.#withdraw, { once: true })
     this.#run().catch((error: unknown) => this.feed.fail(error))
   }
 
   /** Leaves the group, so that its offsets can be reset and others get the partitions. */
   end(): Promise<void> {
+    this.#options.draining?.removeEventListener('abort', this.#withdraw)
     this.#over.abort()
     this.#loseAll()
     return this.#leave(LEAVE_TIMEOUT_MS)
+  }
+
+  taken({ partition }: PartitionBatch): void {
+    this.#taken = partition
+  }
+
+  /** Leaves the group, and keeps only the partition of the present batch. If that fails, all stay until the end. */
+  readonly #withdraw = (): void => {
+    const [lease, kept] = [this.#lease, this.#taken]
+    if (lease === undefined || kept === undefined || this.#parts.router.sessions.level < STRICT_LEVEL) return
+    this.#isWithdrawn = true
+    this.#yields.clear()
+    for (const [partition, { reader }] of this.#owned) {
+      if (partition === kept) reader.stop()
+      else this.#lose(partition)
+    }
+    this.#insist(WITHDRAW, lease, (writer) => encodeWithdraw(writer, this.#identity(lease), kept)).catch(() => {})
   }
 
   received(batch: PartitionBatch): void {
@@ -163,7 +188,7 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
 
   /** Joins the group, and again after each loss of the lease. */
   async #run(): Promise<void> {
-    while (!this.#over.signal.aborted) {
+    while (!this.#over.signal.aborted && !this.#isWithdrawn) {
       try {
         await this.#parts.prepare()
         await this.#follow()
@@ -184,6 +209,7 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
     const shard = router.shardOf(GROUP_MAP, key)
     const lease = await SessionLease.grant(router, shard, MEMBER_TTL_MS, { timeout: MEMBER_TTL_MS })
     this.#lease = lease
+    lease.tie()
     const ending = new JoinedSignal([this.#over.signal, lease.lost])
     const { signal } = ending
     let changes: AsyncIterator<Change> | undefined
@@ -232,6 +258,7 @@ export class GroupMember implements FeedSource<RecordBatch>, BatchHandler {
 
   /** Handles a new assignment: first the partitions that this member must give up within `GRACE_MS`. */
   async #assigned(state: GroupState, lease: SessionLease): Promise<void> {
+    if (this.#isWithdrawn) return
     this.#generation = state.generation
     const given: [partition: number, committed: number | undefined][] = []
     for (const [partition, { owner, yielding, committed }] of state.partitions.entries()) {

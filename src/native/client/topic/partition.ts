@@ -39,6 +39,8 @@ export interface PartitionPlace {
 export interface BatchHandler {
   readonly feed: { fail(error: unknown): void }
   received(batch: PartitionBatch): void
+  /** Called when the consumer has taken a batch. */
+  taken?(batch: PartitionBatch): void
   /** Called when the topic was deleted, and the reader has ended. */
   deleted(reader: PartitionReader): void
   commit(batch: PartitionBatch, options: CallOptions): Promise<void>
@@ -211,6 +213,7 @@ export class PartitionReader implements StreamHandler {
 
   taken(batch: PartitionBatch): void {
     if (this.#newest === batch) this.#newest = undefined
+    this.#handler.taken?.(batch)
     this.#untaken -= batch.bytes
     this.#stream?.credit(batch.bytes)
   }

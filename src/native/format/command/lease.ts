@@ -26,6 +26,8 @@ import type { Part } from './transaction.ts'
  * - `leaseRemaining` `[(lease u53, leftMs u53)*]`, only from the leader, for leases that it has not heard from lately.
  *   A new leader gives each of them only `leftMs`, and not its full time. When such a lease is heard again, `leftMs` is
  *   its full time again. With a `leftMs` of 0 the lease ends, unless it holds a lock or has keys.
+ * - `tie` `[lease u53]`, from level 5 on: leaders may end the lease when its stream of `presence` has closed. `absent`
+ *   without such a lease.
  *
  * `revoke`, `letGo`, `fence` and `attach` may be parts of a transaction.
  *
@@ -42,6 +44,7 @@ export const LEASE_COMMAND = {
   fence: 133,
   attach: 134,
   leaseRemaining: 135,
+  tie: 150,
 } as const
 
 /**

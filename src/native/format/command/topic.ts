@@ -39,6 +39,8 @@ import type { LeaderMicros } from './batch.ts'
  *   no such group.
  * - `groupKeep` `[topic text, group text, lease u53, milliseconds u53]`, from level 3 on: how long the group keeps its
  *   offsets without a member, {@link GROUP_KEEP_MS} by default. `fenced` if the lease is not a member.
+ * - `withdraw` `[topic text, group text, lease u53, partition u32]`, from level 5 on, is like `leave`. But the lease may
+ *   still commit in this partition, which gets its next owner when the lease ends.
  *
  * From level 3 on, a shard forgets a topic that has no records and was not used for {@link TOPIC_IDLE_MICROS}, and a
  * group that had no member for too long. Later partitions begin above the offsets of forgotten ones, so that a group
@@ -57,6 +59,7 @@ export const TOPIC_COMMAND = {
   topicConfirm: 104,
   groupKeep: 105,
   groupDelete: 106,
+  withdraw: 110,
 } as const
 
 /**
@@ -185,6 +188,11 @@ export function encodeLeave(writer: ByteWriter, command: MemberCommand): void {
 export function encodeYield(writer: ByteWriter, command: MemberCommand, generation: number): void {
   encodeLeave(writer, command)
   writer.u53(generation)
+}
+
+export function encodeWithdraw(writer: ByteWriter, command: MemberCommand, partition: number): void {
+  encodeLeave(writer, command)
+  writer.u32(partition)
 }
 
 export function encodeGroupKeep(writer: ByteWriter, command: MemberCommand, keepMs: number): void {

@@ -40,6 +40,8 @@ export type GroupEvent =
 export interface GroupPorts extends TimePorts {
   readonly self: NodeId
   readonly liveness: Liveness
+  /** Sends a node what the leader of a shard knew when it stepped down. */
+  readonly bequeath: (to: NodeId, shard: number, bequest: Uint8Array) => void
   readonly majority: MajorityClock
   readonly log: LogDevice
   /** Sends a command to the leader of a shard, on whichever node that is. */
@@ -158,6 +160,8 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       isActive: () => this.#isActive() && !machine.isClosed,
       core: this.core,
       level: () => ports.level(),
+      bequeath: (to, bequest) => ports.bequeath(to, shard, bequest),
+      lastHeard: (peer) => ports.liveness.lastHeard(peer),
       writePause: this.#writePause,
       last: () => this.core.last.index,
       applied: () => this.applied.index,
@@ -387,7 +391,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     let hasUnsettled = false
     for (const { tasks } of this.#shards) {
       tasks.deliveries.pause(until)
-      hasUnsettled ||= tasks.deliveries.hasUnsettled
+      hasUnsettled ||= tasks.deliveries.hasUnclaimable
     }
     return hasUnsettled
   }

@@ -8,6 +8,7 @@ import { type LeaderMicros, nameShard, withDate } from '../../../format/command/
 import { commandsOfBundle } from '../../../format/command/bundle.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
+import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -54,6 +55,9 @@ export interface ShardPorts extends TimePorts {
   term(): number
   peers(): readonly NodeId[]
   ask(to: NodeId, question: Question): void
+  bequeath(to: NodeId, bequest: Uint8Array): void
+  /** When a peer was last heard; `-Infinity` if it is not connected. */
+  lastHeard(peer: NodeId): Millis
   repaired(from: NodeId): void
   /** Tells the host that there is something to propose or to send. */
   touch(): void
@@ -150,6 +154,7 @@ export class ShardReplica {
   command(source: Source, request: Request): void {
     const { id, operation, bytes } = request
     this.traffic?.command(bytes)
+    if (bytes[0] === INTENT_COMMAND.prepare) this.tasks.intents.preparing(source, bytes)
     if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
     else if (bytes[0] === COMMAND.bundle && this.#ports.level() < LOSSLESS_LEVEL) this.#addApart(source, request)
     else if (operation === OPERATION.command) this.add(source, id, bytes)
@@ -423,7 +428,7 @@ export class ShardReplica {
     this.acks?.abandon()
     this.watches.stepDown()
     this.#invalidations.stepDown()
-    this.tasks.stepDown()
+    this.tasks.resign()
   }
 }
 

@@ -75,7 +75,7 @@ export class Consumer implements Member {
   readonly id: number
   readonly queue: string
   readonly name: string
-  readonly #consumption: number
+  readonly consumption: number
   /** The limits that all streams of the same worker to this node share. */
   readonly allowance: Allowance
   readonly #serve: () => void
@@ -111,7 +111,7 @@ export class Consumer implements Member {
     this.reportsStarts = request.claims !== undefined
     this.#isCurrent = request.readsSentIds === true
     this.#readsPriorities = request.readsPriorities === true
-    this.#consumption = request.consumption
+    this.consumption = request.consumption
     this.#credit = Math.min(request.credit, CREDIT_LIMIT)
     this.#lastPoll = now
     this.#serve = serve
@@ -168,7 +168,7 @@ export class Consumer implements Member {
     this.allowance.leave(this, this.#credit)
     this.#credit = 0
     this.source.ended(this.id)
-    this.source.leave(this.#consumption)
+    this.source.leave(this.consumption)
   }
 
   /** Ends the deliveries to this consumer, and drops all of its leases. */

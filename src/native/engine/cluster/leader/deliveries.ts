@@ -18,6 +18,7 @@ import {
 } from '../../../format/command/command.ts'
 import type { Bar } from '../../../format/command/migration.ts'
 import { encodeRetry, QUEUE_COMMAND } from '../../../format/command/queue.ts'
+import type { Bequest } from '../../../format/wire/bequest.ts'
 import {
   type Claim,
   type ConsumeRequest,
@@ -39,6 +40,8 @@ import { DueTimer, type LeaderPorts, type TimerPorts } from './leader-time.ts'
 
 export interface DeliveryPorts extends LeaderPorts {
   queues(): QueueView
+  /** Returns the bequest of the last leader, if it has arrived. */
+  inherited(): Bequest | undefined
   /** Returns the mark by which a migration bars a queue. */
   barOf(queue: string): Bar | undefined
 }
@@ -47,7 +50,7 @@ const LEASE_LIMIT_MS: Millis = 86_400_000
 /** How long to wait before proposing the end of an expired lease again. */
 const EXPIRE_AGAIN_MS: Millis = 100
 /** How long a consumer whose connection is lost may take to return for the messages that it works on. */
-const RETURN_MS: Millis = 2000
+const RETURN_MS: Millis = 1000
 const CONSUMERS_LIMIT = 10_000
 
 /** Invariant: a message is held in the machine's view exactly while there is a lease for it. */
@@ -66,6 +69,9 @@ export class Deliveries {
   readonly #claims: Claims
   /** The time since which this replica leads; undefined before it does. */
   #ledSince: LeaderMicros | undefined
+  #ledTerm = 0
+  /** The consumers that had messages of the last leader, and have not returned; undefined without its bequest. */
+  #awaited: Bequest['holders'] | undefined
   #pausedUntil: Millis = 0
   #pauseTimer: Timer | undefined
 
@@ -96,6 +102,7 @@ export class Deliveries {
     })
     this.#consumers.add(consumer)
     if (request.claims !== undefined) this.#takeClaims(consumer, request.claims)
+    this.#returned([consumer])
     this.#serve(rotation)
     consumer.allowance.offerRoom()
     consumer.tellAllSent()
@@ -224,8 +231,35 @@ export class Deliveries {
     return new TextEncoder().encode(JSON.stringify(facts))
   }
 
-  get hasUnsettled(): boolean {
-    return this.#leases.size > 0
+  /** Whether a consumer has messages that it could not claim from the next leader. */
+  get hasUnclaimable(): boolean {
+    return [...this.#leases.all()].some(({ consumer }) => !consumer.reportsStarts)
+  }
+
+  /** Lists the consumers that may claim messages from the next leader; undefined if this replica does not know all. */
+  bequest(): Bequest | undefined {
+    const awaited = this.#claims.areOpen ? this.#awaited : []
+    if (this.#ledSince === undefined || awaited === undefined) return undefined
+    const holders = new Map(awaited)
+    for (const { consumer } of this.#leases.all()) holders.set(consumer.consumption, consumer.queue)
+    return { term: this.#ledTerm, holders }
+  }
+
+  /** Called when a bequest has arrived. It usually comes before the election has ended. */
+  inherit(): void {
+    if (this.#ledSince === undefined) return
+    this.#awaitHolders()
+    this.#serveAll()
+  }
+
+  #awaitHolders(): void {
+    this.#awaited = this.#ports.inherited()?.holders
+    this.#returned(this.#consumers)
+  }
+
+  #returned(consumers: Iterable<Consumer>): void {
+    for (const { consumption } of consumers) this.#awaited?.delete(consumption)
+    if (this.#awaited?.size === 0) this.#claims.close()
   }
 
   /** Pauses deliveries until the given time, so that consumers can settle their messages before the leader changes. */
@@ -256,6 +290,7 @@ export class Deliveries {
   /** Drops all leases, because this replica no longer leads. Consumers claim their messages from the next leader. */
   stepDown(): void {
     this.#ledSince = undefined
+    this.#awaited = undefined
     this.#ports.queues().unholdAll()
     this.#leases.clear()
     for (const { consumers, opening } of this.#rotations.values()) {
@@ -281,7 +316,10 @@ export class Deliveries {
     if (this.#ledSince !== undefined) return true
     this.#ledSince = this.#ports.time.now()
     this.#ports.queues().lead(this.#ledSince)
-    this.#claims.begin(this.#ports.term())
+    this.#ledTerm = this.#ports.term()
+    this.#claims.begin(this.#ledTerm)
+    this.#awaitHolders()
+    for (const rotation of this.#rotations.values()) this.#markDirty(rotation)
     return true
   }
 
@@ -381,8 +419,9 @@ export class Deliveries {
     rotation.opening.set(rotation.wantsMore ? view.nextAt(rotation.queue, now) : Number.POSITIVE_INFINITY)
   }
 
-  /** Whether an earlier leader may have delivered a message of this queue. */
+  /** Whether a consumer may still claim a message of this queue that an earlier leader has delivered. */
   #mayBeHeld({ queue }: Rotation): boolean {
+    if (this.#awaited !== undefined && ![...this.#awaited.values()].includes(queue)) return false
     return this.#ports.queues().oldestAt(queue) < (this.#ledSince ?? 0)
   }
 
@@ -520,7 +559,7 @@ export class Deliveries {
     this.#offerRoom()
   }
 
-  /** Handles a lease whose consumer is gone. A message whose handler has begun stays reserved for 2 s. */
+  /** Handles a lease whose consumer is gone. A message whose handler has begun stays reserved for a second. */
   #reserve(lease: Lease): void {
     if (lease.isBegun !== true || lease.consumer.releasesAll) this.#release(lease)
     else this.#leases.setDeadline(lease, Math.min(lease.until, this.#ports.clock.now() + RETURN_MS))

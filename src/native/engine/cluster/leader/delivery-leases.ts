@@ -130,7 +130,7 @@ export function countAfter(count: number, given: Pick<ReadonlyMap<number, unknow
  * How long consumers may claim their deliveries from a new leader. Clients find it within this time, even if it has
  * just restarted.
  */
-const CLAIM_MS: Millis = 1500
+export const CLAIM_MS: Millis = 1000
 const EARLY_LIMIT = 10_000
 /** How long the slowest consumers of a lost leader may need to find the next one. */
 const RETURN_MS: Millis = 3000
@@ -164,15 +164,25 @@ export class Claims {
    * there is nothing to claim.
    */
   begin(term: number): void {
-    const { clock, scheduler } = this.#ports
+    const { clock } = this.#ports
     const isFirst = term === FIRST_TERM
-    this.#until = clock.now() + (isFirst ? 0 : CLAIM_MS)
+    this.#closeAt(clock.now() + (isFirst ? 0 : CLAIM_MS))
     this.returnedAt = clock.now() + (isFirst ? 0 : RETURN_MS)
-    this.#timer = scheduler.at(this.#until, () => {
+    this.retry()
+  }
+
+  /** Ends the time for claims now, because all consumers with messages have returned. */
+  close(): void {
+    if (this.areOpen) this.#closeAt(this.#ports.clock.now())
+  }
+
+  #closeAt(until: Millis): void {
+    this.#until = until
+    this.#timer?.cancel()
+    this.#timer = this.#ports.scheduler.at(until, () => {
       this.retry()
       this.#closed()
     })
-    this.retry()
   }
 
   /** Whether consumers can still claim the deliveries that they have from the former leader. */

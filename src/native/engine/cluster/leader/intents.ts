@@ -7,8 +7,9 @@ import { abortCommand, giveUpCommand } from '../../../format/command/intent.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Machine } from '../../machine/machine.ts'
 import { leaderHint, refusal } from '../stream/refusal.ts'
-import type { ReplyTarget } from '../stream/source.ts'
+import type { ReplyTarget, Source } from '../stream/source.ts'
 import type { LeaderPorts } from './leader-time.ts'
+import { Orphans } from './orphans.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
 /** The pause between two searches for stalled transactions and lapsed reservations. */
@@ -46,6 +47,7 @@ export class IntentKeeper {
   /** The waiting reads, by the ticket for which each waits next. */
   readonly #reads = new Map<number, WaitingRead[]>()
   #readCount = 0
+  #orphans: Orphans | undefined
   #timer: Timer | undefined
 
   constructor(ports: IntentPorts) {
@@ -93,6 +95,12 @@ export class IntentKeeper {
     return true
   }
 
+  /** Notes the connection from which a `prepare` has come. */
+  preparing(source: Source, command: Uint8Array): void {
+    if (this.#timer === undefined) this.#watch()
+    this.#orphans?.note(source, command)
+  }
+
   advance(): void {
     const { intents } = this.#ports.machine.view
     if (this.#readCount > 0) this.#answerReads()
@@ -100,6 +108,7 @@ export class IntentKeeper {
   }
 
   stepDown(): void {
+    this.#orphans = undefined
     this.#timer?.cancel()
     this.#timer = undefined
     for (const { target, id } of [...this.#writes.values()].flat()) target.reply(id, REPLY.leaderLost, NO_BYTES)
@@ -133,15 +142,28 @@ export class IntentKeeper {
   }
 
   #watch(): void {
-    const { clock, scheduler, time, machine, shards } = this.#ports
+    const { clock, scheduler, time } = this.#ports
+    this.#orphans ??= new Orphans(time.now())
     this.#timer = scheduler.at(clock.now() + AGAIN_MS, () => {
       this.#timer = undefined
       if (!this.#ports.isActive()) return
-      const isRanged = machine.view.intervals.version > 0
-      for (const [home, number] of machine.view.intents.overdue(time.now()))
-        shards.send(home, giveUpCommand({ shard: shards.shard, isRanged, number }), NOBODY, 0)
-      for (const id of machine.view.intents.lapsed(time.now())) this.#ports.propose(NOBODY, 0, abortCommand(id))
+      this.#endStalled()
       this.advance()
     })
+  }
+
+  #endStalled(): void {
+    const { time, machine, shards } = this.#ports
+    const { intents, intervals } = machine.view
+    const overdue = new Map(intents.overdue(time.now()))
+    const lapsed = new Set(intents.lapsed(time.now()))
+    for (const { ticket, preparation } of this.#orphans?.find(intents, time.now()) ?? []) {
+      const { id, home, reservation } = preparation
+      if (reservation === undefined) overdue.set(home, Math.max(ticket, overdue.get(home) ?? 0))
+      else lapsed.add(id)
+    }
+    for (const [home, number] of overdue)
+      shards.send(home, giveUpCommand({ shard: shards.shard, isRanged: intervals.version > 0, number }), NOBODY, 0)
+    for (const id of lapsed) this.#ports.propose(NOBODY, 0, abortCommand(id))
   }
 }

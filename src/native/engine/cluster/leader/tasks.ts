@@ -1,8 +1,10 @@
 /** The tasks of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules, intents, the outbox. */
 
 import { ByteReader } from '../../../../base/binary/bytes.ts'
+import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
-import type { Level } from '../../../format/command/level.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import { type Bequest, encodeBequest } from '../../../format/wire/bequest.ts'
 import { readConsumeRequest, readConsumersRequest, readExtendRequest } from '../../../format/wire/delivery.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import { readSubscribeRequest } from '../../../format/wire/subscription.ts'
@@ -19,12 +21,16 @@ import { LeaseKeeper } from './leases.ts'
 import { OutboxRelay, type ShardSender } from './outbox-relay.ts'
 import { Planner } from './planner.ts'
 import { Subscriptions } from './subscriptions.ts'
+import { Ties } from './ties.ts'
 
 export interface LeaderTaskPorts extends LeaderPorts {
   readonly machine: Machine
   readonly shards: ShardSender
   isWatched(map: string, key: string): boolean
   level(): Level
+  peers(): readonly NodeId[]
+  lastHeard(peer: NodeId): Millis
+  bequeath(to: NodeId, bequest: Uint8Array): void
 }
 
 /** Pause before a leader proposes what it could not propose during a handover. */
@@ -36,6 +42,7 @@ export class LeaderTasks {
   readonly leases: LeaseKeeper
   readonly #errands: ErrandRunner
   readonly #candidates: Candidates
+  readonly #ties: Ties
   readonly #subscriptions: Subscriptions
   readonly #planner: Planner
   readonly #outboxRelay: OutboxRelay
@@ -43,11 +50,15 @@ export class LeaderTasks {
   readonly intents: IntentKeeper
   /** A timer that runs while a handover of the leadership keeps this replica from proposing. */
   #retry: Timer | undefined
+  /** The newest bequest that this replica has got. */
+  #bequest: Bequest | undefined
 
   constructor(ports: LeaderTaskPorts) {
     this.#ports = ports
     const { machine } = ports
+    const inherited = (): Bequest | undefined => (this.#bequest?.term === ports.term() - 1 ? this.#bequest : undefined)
     this.deliveries = new Deliveries({
+      inherited,
       queues: () => machine.view.queues,
       barOf: (queue) => machine.view.migration.barOf('queue', queue),
       ...ports,
@@ -55,6 +66,7 @@ export class LeaderTasks {
     this.leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
     this.#errands = new ErrandRunner({ leases: () => machine.view.leases, ...ports })
     this.#candidates = new Candidates({ leases: () => machine.view.leases, ...ports })
+    this.#ties = new Ties({ leases: () => machine.view.leases, inherited, ...ports })
     this.#subscriptions = new Subscriptions({
       topics: () => machine.view.topics,
       barOf: (topic) => machine.view.migration.barOf('topic', topic),
@@ -82,6 +94,9 @@ export class LeaderTasks {
       case OPERATION.subscribe:
         this.#subscriptions.open(source, id, readSubscribeRequest(reader))
         break
+      case OPERATION.presence:
+        this.#ties.open(source, id, reader.u53())
+        break
       case OPERATION.consumers:
         this.deliveries.tellConsumers(source, id, readConsumersRequest(reader))
         break
@@ -99,6 +114,7 @@ export class LeaderTasks {
     this.leases.advance()
     this.#errands.advance()
     this.#candidates.advance()
+    this.#ties.advance()
     this.#subscriptions.advance()
     this.#planner.advance()
     this.#outboxRelay.advance()
@@ -123,11 +139,26 @@ export class LeaderTasks {
     })
   }
 
+  inherit(bequest: Bequest): void {
+    if (bequest.term <= (this.#bequest?.term ?? 0)) return
+    this.#bequest = bequest
+    this.deliveries.inherit()
+  }
+
+  /** Ends the work of a leader for the rest of its term, and tells the other replicas who still has messages. */
+  resign(): void {
+    const bequest = this.#ports.level() >= STRICT_LEVEL ? this.deliveries.bequest() : undefined
+    this.stepDown()
+    if (bequest !== undefined)
+      for (const peer of this.#ports.peers()) this.#ports.bequeath(peer, encodeBequest(bequest))
+  }
+
   stepDown(): void {
     this.deliveries.stepDown()
     this.leases.stepDown()
     this.#errands.stepDown()
     this.#candidates.stepDown()
+    this.#ties.stepDown()
     this.#subscriptions.stepDown()
     this.#planner.stepDown()
     this.#outboxRelay.stepDown()

@@ -155,6 +155,7 @@ export class ClusterNode {
       sendToLeader: (shard, command, target, id) => this.#parts.router.sendToLeader(shard, command, target, id),
       rangeShardOf: (map, key) => rangeShardOf(this.#parts.groups.shardMap?.ranges, map, key),
       ask: (to, shard, question) => this.#parts.requests.ask(to, shard, question),
+      bequeath: (to, shard, bytes) => this.#parts.requests.bequeath(to, shard, bytes),
       commonLevel: (lost) => this.#parts.introductions.commonLevel(lost),
       zones: () => this.#parts.introductions.zones,
       decided: (shardMap, level, members) => this.#parts.introductions.decided(shardMap, level, members),

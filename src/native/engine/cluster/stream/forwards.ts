@@ -210,7 +210,8 @@ function isStream(operation: number): boolean {
     operation === OPERATION.watch ||
     operation === OPERATION.consume ||
     operation === OPERATION.subscribe ||
-    operation === OPERATION.eventualWatch
+    operation === OPERATION.eventualWatch ||
+    operation === OPERATION.presence
   )
 }
 

@@ -93,6 +93,11 @@ export class IntentTable implements Table, IntentView {
     return lapsedIn(this.#claims, now)
   }
 
+  *prepared(): ReturnType<IntentView['prepared']> {
+    for (const { ticket, preparation } of this.#claims.all.values())
+      if (preparation !== undefined) yield { ticket, preparation }
+  }
+
   orders(): readonly Order[] {
     const orders: Order[] = []
     for (const { state, body } of this.#claims.all.values()) {

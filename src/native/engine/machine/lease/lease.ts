@@ -49,6 +49,7 @@ export class LeaseTable implements Table, LeaseView {
   readonly #shut: Set<Lock> = new Set()
   readonly #attached: Map<string, Lease> = new Map()
   readonly #fences: Fences
+  readonly tied: Set<number> = new Set()
   #claims = 0
   #waiting = 0
   #dueAt: LeaderMicros = Number.POSITIVE_INFINITY
@@ -156,6 +157,7 @@ export class LeaseTable implements Table, LeaseView {
     if (kind === LEASE_COMMAND.grant) this.#grant(task)
     else if (kind === LEASE_COMMAND.acquire) this.#acquire(task)
     else if (kind === LEASE_COMMAND.leaseExpire) this.#end(task, true)
+    else if (kind === LEASE_COMMAND.tie) this.#tie(task)
     else if (kind === LEASE_COMMAND.leaseRemaining) this.#noteRemaining(task)
     else if (kind === LEASE_COMMAND.fence) settle(task.outcome, STATUS.unsupported, 0)
     else if (kind === LEASE_COMMAND.attach) this.#attach(task)
@@ -231,6 +233,7 @@ export class LeaseTable implements Table, LeaseView {
       remaining: (id, leftMs) => {
         this.#known(id).leftMs = leftMs
       },
+      tied: (id) => void this.tied.add(this.#known(id).id),
       attached: (lease, key) => void (isKept(key.map) && this.#attachTo(this.#known(lease), key)),
       errand: (number, errand) => void (isKept(errand.map) && this.errands.set(number, errand)),
       lock: (lock) => this.#loadLock({ ...lock, shutUntil: lock.shutUntil && lock.shutUntil + age }),
@@ -258,6 +261,13 @@ export class LeaseTable implements Table, LeaseView {
     this.#leases.set(id, { id, ttlMs, leftMs: ttlMs, locks: new Set(), keys: new Map() })
   }
 
+  #tie({ reader, end, outcome }: Task): void {
+    const id = readLease(reader)
+    expectEnd(reader, end)
+    if (this.has(id)) this.tied.add(id)
+    settle(outcome, this.has(id) ? STATUS.ok : STATUS.absent, 0)
+  }
+
   #noteRemaining({ reader, end, outcome, time }: Task): void {
     while (reader.at < end) {
       const lease = this.#leases.get(readLease(reader))
@@ -283,6 +293,7 @@ export class LeaseTable implements Table, LeaseView {
   #endLease(lease: Lease, expired: boolean, time: LeaderMicros): number {
     const { id } = lease
     this.#leases.delete(id)
+    this.tied.delete(id)
     this.version++
     for (const lock of [...lease.locks].sort((a, b) => numberOf(a, id) - numberOf(b, id))) {
       const removed = this.#remove(lock, lease)
@@ -561,6 +572,7 @@ export class LeaseTable implements Table, LeaseView {
     return {
       leases: [...this.#leases.values()],
       errands: this.errands,
+      tied: this.tied,
       locks: this.#locks.values(),
       fences: this.#fences.all,
       forgotten: this.#fences.forgotten,

@@ -37,6 +37,7 @@ const UNBARRED: ReadonlySet<number> = new Set([
   LEASE_COMMAND.letGo,
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
+  LEASE_COMMAND.tie,
   BINDING_COMMAND.bind,
   BINDING_COMMAND.unbind,
   BINDING_COMMAND.errandsDone,
@@ -49,7 +50,13 @@ const UNBARRED: ReadonlySet<number> = new Set([
 /** Without a session, these come from the engine: it deletes the keys of ended leases, and passes on marks of maps. */
 const OF_ENGINE: ReadonlySet<number> = new Set([COMMAND.delete, MARK_COMMAND.mark])
 
-const OF_GROUPS = [TOPIC_COMMAND.commit, TOPIC_COMMAND.join, TOPIC_COMMAND.yield, TOPIC_COMMAND.groupKeep]
+const OF_GROUPS = [
+  TOPIC_COMMAND.commit,
+  TOPIC_COMMAND.join,
+  TOPIC_COMMAND.yield,
+  TOPIC_COMMAND.groupKeep,
+  TOPIC_COMMAND.withdraw,
+]
 
 /** The further commands that run in each state of the engine. */
 const IN_ENGINE: Passes = { frozen: new Set(OF_GROUPS), filling: new Set([QUEUE_COMMAND.upload]) }

@@ -7,7 +7,13 @@ import { STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { INTERVAL_COMMAND } from '../../../format/command/interval.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import {
+  CORRECTED_LEVEL,
+  FIRST_LEVEL,
+  type Level,
+  LOSSLESS_LEVEL,
+  STRICT_LEVEL,
+} from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import { SCHEDULE_COMMAND } from '../../../format/command/schedule.ts'
 import { TOPIC_COMMAND } from '../../../format/command/topic.ts'
@@ -61,8 +67,12 @@ const LEVEL_4_KINDS: ReadonlySet<number> = new Set([
   ...Object.values(INTENT_COMMAND),
   ...Object.values(BINDING_COMMAND),
 ])
+/** The kinds of commands that came with level 5. */
+const LEVEL_5_KINDS: ReadonlySet<number> = new Set([LEASE_COMMAND.tie, TOPIC_COMMAND.withdraw])
+
 /** The level that introduced each kind of command, indexed by kind. */
 const LEVEL_OF_KIND: Readonly<Uint8Array> = Uint8Array.from({ length: 256 }, (_, kind) => {
+  if (LEVEL_5_KINDS.has(kind)) return STRICT_LEVEL
   if (LEVEL_4_KINDS.has(kind)) return LOSSLESS_LEVEL
   return LEVEL_3_KINDS.has(kind) ? CORRECTED_LEVEL : LEVEL_2_KINDS.has(kind) ? 2 : FIRST_LEVEL
 })

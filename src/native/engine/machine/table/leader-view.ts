@@ -5,6 +5,7 @@ import type { MigrationMark } from '../../../../contract/contract.ts'
 import type { QueueCounts, QueueTraffic } from '../../../../contract/model/measures.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Binding } from '../../../format/command/binding.ts'
+import type { Preparation } from '../../../format/command/intent.ts'
 import type { Handover, Tally } from '../../../format/command/interval.ts'
 import type { NamedMark } from '../../../format/command/mark.ts'
 import type { Bar } from '../../../format/command/migration.ts'
@@ -98,6 +99,8 @@ export interface LeaseView {
   /** `leftMs`: how long a lease lasts under a new leader. Less than `ttlMs` if its client has been silent. */
   leases(): Iterable<{ readonly id: number; readonly ttlMs: number; readonly leftMs: number }>
   has(lease: number): boolean
+  /** The leases that end when the connection of their holder closes. */
+  readonly tied: ReadonlySet<number>
   /** Whether the lease holds a lock, or waits for one. */
   hasClaims(lease: number): boolean
   /** The commands that other shards must still execute, by their numbers: see `BINDING_COMMAND`. */
@@ -212,6 +215,8 @@ export interface IntentView {
   has(ticket: number): boolean
   /** Returns the ids of the reservations that have held their keys for their whole time. */
   lapsed(now: LeaderMicros): readonly number[]
+  /** Returns the intents and reservations, also those that wait. */
+  prepared(): Iterable<{ readonly ticket: number; readonly preparation: Preparation }>
   /** Returns the queues and topics for which intents have messages and records. */
   orders(): readonly { readonly kind: 'queue' | 'topic'; readonly name: string }[]
   /** Returns the highest ticket of the intents that have held their keys for too long, by the home of each. */

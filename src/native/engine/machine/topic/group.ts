@@ -40,18 +40,23 @@ export class ConsumerGroup {
     this.key = key
   }
 
+  /** The members, and those that have withdrawn and still keep a partition. */
+  get leases(): ReadonlySet<number> {
+    return new Set([...this.#members, ...this.#shares.flatMap(({ yielding }) => yielding || [])])
+  }
+
   get size(): number {
-    return this.#members.size
+    return this.leases.size
   }
 
   /** Whether the group has nothing to remember: no member, and no committed offset. */
   get isBlank(): boolean {
-    return this.#members.size === 0 && this.#shares.every(({ committed }) => committed === 0)
+    return this.size === 0 && this.#shares.every(({ committed }) => committed === 0)
   }
 
   /** Whether the group had no member for so long that its offsets no longer count. */
   isExpired(time: LeaderMicros): boolean {
-    return this.#members.size === 0 && this.seen > 0 && time - this.seen >= this.keepMs * 1000
+    return this.size === 0 && this.seen > 0 && time - this.seen >= this.keepMs * 1000
   }
 
   get state(): GroupState {
@@ -76,12 +81,13 @@ export class ConsumerGroup {
     this.#rebalance(generation)
   }
 
-  leave(lease: number, generation: number): void {
+  /** @param kept a partition that gets no other owner until the lease leaves once more */
+  leave(lease: number, generation: number, kept?: number): void {
     this.#members.delete(lease)
-    for (const share of this.#shares) {
+    for (const [partition, share] of this.#shares.entries()) {
       if (share.owner !== lease && share.yielding !== lease) continue
       share.owner = 0
-      share.yielding = 0
+      share.yielding = partition === kept ? lease : 0
     }
     this.#rebalance(generation)
   }
@@ -136,7 +142,7 @@ export class ConsumerGroup {
       throw malformed(`a consumer group must have at most ${PARTITIONS_LIMIT} partitions, got ${partitions}`)
     while (this.#shares.length < partitions) {
       const [owner, yielding] = [reader.u53(), reader.u53()]
-      if (![owner, yielding].every((lease) => lease === 0 || this.has(lease)))
+      if (owner !== 0 && !this.has(owner))
         throw malformed('a partition has an owner that is not a member of the consumer group')
       this.#shares.push({ owner, yielding, changed: reader.u53(), since: reader.u53(), committed: reader.u53() })
     }

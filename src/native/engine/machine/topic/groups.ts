@@ -44,7 +44,7 @@ export class ConsumerGroups {
   run(task: Task): boolean {
     if (task.kind === TOPIC_COMMAND.yield) this.#yield(task)
     else if (task.kind === TOPIC_COMMAND.join) this.#join(task)
-    else if (task.kind === TOPIC_COMMAND.leave) this.#leaveGroup(task)
+    else if (task.kind === TOPIC_COMMAND.leave || task.kind === TOPIC_COMMAND.withdraw) this.#leaveGroup(task)
     else if (task.kind === TOPIC_COMMAND.groupKeep) this.#keep(task)
     else if (task.kind === TOPIC_COMMAND.groupDelete) this.#deleteGroup(task)
     else return false
@@ -74,14 +74,15 @@ export class ConsumerGroups {
     }
   }
 
-  #leaveGroup({ reader, end, time, outcome, level }: Task): void {
+  #leaveGroup({ kind, reader, end, time, outcome, level }: Task): void {
     const group = this.#groups.get(readGroupKey(reader))
     const lease = reader.u53()
+    const kept = kind === TOPIC_COMMAND.withdraw ? reader.u32() : undefined
     expectEnd(reader, end)
     const isMember = group?.has(lease) === true
     if (isMember) {
-      this.#unrelate(lease, group)
-      this.#leave(group, lease, { time, level })
+      this.#leave(group, lease, { time, level }, kept)
+      if (!group.leases.has(lease)) this.#unrelate(lease, group)
     }
     outcome.status = isMember ? STATUS.ok : STATUS.absent
     outcome.revision = group?.generation ?? 0
@@ -193,7 +194,7 @@ export class ConsumerGroups {
   }
 
   #end(group: ConsumerGroup, time: LeaderMicros | undefined): void {
-    for (const lease of group.state.members) this.#unrelate(lease, group)
+    for (const lease of group.leases) this.#unrelate(lease, group)
     this.#delete(group)
     if (time === undefined) return
     this.#services.revise(time)
@@ -249,7 +250,7 @@ export class ConsumerGroups {
     if (this.#groups.has(key)) throw malformed('a snapshot must have each consumer group only once')
     const group = this.#found(key)
     group.load(reader)
-    for (const lease of group.state.members) this.#relate(lease, group)
+    for (const lease of group.leases) this.#relate(lease, group)
   }
 
   #found(key: string): ConsumerGroup {
@@ -291,8 +292,8 @@ export class ConsumerGroups {
     }
   }
 
-  #leave(group: ConsumerGroup, lease: number, { time, level }: Moment): void {
-    group.leave(lease, this.#services.revise(time))
+  #leave(group: ConsumerGroup, lease: number, { time, level }: Moment, kept?: number): void {
+    group.leave(lease, this.#services.revise(time), kept)
     if (level >= CORRECTED_LEVEL) group.seen = time
     if (group.isBlank) this.#delete(group)
     this.#announce(group)

@@ -52,6 +52,11 @@ export class OwnRequests {
     this.send(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
   }
 
+  /** Sends a bequest once. If it is lost, the next leader waits as after a crash. */
+  bequeath(node: NodeId, shard: number, bytes: Uint8Array): void {
+    this.#send(node, { operation: OPERATION.bequest, shard, bytes }, NOBODY)
+  }
+
   /** Sends a request that any node answers at once. */
   ping(node: NodeId, target: ReplyTarget): void {
     this.send(node, { operation: OPERATION.ping, shard: NO_SHARD, bytes: NO_BYTES }, target)

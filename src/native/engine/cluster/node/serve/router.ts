@@ -8,6 +8,7 @@ import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
+import { decodeBequest } from '../../../../format/wire/bequest.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
 import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
 import {
@@ -295,6 +296,7 @@ export class NodeRouter implements NodePart {
       case OPERATION.extend:
       case OPERATION.subscribe:
       case OPERATION.keepAlive:
+      case OPERATION.presence:
       case OPERATION.consumers:
       case OPERATION.lost:
       case OPERATION.trace:
@@ -303,6 +305,9 @@ export class NodeRouter implements NodePart {
         break
       case OPERATION.localQuery:
         this.#toReplica(source, request)
+        break
+      case OPERATION.bequest:
+        this.#inherit(source, request)
         break
       case OPERATION.credit:
       case OPERATION.end:
@@ -359,6 +364,13 @@ export class NodeRouter implements NodePart {
     const node = source.isPeer ? leaders.relayFor(META_GROUP) : leaders.towardsMeta()
     if (node !== undefined && !(source.isPeer && leaders.isDraining)) this.#forwards.forward(source, request, node)
     else source.reply(request.id, REPLY.notLeader, leaderHint(leaders.leaderOf(META_GROUP)))
+  }
+
+  #inherit(source: Source, request: Request): void {
+    const owner = this.#ownerFor(source, request)
+    if (owner === undefined) return
+    if (source.isPeer) this.#parts.groups.get(owner)?.shard(request.shard)?.tasks.inherit(decodeBequest(request.bytes))
+    source.reply(request.id, REPLY.answered, NO_BYTES)
   }
 
   #measure(source: Source, { id }: Request): void {

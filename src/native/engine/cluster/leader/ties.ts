@@ -1,0 +1,104 @@
+/** Ends a tied lease soon after its holder's connection has closed, without waiting for its ttl. See decision 100. */
+
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import type { NodeId } from '../../../../base/identity.ts'
+import type { Millis, Timer } from '../../../../base/time.ts'
+import { anonymousCommand } from '../../../format/command/command.ts'
+import { encodeLease, LEASE_COMMAND } from '../../../format/command/lease.ts'
+import type { Bequest } from '../../../format/wire/bequest.ts'
+import { REPLY } from '../../../format/wire/request.ts'
+import type { Source } from '../stream/source.ts'
+import { CLAIM_MS } from './delivery-leases.ts'
+import type { LeasePorts } from './leases.ts'
+
+export interface TiePorts extends LeasePorts {
+  inherited(): Bequest | undefined
+  peers(): readonly NodeId[]
+  /** `-Infinity` for a peer that is not connected. */
+  lastHeard(peer: NodeId): Millis
+}
+
+/** How long a holder may take to connect again. A peer that sends nothing for as long counts as cut off. */
+const RETURN_MS: Millis = 500
+const STREAMS_LIMIT = 65_536
+
+interface Presence {
+  readonly source: Source
+  readonly id: number
+}
+
+export class Ties {
+  readonly #ports: TiePorts
+  /** The open streams of each lease. A holder has two while it changes its connection. */
+  readonly #present = new Map<number, Set<Presence>>()
+  readonly #absent = new Map<number, Timer>()
+  #isLeading = false
+
+  constructor(ports: TiePorts) {
+    this.#ports = ports
+  }
+
+  open(source: Source, id: number, lease: number): void {
+    this.#absent.get(lease)?.cancel()
+    this.#absent.delete(lease)
+    if (this.#present.size >= STREAMS_LIMIT) {
+      source.reply(id, REPLY.ended, NO_BYTES)
+      return
+    }
+    const presence = { source, id }
+    source.open(id, { credit() {}, resume() {}, close: () => this.#close(lease, presence) })
+    this.#present.set(lease, (this.#present.get(lease) ?? new Set()).add(presence))
+    source.reply(id, REPLY.event, NO_BYTES)
+  }
+
+  /** A new leader awaits all holders, because some may have died with the last one. None has if that one has resigned. */
+  advance(): void {
+    if (this.#isLeading || !this.#ports.isActive()) return
+    this.#isLeading = true
+    if (this.#ports.inherited() !== undefined) return
+    for (const lease of this.#ports.leases().tied) if (!this.#present.has(lease)) this.#await(lease, CLAIM_MS)
+  }
+
+  stepDown(): void {
+    this.#isLeading = false
+    for (const timer of this.#absent.values()) timer.cancel()
+    this.#absent.clear()
+    for (const { source, id } of [...this.#present.values()].flatMap((streams) => [...streams])) {
+      source.ended(id)
+      source.reply(id, REPLY.ended, NO_BYTES)
+    }
+    this.#present.clear()
+  }
+
+  #close(lease: number, presence: Presence): void {
+    presence.source.ended(presence.id)
+    const streams = this.#present.get(lease)
+    if (streams?.delete(presence) !== true || streams.size > 0) return
+    this.#present.delete(lease)
+    this.#await(lease, RETURN_MS)
+  }
+
+  #await(lease: number, patience: Millis): void {
+    const { clock, scheduler } = this.#ports
+    this.#absent.get(lease)?.cancel()
+    this.#absent.set(
+      lease,
+      scheduler.at(clock.now() + patience, () => this.#expire(lease)),
+    )
+  }
+
+  /** Ignores the reply: if the command is lost, the lease ends after its ttl. */
+  #expire(lease: number): void {
+    this.#absent.delete(lease)
+    if (!this.#ports.isActive() || !this.#ports.leases().tied.has(lease) || this.#isAnyPeerSilent()) return
+    const command = anonymousCommand(LEASE_COMMAND.leaseExpire, (writer) => encodeLease(writer, lease))
+    this.#ports.propose({ reply(): void {} }, 0, command)
+  }
+
+  /** A silent peer may be cut off, and the holder may still work beside it. */
+  #isAnyPeerSilent(): boolean {
+    const ports = this.#ports
+    const heard = ports.peers().map((peer) => ports.lastHeard(peer))
+    return heard.some((at) => Number.isFinite(at) && at < ports.clock.now() - RETURN_MS)
+  }
+}
