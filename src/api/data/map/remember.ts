@@ -5,17 +5,18 @@ import { hashText } from '../../../base/binary/hash.ts'
 import { ignoreConflict, isTroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts } from '../../../base/time.ts'
+import type { ValueCodec } from '../../../base/value/codec.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { timeLeft } from '../../../call/deadlines.ts'
 import { pause, repeat } from '../../../call/pause.ts'
-import type { CallOptions, ExpiryOptions, Revision } from '../../../contract/contract.ts'
-import { counterBytes, readCounter } from '../../../contract/convention/counter.ts'
+import type { CallOptions, ExpiryOptions, Fence, Revision } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { type CallEnd, within } from '../waiting.ts'
+import { type Claimant, claimantOf } from './claimant.ts'
 
-/** The map with a key for each computation that is under way. Its value is the computation's guard. */
+/** The map with a key for each computation that is under way. Its value is a `Claim`. */
 const CLAIMS = 'troupe/remember'
-/** How long the claim of a program lasts that has died, or whose event loop is blocked. */
+/** How long the claim of a program lasts that is cut off, or whose event loop is blocked. */
 const CLAIM_MS: Millis = 5000
 const RENEWAL_MS: Millis = CLAIM_MS / 4
 /** A computation that takes longer may hang. Once its first caller has left, it no longer holds up the next one. */
@@ -34,6 +35,15 @@ export interface RememberPorts extends TimePorts {
   readonly driver: CompleteDriver
   readonly random: Random
   readonly closed: AbortSignal
+  readonly codec: ValueCodec
+  /** Undefined if the engine does not notice that a program has ended. */
+  readonly claimant: Claimant | undefined
+}
+
+/** The claims of version 0.3.0 have neither field. */
+interface Claim {
+  readonly guard?: Revision
+  readonly lock?: Fence | undefined
 }
 
 /** One call of `map.remember`. */
@@ -69,8 +79,8 @@ export class Computations {
   /** For each key, the last request for its guard. Callers share it until it is sent. */
   readonly #requests = new Map<string, { readonly guard: Promise<Revision | undefined>; isSent: boolean }>()
 
-  constructor(ports: RememberPorts) {
-    this.#ports = ports
+  constructor(ports: Omit<RememberPorts, 'claimant'>) {
+    this.#ports = { ...ports, claimant: claimantOf(ports) }
   }
 
   /** A call joins only a computation whose guard has stood after the call began. So no deletion lies between them. */
@@ -170,10 +180,13 @@ class Computation {
     return isStored ? bytes : ((await this.#read()) ?? bytes)
   }
 
-  /** Takes the claim, also from a computation that began before a deletion. Resolves with undefined if another has it. */
+  /**
+   * Takes the claim, also from a computation that began before a deletion or whose program has ended.
+   * Resolves with undefined if another has it.
+   */
   async #take(): Promise<Revision | undefined> {
     const { maps } = this.#ports.driver
-    const value = counterBytes(Number(this.guard))
+    const value = this.#ports.codec.encode({ guard: this.guard, lock: await this.#ports.claimant?.lock() })
     const set = async (ifRevision: Revision): Promise<Revision | undefined> => {
       const options = { ...optionsOf(this.#ports, this.#call), ifRevision, ttl: CLAIM_MS }
       return (await maps.set(CLAIMS, this.#claim, value, options).catch(ignoreConflict))?.revision
@@ -181,13 +194,15 @@ class Computation {
     const taken = await set(0n)
     if (taken !== undefined) return taken
     const other = await maps.get(CLAIMS, this.#claim, optionsOf(this.#ports, this.#call))
-    return other.value !== undefined && this.#supersedes(other.value) ? set(other.revision) : undefined
+    return other.value !== undefined && (await this.#supersedes(other.value)) ? set(other.revision) : undefined
   }
 
   /** A claim without a guard, such as one of version 0.3.0, may be as new as this one. */
-  #supersedes(claim: Uint8Array): boolean {
-    const guard = readCounter(claim) ?? 0
-    return guard > 0 && guard < this.guard
+  async #supersedes(claim: Uint8Array): Promise<boolean> {
+    const { codec, claimant } = this.#ports
+    const { guard = UNGUARDED, lock }: Claim = codec.decode(claim) ?? {}
+    if (guard !== UNGUARDED && guard < this.guard) return true
+    return lock !== undefined && (await claimant?.hasEnded(lock)) === true
   }
 
   /** Renews the claim and the guard, each until the computation takes too long. Returns the function that ends both. */
@@ -213,7 +228,7 @@ class Computation {
     }
     const stop = repeat(this.#ports, RENEWAL_MS, async () => {
       held = held?.then(renew)
-      await Promise.allSettled([held, guardOf(this.#ports, this.#call)])
+      await Promise.allSettled([held, guardOf(this.#ports, this.#call), this.#ports.claimant?.lock()])
       if (exceeds(PATIENCE_MS)) {
         overdue()
         releaseClaim()
@@ -233,7 +248,7 @@ class Computation {
       await pause(ports, backoff.next())
       const claim = ports.driver.maps.get(CLAIMS, this.#claim, optionsOf(ports, this.#call))
       const [found, other] = await Promise.all([this.#read(), claim])
-      if (found !== undefined || other.value === undefined || this.#supersedes(other.value)) return found
+      if (found !== undefined || other.value === undefined || (await this.#supersedes(other.value))) return found
     } while (this.callers > 0)
     return undefined
   }
