@@ -85,6 +85,12 @@ const REAL_NODES = {
     title: 'kills of a leader',
     size: { counts: 'kills', default: 30 },
   },
+  'deploy-pauses': {
+    checks: 'no kind of work pauses for more than 0.5 s when a replica stops, or 1.5 s when it is killed',
+    files: ['test/process/deploy-pauses.test.ts'],
+    size: { counts: 'rounds', default: 3 },
+    isOnlyCampaign: true,
+  },
   'queue-kills': {
     checks: 'no message is lost or reordered while nodes and consumers are killed',
     files: ['test/process/queue-kills.test.ts'],

@@ -1,5 +1,6 @@
 /** Waits for a cluster while `open` runs: for a node that answers, and for the nodes without which it takes no writes. */
 
+import { clearTimeout, setTimeout } from 'node:timers'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isTransient } from '../api/data/waiting.ts'
@@ -9,6 +10,7 @@ import type { Settings } from '../api/runtime/options.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import type { FacetDriver } from '../contract/contract.ts'
 import { restoringReason } from '../contract/model/backup.ts'
 import { type ClusterStatus, isServing } from '../contract/model/status.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
@@ -22,18 +24,37 @@ const FIRST_CONNECTION_MS: Millis = 5_000
 const PAUSE_MS: Millis = 100
 const STATUS_MS: Millis = 2_000
 /** After how long a program says what it waits for. */
-const NOTICE_MS: Millis = 10_000
+const NOTICE_MS: Millis = 5_000
 
 /** The time for which one call of `open` waits for its cluster. */
 export class FirstContact {
   readonly #settings: Settings
   readonly #log: Log
   readonly #began: Millis = performance.now()
-  #hasWarned = false
+  #noticeAt: Millis = NOTICE_MS
+  readonly #told = new Set<string>()
 
   constructor(settings: Settings, log: Log) {
     this.#settings = settings
     this.#log = log
+  }
+
+  /** Connects to another engine. */
+  async engine(driver: FacetDriver): Promise<void> {
+    await this.#during(
+      driver.connect?.({}),
+      `an answer from ${driver.name}: check the server, its address and the network`,
+    )
+  }
+
+  /** Awaits a step of `open`, and says what it waits for if that takes long. */
+  async #during<Result>(step: Result, reason: string): Promise<Awaited<Result>> {
+    const timer = setTimeout(() => this.#tell('UNREACHABLE', reason), NOTICE_MS)
+    try {
+      return await step
+    } finally {
+      clearTimeout(timer)
+    }
   }
 
   /** Connects to the first node of `connect` that answers. */
@@ -44,7 +65,11 @@ export class FirstContact {
       const errors: unknown[] = []
       for (const address of addresses) {
         try {
-          return { address, channel: (await dial(address)).channel }
+          return {
+            address,
+            channel: (await this.#during(dial(address), `an answer from ${address}: check that node, and the network`))
+              .channel,
+          }
         } catch (error) {
           errors.push(error)
         }
@@ -52,7 +77,7 @@ export class FirstContact {
       // The name of a node that has not started may be unknown, too.
       const mayCome = this.#isWaiting && errors.every((error) => isTroupeError(error, 'UNREACHABLE', 'ADDRESS_INVALID'))
       if (mayCome || (errors.some(isClosedUnanswered) && this.#waited < FIRST_CONNECTION_MS)) {
-        await this.#pause(async () => absent)
+        await this.#pause(async () => `${absent}. Start one`)
         continue
       }
       // Prefer the answer of a node that refuses: it says more than a node that does not answer.
@@ -76,7 +101,7 @@ export class FirstContact {
         return this.filled(async () => (await troupe.cluster.status({ timeout: STATUS_MS })).migration)
       }
       if (!this.#isWaiting) break
-      await this.#pause(async () => describe(await this.#missing(status), status))
+      await this.#pause(async () => `${describe(await this.#missing(status), status)}. Start the missing nodes`)
     }
     const missing = await this.#missing(status)
     throw new TroupeError(
@@ -111,7 +136,7 @@ export class FirstContact {
         const remedy = 'let it switch, or raise `waitForClusterMs`'
         throw new TroupeError('OVERLOADED', `after ${this.#settings.waitForClusterMs} ms, ${reason}: ${remedy}`)
       }
-      await this.#pause(async () => reason)
+      await this.#pause(async () => `${reason}. Let it switch`)
     }
   }
 
@@ -124,12 +149,18 @@ export class FirstContact {
   }
 
   async #pause(reason: () => Promise<string>, code = 'NO_QUORUM'): Promise<void> {
-    if (!this.#hasWarned && this.#waited > NOTICE_MS) {
-      this.#hasWarned = true
-      const message = `\`open\` waits for the cluster: ${await reason()}`
-      this.#log.add({ level: 'warn', module: 'cluster', code, message })
+    if (this.#waited > this.#noticeAt) {
+      this.#noticeAt = this.#waited + NOTICE_MS
+      const end = `\`waitForClusterMs\` ends the wait after ${this.#settings.waitForClusterMs} ms`
+      this.#tell(code, `the cluster: ${await reason()}. Otherwise ${end}.`)
     }
     await sleep(PAUSE_MS * (0.5 + Math.random()))
+  }
+
+  #tell(code: 'NO_QUORUM' | 'UNREACHABLE', reason: string): void {
+    if (this.#told.has(reason)) return
+    this.#told.add(reason)
+    this.#log.add({ level: 'warn', module: 'cluster', code, message: `\`open\` waits for ${reason}` })
   }
 
   /** Names the members that are down. A cluster that has not started has none, so this asks each address then. */

@@ -46,7 +46,12 @@ export class LocalNode {
 
   /** Starts the node, or connects to the program that runs it. */
   reach(): Promise<void> {
-    this.#reaching ??= reachNode(this.#settings, (invitation) => this.#start(invitation), this.#closing.signal)
+    this.#reaching ??= reachNode(
+      this.#settings,
+      (invitation) => this.#start(invitation),
+      this.#closing.signal,
+      this.#log,
+    )
       .then((reached) => this.#reached(reached))
       .finally(() => {
         this.#reaching = undefined

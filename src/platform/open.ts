@@ -117,7 +117,7 @@ async function openTroupe(options: OpenOptions | DriverOptions | DriversOptions,
   const others = combineDrivers(drivers)
   if (!settings.hasEngine) return openDriver(others, settings, log)
   try {
-    await others.connect?.({})
+    await new FirstContact(settings, log).engine(others)
     return await start()
   } catch (error) {
     await others.close()
@@ -295,9 +295,9 @@ async function openDriver(driver: FacetDriver, settings: Settings, log: ProcessL
   // Read the secret now, so that a wrong file fails before anything has started.
   secretOf(settings)
   try {
-    await driver.connect?.({})
-    if (settings.waitForClusterMs > 0)
-      await new FirstContact(settings, log).filled(() => barOf({ members: [] }, driver.migration, {}))
+    const contact = new FirstContact(settings, log)
+    await contact.engine(driver)
+    if (settings.waitForClusterMs > 0) await contact.filled(() => barOf({ members: [] }, driver.migration, {}))
   } catch (error) {
     await driver.close()
     throw error

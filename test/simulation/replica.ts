@@ -37,7 +37,12 @@ export class Replica {
       scheduler: this.computer,
       random: cluster.fork(),
       ...(site && { drain }),
-      close: () => this.sleep(5).then(() => this.kill()),
+      close: async () => {
+        await this.sleep(5)
+        site?.running?.node.close()
+        await this.sleep(5)
+        this.kill()
+      },
     })
   }
 

@@ -12,9 +12,9 @@ import type { WorkerProblems } from '../message/worker-problems.ts'
 /** The result of `troupe.health`. */
 export interface Health {
   /**
-   * Whether this program can be used: its node has started, its engine has the data, no worker has failed for good, and
-   * it is not about to end. This says nothing about the other nodes, so use it for readiness checks: when the cluster has lost its quorum,
-   * requests that need no Troupe still work.
+   * Whether this program can serve its calls: it reaches all shards and engines, no worker has failed for good, and it
+   * is not about to end. A broker behind an outbox may be away. Use it for readiness checks, and never for restarts: a
+   * lost majority does not return if more nodes stop.
    */
   readonly isReady: boolean
   /** Whether writes succeed in all shards and engines, and no engine denies a worker its queue. */
@@ -44,6 +44,8 @@ const RETIRE_OPTIONS: ReadonlySet<string> = new Set(['notice'])
 const NOTICE_MS: Millis = 5_000
 /** How long a health check may take. */
 const PATIENCE_MS: Millis = 2_000
+/** How long it waits for a broker behind an outbox. A slower answer would count as a failure in Kubernetes. */
+const BROKER_MS: Millis = 800
 /** How long after a request for the health load balancers count as present. They ask much more often than this. */
 export const PROBED_MS: Millis = 60_000
 
@@ -52,6 +54,8 @@ export interface HealthPorts extends TimePorts {
   readonly ending: AbortSignal
   readonly status: (options: CallOptions) => Promise<ClusterStatus>
   readonly ping: (options: CallOptions) => Promise<void>
+  /** Like `ping`, without the brokers behind an outbox. Undefined if there are none. */
+  readonly pingNeeded?: ((options: CallOptions) => Promise<void>) | undefined
   readonly migration: Migration | undefined
   readonly problems: WorkerProblems
   /** Lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
@@ -68,7 +72,7 @@ export class HealthChecks {
   }
 
   async ask(options: CallOptions): Promise<Health> {
-    const { clock, ending, status, ping, problems: workerProblems } = this.#ports
+    const { clock, ending, status, ping, pingNeeded, problems: workerProblems } = this.#ports
     this.#askedAt = clock.now()
     if (this.#isRetired || ending.aborted) {
       return { isReady: false, isWritable: false, reasons: ['CLOSED: this program is about to end.'] }
@@ -76,18 +80,24 @@ export class HealthChecks {
     const call = { timeout: PATIENCE_MS, ...options }
     const asked = status(call)
     const barred = asked.then((known) => barOf(known, this.#ports.migration, call))
-    const [cluster, engines, marked] = await Promise.allSettled([asked, ping(call), barred])
+    const pinged = ping(pingNeeded === undefined ? call : { timeout: BROKER_MS, ...options })
+    const [cluster, engines, needed, marked] = await Promise.allSettled([
+      asked,
+      pinged,
+      pingNeeded?.(call) ?? pinged,
+      barred,
+    ])
     if (cluster.status === 'fulfilled' && cluster.value.backup?.isRestoring === true)
       return { isReady: false, isWritable: false, reasons: [RESTORING] }
     const bar = marked.status === 'fulfilled' ? marked.value : undefined
     const { ended, denied } = workerProblems.present()
-    const failures = [cluster, engines].flatMap((answer) =>
+    const failures = [cluster, engines, ...(engines.status === 'fulfilled' ? [needed] : [])].flatMap((answer) =>
       answer.status === 'rejected' ? reasonOf(answer.reason) : [],
     )
     const problems = cluster.status === 'fulfilled' ? writeProblems(cluster.value).map(({ message }) => message) : []
-    const unwritable = [...new Set(failures), ...problems, ...denied, ...(bar === undefined ? [] : [barReason(bar)])]
-    const isReady =
-      cluster.status === 'fulfilled' && ended.length === 0 && (bar === undefined || bar.state === 'frozen')
+    const unwritable = [...problems, ...new Set(failures), ...denied, ...(bar === undefined ? [] : [barReason(bar)])]
+    const isReached = cluster.status === 'fulfilled' && needed.status === 'fulfilled' && !isStalled(cluster.value)
+    const isReady = isReached && ended.length === 0 && (bar === undefined || bar.state === 'frozen')
     return { isReady, isWritable: unwritable.length === 0, reasons: [...unwritable, ...ended] }
   }
 
@@ -99,6 +109,11 @@ export class HealthChecks {
     const isProbed = this.#ports.retire() || this.#ports.clock.now() - this.#askedAt < PROBED_MS
     if (isProbed) await pause(this.#ports, notice)
   }
+}
+
+/** An engine such as etcd tells only in its status that it has no majority. Troupe's own nodes answer the ping. */
+function isStalled(status: ClusterStatus): boolean {
+  return status.accepts === undefined && shardProblems(status).length > 0
 }
 
 /** The state of an engine that `troupe migrate` bars. */

@@ -166,6 +166,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       ...this.#parts,
       status: (options) => driver.status(options),
       ping: async (options) => driver.ping?.(options),
+      pingNeeded: parts.driver.pingNeeded,
       migration: driver.migration,
       retire: () => parts.retire?.() ?? false,
     })

@@ -11,6 +11,17 @@ import type { Scheduler } from '../../base/time.ts'
  */
 const MOST_IN_A_ROW = 256
 
+/** Returns the first place from `first` on that is not avoided, going round once. If all are, it returns the first. */
+export function placeFrom(first: number, places: number, avoids?: (place: number) => boolean): number {
+  return (first + stepsFrom(first, places, avoids)) % places
+}
+
+function stepsFrom(first: number, places: number, avoids?: (place: number) => boolean): number {
+  if (avoids === undefined) return 0
+  for (let steps = 0; steps < places; steps++) if (!avoids((first + steps) % places)) return steps
+  return 0
+}
+
 export class Spread {
   readonly #scheduler: Scheduler
   #place = 0
@@ -30,8 +41,9 @@ export class Spread {
    *
    * @param alone how many items go to one place in a row if each comes in its own turn of the event loop; the place's
    * data is then still in the processor's caches
+   * @param avoids says which places get no items, unless it says so of all
    */
-  among(places: number, alone = 1): number {
+  among(places: number, alone = 1, avoids?: (place: number) => boolean): number {
     if (this.#inTurn === 0) this.#scheduler.defer(this.#turnEnded)
     if (this.#inARow >= (this.#inTurn === 0 ? alone : MOST_IN_A_ROW)) {
       this.#place += 1
@@ -39,6 +51,7 @@ export class Spread {
     }
     this.#inTurn += 1
     this.#inARow += 1
+    this.#place += stepsFrom(this.#place, places, avoids)
     return this.#place % Math.max(1, places)
   }
 }

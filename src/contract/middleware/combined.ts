@@ -2,6 +2,7 @@
 
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type {
+  CallOptions,
   Effect,
   Emulation,
   FacetDriver,
@@ -29,6 +30,8 @@ export type FacetDrivers = Pick<AcceptedDrivers, Kind>
 /** A driver of several engines. Its outboxes need a relay. */
 export type Combination = FacetDriver & {
   readonly outboxes?: Outboxes | undefined
+  /** Like `ping`, without the engines that are only behind an outbox. Undefined if there are none. */
+  readonly pingNeeded?: ((options: CallOptions) => Promise<void>) | undefined
   /** Describes the engine of a queue; undefined if none is named for it. */
   readonly engineOfQueue?: (queue: string) => QueueEngine | undefined
 }
@@ -75,6 +78,7 @@ export function combineDrivers(drivers: AcceptedDrivers, own?: FacetDriver): Com
     ...(maps?.migration && { migration: maps.migration }),
     lacks: [...lacks],
     emulates: emulated.flatMap(([kind, driver]) => emulatedIn(kind, driver)),
+    pingNeeded: outboxes && pingOf(distinct([own, maps, locks, outboxes.host]), layout.all),
     outboxes,
     engineOfQueue: (queue) => {
       const engine = layout.find(queue)
@@ -207,11 +211,7 @@ function connectionOf(engines: readonly FacetDriver[], own: FacetDriver | undefi
     connect: async (options) => {
       await Promise.all(engines.map(async (engine) => engine.connect?.(options)))
     },
-    ping: async (options) => {
-      const ask = async (engine: FacetDriver): Promise<unknown> =>
-        engine.ping?.(options) ?? (engine === status ? undefined : engine.status?.(options))
-      await Promise.all(engines.map(ask))
-    },
+    ping: pingOf(engines, engines),
     outcome: async (operationId, options) => {
       const answers = await Promise.allSettled(engines.map(async (engine) => engine.outcome?.(operationId, options)))
       let refusal: unknown
@@ -232,6 +232,16 @@ function connectionOf(engines: readonly FacetDriver[], own: FacetDriver | undefi
       const ends = await Promise.allSettled(engines.map(async (engine) => engine.close()))
       for (const end of ends) if (end.status === 'rejected') throw end.reason
     },
+  }
+}
+
+/** The first of all engines that has a status gives that of the driver, and need not be asked for it twice. */
+function pingOf(asked: readonly FacetDriver[], all: readonly FacetDriver[]): (options: CallOptions) => Promise<void> {
+  const status = all.find((engine) => engine.status !== undefined)
+  return async (options) => {
+    const ask = async (engine: FacetDriver): Promise<unknown> =>
+      engine.ping?.(options) ?? (engine === status ? undefined : engine.status?.(options))
+    await Promise.all(asked.map(ask))
   }
 }
 

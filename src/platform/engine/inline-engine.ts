@@ -310,7 +310,7 @@ export class InlineEngine implements Engine {
     this.#stopMeasuring()
     this.#memory.close()
     this.#credentials.close()
-    this.#node.stop()
+    this.#node.close()
     return this.#storage.close()
   }
 }

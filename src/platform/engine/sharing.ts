@@ -14,6 +14,7 @@ import { formatAddress } from '../../api/runtime/address.ts'
 import type { Settings } from '../../api/runtime/options.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
+import type { Log } from '../../telemetry/log/log.ts'
 import type { SharedNotes } from '../../native/client/queue/notes.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
@@ -25,6 +26,8 @@ export type Reached<Node> = { readonly own: Node } | { readonly channel: Channel
 
 /** How long a program waits for another one that starts or closes the node. */
 const PATIENCE_MS: Millis = 120_000
+/** After how long a program says that it waits. */
+const NOTICE_MS: Millis = 5000
 const AGAIN_MS: Millis = 25
 
 /**
@@ -37,15 +40,22 @@ export async function reachNode<Node>(
   settings: Settings,
   start: (invitation?: Invitation) => Promise<Node>,
   signal?: AbortSignal,
+  log?: Log,
 ): Promise<Reached<Node>> {
   const directory = directoryOf(settings)
   if (directory === undefined) return { own: await start() }
   const invitation = { key: randomBytes(32).toString('hex'), options: optionsOf(settings) }
   const end = performance.now() + PATIENCE_MS
+  let noticeAt = performance.now() + NOTICE_MS
   while (performance.now() < end) {
     const key = keyOfHost(directory, invitation)
     const reached = await (key === undefined ? startAlone(directory, invitation, start) : visit(key, directory))
     if (reached !== undefined) return reached
+    if (performance.now() >= noticeAt) {
+      noticeAt = Number.POSITIVE_INFINITY
+      const message = `this program waits for another one, which starts or closes the node of ${directory}. End that program if it hangs. The wait ends after ${PATIENCE_MS / 1000} s.`
+      log?.add({ level: 'warn', module: 'cluster', code: 'DIRECTORY_IN_USE', message })
+    }
     await sleep(AGAIN_MS * (0.5 + Math.random()))
     signal?.throwIfAborted()
   }

@@ -1,6 +1,7 @@
 /** Runs one command line and returns its exit code. */
 
 import { namesOtherEngine } from '../../api/runtime/options.ts'
+import { WaitNotice } from './client/wait-notice.ts'
 import { BACKUP_COMMANDS } from './command/cluster/backup-commands.ts'
 import { CLUSTER_COMMANDS } from './command/cluster/cluster-commands.ts'
 import { DRILL_COMMAND } from './command/cluster/drill-command.ts'
@@ -38,7 +39,7 @@ import { MIGRATE_COMMAND } from './command/transfer/migrate-command.ts'
 import { WORKFLOW_COMMANDS } from './command/workflow/list-commands.ts'
 import { RUN_COMMANDS } from './command/workflow/run-commands.ts'
 import type { Command, Terminal } from './line/command.ts'
-import { parseCommandLine, UsageError } from './line/command-line.ts'
+import { type CommandLine, parseCommandLine, UsageError } from './line/command-line.ts'
 import { describeFailure, EXIT } from './line/failure.ts'
 import { findCommand } from './line/find-command.ts'
 import { commandHelp, overview } from './line/help.ts'
@@ -103,6 +104,15 @@ async function runCommand(words: readonly string[], terminal: Terminal): Promise
   refuseLostBytes(words)
   const { command, rest } = findCommand(COMMANDS, words)
   const line = parseCommandLine(command, rest)
+  const notice = new WaitNotice(command, line, terminal)
+  try {
+    return await printResults(command, line, notice.terminal)
+  } finally {
+    notice.end()
+  }
+}
+
+async function printResults(command: Command, line: CommandLine, terminal: Terminal): Promise<number> {
   let exitCode: number = EXIT.done
   const results = eachResult(command.run(line, terminal))
   for await (const result of results) {

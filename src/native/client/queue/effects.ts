@@ -16,6 +16,7 @@ import type {
   RangeExpectation,
 } from '../../../contract/contract.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
+import { placeFrom } from '../../../contract/convention/spread.ts'
 import { partitionOf } from '../../../contract/convention/topic.ts'
 import { checkChildResult } from '../../../contract/errors.ts'
 import type { Order } from '../../format/command/intent.ts'
@@ -164,7 +165,10 @@ export class EffectParts {
     const { key, headers, payload } = effect
     const { name: topic, rules } = effect.topic
     await this.#ports.prepareTopic(effect.topic, options)
-    const partition = key === '' ? number % rules.partitions : partitionOf(key, rules.partitions)
+    const partition =
+      key === ''
+        ? placeFrom(number, rules.partitions, this.#ports.router.avoidsIn(topic))
+        : partitionOf(key, rules.partitions)
     const encode = (writer: ByteWriter): void => encodePublish(writer, { topic, partition, key, headers, payload })
     return {
       shard: this.#ports.router.shardOf(topic, String(partition)),

@@ -4,6 +4,7 @@ import { required } from '../../../base/assert.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, NamedQueue, QueueRules } from '../../../contract/contract.ts'
+import { placeFrom } from '../../../contract/convention/spread.ts'
 import { CORRECTED_LEVEL } from '../../format/command/level.ts'
 import {
   decodeSettingsAnswer,
@@ -206,9 +207,9 @@ export class QueueRuleBook {
   }
 
   async #fetch(name: string, learnt: Learnt): Promise<void> {
-    await this.#router.whenReady(ENDLESS)
-    const shard = this.#router.shardOf(name, '')
+    const { length } = await this.#router.whenReady(ENDLESS)
     while (learnt.queue === undefined) {
+      const shard = placeFrom(this.#router.shardOf(name, ''), length, (each) => this.#router.isDown(each))
       try {
         const value = this.#router.bodies.write((writer) => encodeQueueQuery(writer, QUEUE_QUERY.settings, name))
         const answer = await this.#router.submit(new Operation(ASK, { shard, value }), { timeout: ATTEMPT_MS })

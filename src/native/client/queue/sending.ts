@@ -121,7 +121,7 @@ export class Sender {
     if (this.isSingle(queue)) return router.shardOf(queue.name, '')
     if (message.key !== '') return router.shardOf(queue.name, message.key)
     if (message.deduplication !== undefined) return router.shardOf(queue.name, message.deduplication.id)
-    return this.#spread.among(router.shards.length, Math.min(MOST_ALONE, queue.rules.limit / MOST_ALONE))
+    return this.#spread.among(router.shards.length, Math.min(MOST_ALONE, queue.rules.limit / MOST_ALONE), router.avoids)
   }
 
   async #upload(ruled: RuledQueue, whole: OutgoingMessage, { fence, ...options }: FencedOptions): Promise<Sent> {

@@ -1,5 +1,6 @@
 /** Transactions without a delivered message. */
 
+import { placeFrom } from '../../../contract/convention/spread.ts'
 import { checkInteger, invalidArgument } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
@@ -154,7 +155,16 @@ export class NativeTransactions implements Transactions {
     const isFree = !namesHome(place) && options.fence === undefined && this.#router.sessions.level >= LOSSLESS_LEVEL
     const ordered = isFree ? effects.find(isOrdered) : undefined
     const home = ordered ? await this.#effects.placeOf(ordered, options) : homeOf(place, effects, options.fence)
-    return this.#commitInHome(home, effects, options)
+    const isAnywhere = isFree && ordered === undefined && named.length === 0
+    return this.#commitInHome(isAnywhere ? await this.#working(home, options) : home, effects, options)
+  }
+
+  /** Returns this place, or one in another shard if its own is down. */
+  async #working({ map, key }: Place, options: CallOptions): Promise<Place> {
+    const shard = this.#router.shardOf(map, key)
+    if (!this.#router.avoids(shard)) return { map, key }
+    const { keys } = await this.shards(map, options)
+    return { map, key: keys[placeFrom(shard, keys.length, this.#router.avoids)] ?? key }
   }
 
   async #commitInHome(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {

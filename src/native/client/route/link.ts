@@ -108,6 +108,8 @@ export class Link implements Carrier {
   readonly address: string
   /** The name of the node at the other end; `''` until its topology has arrived. */
   node = ''
+  /** The shards of which the node reaches no majority. */
+  down: readonly number[] = []
   /** Whether the node collects spans. */
   collectsSpans = false
   /** Whether the node has said that the cluster executes the command `bundle`, and such bundles are worth the wait. */

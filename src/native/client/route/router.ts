@@ -58,6 +58,8 @@ export interface Subscriber {
   driverClosed(error: TroupeError): void
 }
 
+const hasDown = ({ down }: Link): boolean => down.length > 0
+
 export class Router implements LinkHandler, RetryPorts {
   readonly clock: Clock
   readonly scheduler: Scheduler
@@ -241,6 +243,26 @@ export class Router implements LinkHandler, RetryPorts {
     return this.submit(barrier, options).finally(() => this.order.leave(barrier))
   }
 
+  /** Whether no node that answers this driver reaches a majority of the shard. */
+  isDown(shard: number): boolean {
+    let isSaid = false
+    for (const { node, isSilent, down } of this.#links.open) {
+      if (node === '' || isSilent) continue
+      if (!down.includes(shard)) return false
+      isSaid = true
+    }
+    return isSaid
+  }
+
+  /** Whether work that may go to any shard should go to another one. */
+  readonly avoids = (shard: number): boolean => this.leaderOf(shard) === '' || this.isDown(shard)
+
+  /** Like `avoids`, for the partitions of a topic. Undefined while no node has called a shard down. */
+  avoidsIn(topic: string): ((partition: number) => boolean) | undefined {
+    if (!this.#links.open.some(hasDown)) return undefined
+    return (partition) => this.avoids(this.shardOf(topic, String(partition)))
+  }
+
   /** The node that leads the shard, as far as is known; `''` for none. */
   leaderOf(shard: number): string {
     return this.routes.at(shard)?.owner.leader ?? ''
@@ -342,6 +364,7 @@ export class Router implements LinkHandler, RetryPorts {
     const twin = this.#links.byNode(topology.self)
     link.node = topology.self
     link.collectsSpans = topology.collectsSpans
+    link.down = topology.down ?? []
     // An engine in this process gets its requests before the turn ends, and works on them beside the application.
     link.takesBundles = topology.level >= LOSSLESS_LEVEL && this.options.isInProcess !== true
     this.isInformed = true

@@ -6,6 +6,7 @@ import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type Timer } from '../
 import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { placeFrom } from '../../../contract/convention/spread.ts'
 import { replacedRules } from '../../../contract/errors.ts'
 import { fieldsOf } from '../../format/command/command.ts'
 import { TOPIC_IDLE_MICROS } from '../../format/command/topic.ts'
@@ -46,6 +47,8 @@ const FRESH_MS: Millis = TOPIC_IDLE_MICROS / 2000
 const REMINDER_MS: Millis = 10_000
 /** How long to wait for an answer. One that takes longer may be lost. */
 export const ATTEMPT_MS: Millis = 3000
+/** How often a call that waits for a shard looks whether that is down. */
+const LOOK_MS: Millis = 250
 const ATTEMPT: CallOptions = { timeout: ATTEMPT_MS }
 export const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE'] as const
 
@@ -59,8 +62,11 @@ export interface RuleKind {
   readonly fields: readonly string[]
   /** The shard that gets the rules first, if the first definition fixes some of them for good. */
   readonly home?: (name: string) => number
-  /** Rejects if the rules conflict with those of the shard. All shards are asked before one of them gets the rules. */
-  readonly check?: (shard: number, body: Uint8Array, options: CallOptions) => Promise<void>
+  /**
+   * Rejects if the rules conflict with those of the shard, and says whether it has any. All shards that are not down are
+   * asked before one of them gets the rules.
+   */
+  readonly check?: (shard: number, body: Uint8Array, options: CallOptions) => Promise<boolean>
 }
 
 export class RuleBook {
@@ -176,24 +182,42 @@ export class RuleBook {
 
   async #publish(name: string, entry: Known, verb: Verb<Done>): Promise<void> {
     const groups = await this.#router.whenReady(ENDLESS)
-    await this.#check(groups, entry)
+    const isFixed = await this.#check(groups, entry)
     const home = this.#kind.home?.(name)
-    const atHome = home === undefined ? 0 : await this.#tell(home, entry, verb)
+    const tell = async (shard: number): Promise<number> =>
+      (await this.#unlessDown(shard, this.#tell(shard, entry, verb))) ?? 0
+    const atHome = home === undefined ? 0 : await (isFixed ? tell(home) : this.#tell(home, entry, verb))
     const others = [...groups.keys()].filter((shard) => shard !== home)
-    const answers = await Promise.all(others.map((shard) => this.#tell(shard, entry, verb)))
+    const answers = await Promise.all(others.map(tell))
     const replaced = [atHome, ...answers].find((bits) => bits !== 0)
     if (replaced === undefined || verb !== this.#kind.configure) return
-    if (await this.#compares(home ?? 0, entry)) this.#warn(name, entry.rules, replaced)
+    if (await this.#compares(placeFrom(home ?? 0, groups.length, this.#router.avoids), entry))
+      this.#warn(name, entry.rules, replaced)
   }
 
-  /** Asks all shards whether they would accept the rules. After a refusal, shards that are down are not asked again. */
-  async #check(shards: readonly number[], entry: Known): Promise<void> {
+  /** Stops waiting for a shard that is down while others work. Its request goes on, so it gets the rules when it returns. */
+  #unlessDown<Answer>(shard: number, answer: Promise<Answer>): Promise<Answer | undefined> {
+    const router = this.#router
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined
+      const look = (): void => {
+        if (router.isDown(shard) && !router.shards.every((each) => router.isDown(each))) resolve(undefined)
+        else timer = router.scheduler.at(router.clock.now() + LOOK_MS, look)
+      }
+      look()
+      void answer.then(resolve, reject).then(() => timer?.cancel())
+    })
+  }
+
+  /** Asks the shards whether they would accept the rules. Returns whether one has rules of this name. */
+  async #check(shards: readonly number[], entry: Known): Promise<boolean> {
     const { check } = this.#kind
-    if (check === undefined) return
+    if (check === undefined) return false
     let isOver = false
-    const ask = async (shard: number): Promise<void> => (isOver ? undefined : check(shard, entry.body, ATTEMPT))
+    const ask = async (shard: number): Promise<boolean> => !isOver && check(shard, entry.body, ATTEMPT)
     try {
-      await Promise.all(shards.map((shard) => persist(entry, () => ask(shard))))
+      const answerOf = (shard: number): Promise<boolean> => persist(entry, () => ask(shard))
+      return (await Promise.all(shards.map((shard) => this.#unlessDown(shard, answerOf(shard))))).includes(true)
     } finally {
       isOver = true
     }

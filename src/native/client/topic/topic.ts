@@ -227,7 +227,10 @@ export class NativeTopics implements TopicFacet {
     { key, headers, payload }: OutgoingRecord,
     options: CallOptions & { readonly fence?: Fence },
   ): Promise<Published> {
-    const partition = key === '' ? this.#spread.among(rules.partitions) : partitionOf(key, rules.partitions)
+    const partition =
+      key === ''
+        ? this.#spread.among(rules.partitions, 1, this.#router.avoidsIn(name))
+        : partitionOf(key, rules.partitions)
     const command = { topic: name, partition, key, headers, payload }
     if (options.fence !== undefined) return this.#publishFenced(command, options.fence, options)
     encodePublish(this.#router.bodies.begin(payload.length), command)
@@ -376,7 +379,7 @@ async function checkPartitions(
   shard: number,
   definition: Uint8Array,
   options: CallOptions,
-): Promise<void> {
+): Promise<boolean> {
   const wanted = readTopic(new ByteReader(definition))
   const query = new ByteWriter()
   query.u8(TOPIC_QUERY.topics)
@@ -385,6 +388,7 @@ async function checkPartitions(
   const page = new ByteReader(answer, ANSWER_HEAD_BYTES + 1)
   const known = page.u32() === 0 ? undefined : readTopic(page)
   if (known?.name === wanted.name && known.partitions !== wanted.partitions) throw refusal('conflict', known.partitions)
+  return known?.name === wanted.name
 }
 
 function readTopic(reader: ByteReader): { readonly name: string; readonly partitions: number } {

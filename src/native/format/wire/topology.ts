@@ -49,6 +49,8 @@ export interface Topology {
   readonly spares?: readonly RangeOwner[]
   /** The time of a majority of the nodes' clocks, in milliseconds since 1970. Absent from a node before version 0.4.0. */
   readonly time?: number
+  /** The hash shards of which the sender reaches no majority. It is sent only with `time`. Default: none. */
+  readonly down?: readonly number[]
 }
 
 /** The group that owns a range shard, with the first point of the shard's interval. */
@@ -88,7 +90,10 @@ export function writeTopology(writer: ByteWriter, topology: Topology): void {
   for (const { copies } of topology.shards) writer.u32(copies)
   writeRanges(writer, topology.ranges)
   writeRanges(writer, topology.spares)
-  if (topology.time !== undefined) writer.f64(topology.time)
+  if (topology.time === undefined) return
+  writer.f64(topology.time)
+  const { down = [] } = topology
+  if (down.length > 0) for (const number of [down.length, ...down]) writer.u32(number)
 }
 
 function writeRanges(writer: ByteWriter, ranges: readonly RangeOwner[] = []): void {
@@ -154,7 +159,8 @@ export function readTopology(reader: ByteReader): Topology {
     ranges,
     spares,
   }
-  return reader.remaining > 0 ? { ...known, time: reader.f64() } : known
+  const timed = reader.remaining > 0 ? { ...known, time: reader.f64() } : known
+  return reader.remaining > 0 ? { ...timed, down: list(reader, () => reader.u32()) } : timed
 }
 
 function readOwner(reader: ByteReader): ShardOwner {

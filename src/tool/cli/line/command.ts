@@ -15,6 +15,8 @@ export interface Command extends Syntax {
   readonly examples: readonly (readonly [line: string, meaning: string])[]
   /** The paragraphs of the help page that follow the examples. */
   readonly notes: readonly string[]
+  /** Says what the command waits for on a healthy cluster, before its first output; undefined if it does not wait. */
+  awaits?(line: CommandLine, client: Client): string | undefined | Promise<string | undefined>
   run(line: CommandLine, terminal: Terminal): Results
 }
 
@@ -36,6 +38,7 @@ export type Client = Pick<
   | 'workflows'
   | 'cluster'
   | 'health'
+  | 'signal'
   | 'close'
 >
 

@@ -3,8 +3,8 @@
  * node.
  */
 
+import { messageOf } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { RESTORING } from '../../../contract/model/backup.ts'
 import type { HttpAnswer, HttpRequest } from '../http/exchange.ts'
 import { jsonAnswer } from '../http/failure.ts'
 import type { HealthAnswer } from '../schema/answer/cluster.ts'
@@ -28,23 +28,24 @@ export async function healthAnswer(
   if (path !== '/ready' && path !== '/writable') return undefined
   // A shutdown waits for load balancers that have asked lately, so other requests must not count.
   const health = ports.health()
-  if (path === '/ready') return health.state === 'ready' ? readyAnswer(health, ports, signal) : jsonAnswer(health, 503)
+  if (path === '/ready') return health.state === 'ready' ? readyAnswer(ports, signal) : jsonAnswer(health, 503)
   if (health.state === 'starting') return jsonAnswer({ isWritable: false, reasons: [health.reason ?? 'starting'] }, 503)
   const { isWritable, reasons } = await ports.services().troupe.health({ signal, timeout: PATIENCE_MS })
   return jsonAnswer({ isWritable, reasons }, isWritable ? 200 : 503)
 }
 
-/**
- * Answers that the node is ready. A node that is cut off from others stays ready for what it still accepts, and says
- * what that is.
- */
-async function readyAnswer(health: HealthAnswer, ports: HealthPorts, signal: AbortSignal): Promise<HttpAnswer> {
+/** Answers for a node that has loaded its data. One that is cut off from others says what it still accepts. */
+async function readyAnswer(ports: HealthPorts, signal: AbortSignal): Promise<HttpAnswer> {
   try {
-    const { accepts, backup } = await ports.services().troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS })
-    if (backup?.isRestoring === true) return jsonAnswer({ state: 'starting', reason: RESTORING }, 503)
-    return jsonAnswer(accepts === undefined ? health : { ...health, accepts })
-  } catch {
-    // Ignore the error: the node can serve requests before this server has connected to it.
-    return jsonAnswer(health)
+    const { troupe } = ports.services()
+    const [{ isReady, reasons }, status] = await Promise.all([
+      troupe.health({ signal }),
+      troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS }).catch(() => undefined),
+    ])
+    const health: HealthAnswer = isReady ? { state: 'ready' } : { state: 'unavailable', reason: reasons.join(' ') }
+    return jsonAnswer({ ...health, ...(status?.accepts && { accepts: status.accepts }) }, isReady ? 200 : 503)
+  } catch (error) {
+    // This server has not connected to its node yet.
+    return jsonAnswer({ state: 'starting', reason: messageOf(error) }, 503)
   }
 }

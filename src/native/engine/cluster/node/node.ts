@@ -121,6 +121,16 @@ export class ClusterNode {
     this.release(timeoutMs, () => this.#parts.leaders.drain(this.#context, deadline - clock.now(), done))
   }
 
+  /** Stops like `stop`, but first tells the next leaders which consumers have messages. */
+  close(): void {
+    this.#context.ports.guard(() => {
+      const { groups } = this.#parts
+      for (const [id, group] of groups.all) for (const shard of groups.shardsOf(id)) group.shard(shard)?.tasks.resign()
+      this.#flush()
+    })
+    this.stop()
+  }
+
   /** Stops the node at once, without handing over leaderships: call `drain` before. */
   stop(): void {
     this.#context.stop()

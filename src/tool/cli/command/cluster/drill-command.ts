@@ -41,6 +41,7 @@ this command is killed. Ctrl-C ends it at once.`,
     `Meanwhile the command calls a strong map, an eventually consistent one and a Paxos map through each node. They are
 all named 'troupe-drill', and are emptied at the end.`,
   ],
+  awaits: () => undefined,
   run: drill,
 }
 

@@ -46,6 +46,7 @@ const call: Command = {
     ['troupe call p4k2/7 add 5 --json-value', 'by its id, with the number 5'],
   ],
   notes: ['If the handler throws, the actor ends, as after any other call.'],
+  awaits: () => "the actor's answer",
   run: withActor(async (actor, line) => {
     const name = line.parameter(1)
     const given = line.parameters(2).map((text) => parseValue(line, text)) as never[]

@@ -48,6 +48,7 @@ the command's writes refuse lower tokens, because a suspended holder may write a
 If the lock is lost, because no node could be reached for its ttl, the command gets SIGTERM, after 5 s SIGKILL, and
 the exit code is 1.`,
   ],
+  awaits: awaitedHolders,
   run: onCluster(holdLock),
 }
 
@@ -68,6 +69,7 @@ const locks: Command = {
     `The list includes semaphores and the offices of elections and singletons. VALUE is what the holder gave as its
 description.`,
   ],
+  awaits: () => undefined,
   run: onCluster((client, line, terminal) =>
     line.has('watch') ? watchLock(client, line, terminal) : listLocks(client, line),
   ),
@@ -92,6 +94,19 @@ async function* holdLock(client: Client, line: CommandLine, terminal: Terminal):
   }
 }
 
+function thisHolder(): string {
+  return `${hostname()} pid ${process.pid}`
+}
+
+async function awaitedHolders(line: CommandLine, client: Client): Promise<string | undefined> {
+  for await (const { name, holders } of client.observe(line.parameter(0))) {
+    if (holders.some(({ value }) => value === thisHolder())) break
+    const who = holders.map(({ value, program }) => show(program ?? value)).join(', ')
+    return who === '' ? `the end of the lock delay of ${name}` : `${who} to release the lock ${name}`
+  }
+  return undefined
+}
+
 /** Acquires the lock. Undefined when the user has interrupted the wait. */
 async function acquired(client: Client, line: CommandLine, signal: AbortSignal): Promise<Lock | undefined> {
   const options: ReadWriteLockOptions = {
@@ -99,7 +114,7 @@ async function acquired(client: Client, line: CommandLine, signal: AbortSignal):
     timeout: line.milliseconds('timeout') ?? Number.POSITIVE_INFINITY,
     wait: !line.has('no-wait'),
     shared: line.has('shared'),
-    value: `${hostname()} pid ${process.pid}`,
+    value: thisHolder(),
     ...defined({ ttl: line.milliseconds('ttl'), lockDelay: line.milliseconds('lock-delay', 0) }),
   }
   try {

@@ -168,6 +168,7 @@ const watch: Command = {
     'Each line begins with set, delete or expired.',
     'When a node is lost, the watch continues on another node and misses no change.',
   ],
+  awaits: (line) => `a change of the map ${line.parameter(0)}`,
   run: withHandle('read', watchMap),
 }
 

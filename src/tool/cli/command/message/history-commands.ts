@@ -59,6 +59,7 @@ const events: Command = {
     ['troupe queue events emails --from earliest --json', 'also the events that the queue still keeps'],
   ],
   notes: [HISTORY_NOTE],
+  awaits: (line) => `an event of the queue ${line.parameter(0)}`,
   run: withQueue(async function* (queue, line, terminal) {
     const signal = terminal.interruption()
     let left = line.count('limit', 1) ?? Number.POSITIVE_INFINITY

@@ -82,6 +82,7 @@ const tail: Command = {
     ['troupe topic tail orders --group audit', 'shared with other members of the group'],
   ],
   notes: ['Each line has partition:offset, key and value. Only the records of one partition are in order.'],
+  awaits: (line) => `a record in ${line.parameter(0)}`,
   run: onCluster(tailTopics),
 }
 

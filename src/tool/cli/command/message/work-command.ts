@@ -55,6 +55,11 @@ lost, or the time limit of the attempt is over, the command gets SIGTERM, and af
 the queue. The worker then prints how many messages were finished, released and abandoned; if a command did not finish
 in time, the exit code is 1.`,
   ],
+  awaits: async (line, client) => {
+    const { leased, isPaused } = await client.queue(queueNamed(line.parameter(0))).stats()
+    if (isPaused) return "the end of the queue's pause: run 'troupe queue resume'"
+    return leased === 0 ? `a message in ${line.parameter(0)}` : undefined
+  },
   run: onCluster(async (client, line, terminal) => {
     const queue = client.queue(queueNamed(line.parameter(0)))
     const names = (await client.cluster.queues()).map(({ name }) => name)

@@ -73,6 +73,7 @@ export const BENCH_COMMAND: Command = {
   notes: [
     "The command writes into the map 'troupe-bench' of the cluster, and empties it at the end, even after Ctrl-C or a failure.",
   ],
+  awaits: () => undefined,
   run: onCluster(bench),
 }
 

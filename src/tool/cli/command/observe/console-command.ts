@@ -42,6 +42,7 @@ export const CONSOLE_COMMAND: Command = {
 reach needs this secret. --http is also TROUPE_HTTP, and --http-hosts is TROUPE_HTTP_HOSTS.`,
     'The command creates no tables and fires no schedules. Start the application first.',
   ],
+  awaits: () => undefined,
   run: serve,
 }
 

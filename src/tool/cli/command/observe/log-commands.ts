@@ -32,6 +32,7 @@ const log: Command = {
     `Each node keeps about a thousand events in memory, with those of the program that runs in its process. Times are in
 UTC. Events contain no payloads and no texts of the application's errors.`,
   ],
+  awaits: () => undefined,
   run: onCluster(readEvents),
 }
 

@@ -97,6 +97,7 @@ const watch: Command = {
     ['troupe workflow watch --state failed,stuck --json', 'for a program that raises an alarm'],
   ],
   notes: [`The columns are those of 'troupe workflow runs'.`],
+  awaits: () => 'a run that changes its state',
   run: (line, terminal) => {
     checkOneNamespace(line, terminal)
     const filter = filterOf(line)

@@ -81,6 +81,7 @@ const start: Command = {
 input it fails with CONFLICT. The INPUT - reads standard input.`,
     CHECKED_NOTE,
   ],
+  awaits: () => "the end of the run: 'troupe workflow show' says what the run waits for",
   run: onCluster(async (client, line, terminal) => {
     const workflow = line.parameter(0)
     const options = { ...callOptions(line), ...defined({ id: line.text('id') }) }
@@ -124,6 +125,7 @@ const result: Command = {
     `The exit code is 1 if the run has failed, was cancelled or killed, or has not ended in time. The run goes on if this
 command ends.`,
   ],
+  awaits: () => "the end of the run: 'troupe workflow show' says what the run waits for",
   run: onRun(resultOf),
 }
 

@@ -8,14 +8,15 @@ import type { Acceptance, ClusterStatus, GroupStatus, MemberStatus } from '../..
 import type { NodeFacts } from '../../../../telemetry/node/facts.ts'
 import type { Gathered } from './basic.ts'
 
-/** `GET /ready`: whether this node has loaded its data and serves requests. It says nothing about the other nodes. */
+/** `GET /ready`: whether this node has loaded its data, and its calls reach all shards. */
 export interface HealthAnswer {
-  readonly state: 'starting' | 'ready' | 'stopping' | 'failed'
+  /** `unavailable`: the node runs, but it reaches no majority of some shard, or it was removed. */
+  readonly state: 'starting' | 'ready' | 'unavailable' | 'stopping' | 'failed'
   /** How much of its log a starting node has loaded, from 0 to 1. */
   readonly loaded?: number
   /** Why the node is not ready. */
   readonly reason?: string
-  /** The calls that the node accepts: fewer while it is cut off from other nodes. Absent unless the node is ready. */
+  /** The calls that the node accepts: fewer while it is cut off from other nodes. Absent while it starts or stops. */
   readonly accepts?: Acceptance
 }
 

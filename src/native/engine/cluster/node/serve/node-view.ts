@@ -52,6 +52,13 @@ export function hasQuorums(view: NodeView, ids: readonly GroupId[]): boolean {
   return ids.every((id) => hasQuorum(view, votersOf(view, id)))
 }
 
+/** Lists the hash shards of which this node reaches no majority. */
+export function downShardsOf(view: NodeView): readonly number[] {
+  const { members, shardMap } = view.groups
+  if (members.every((node) => memberState(view, node) === 'up')) return []
+  return (shardMap?.shards ?? []).flatMap((id, shard) => (hasQuorums(view, [id]) ? [] : shard))
+}
+
 /**
  * Reads a request for a local read. Undefined if only a node that is cut off from its group may answer it, and this one
  * is not.

@@ -34,7 +34,7 @@ import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import { holdBack } from './first-start.ts'
 import type { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
-import { localQueryOf, type NodeView } from './node-view.ts'
+import { downShardsOf, localQueryOf, type NodeView } from './node-view.ts'
 import { statusOf, topologyOf } from './status.ts'
 
 /**
@@ -66,6 +66,8 @@ export class NodeRouter implements NodePart {
   readonly #channels = new Map<Channel, Source>()
   /** Whether requests wait for room in the connection to another node. */
   #isPeerFull = false
+  /** The shards that the last topology has called down, as text. */
+  #toldDown = ''
   /** The connections whose channels have no room for their replies. */
   readonly #congested = new Set<Source>()
   /** The connections that get each new topology, with the id of their request. */
@@ -122,6 +124,7 @@ export class NodeRouter implements NodePart {
     if (source !== undefined) this.#close(source)
     this.#peers.delete(node)
     this.#forwards.lost(node)
+    this.review()
     this.#ports.schedule()
   }
 
@@ -156,7 +159,14 @@ export class NodeRouter implements NodePart {
     this.#forwards.follow((shard) => this.#parts.leaders.leaderOfShard(shard))
   }
 
+  /** A node without a replica of a shard sees no change of leader when that shard loses its majority. */
+  review(): boolean {
+    if (downShardsOf(this.#parts).join() !== this.#toldDown) this.#sendTopology()
+    return false
+  }
+
   #sendTopology(): void {
+    this.#toldDown = downShardsOf(this.#parts).join()
     if (this.#subscribers.size === 0) return
     const topology = topologyOf(this.#parts, this.#collectors.isWaiting)
     for (const [source, id] of this.#subscribers) source.reply(id, REPLY.topology, topology)
@@ -320,6 +330,7 @@ export class NodeRouter implements NodePart {
         this.#collectors.open(source, request)
         break
       case OPERATION.topology:
+        this.review()
         this.#subscribers.set(source, request.id)
         source.reply(request.id, REPLY.topology, topologyOf(this.#parts, this.#collectors.isWaiting))
         break

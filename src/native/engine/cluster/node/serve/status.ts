@@ -14,7 +14,7 @@ import { unmuted } from '../../../wire/member.ts'
 import type { Groups } from '../../group/groups.ts'
 import { type Electorate, exposureOf } from '../../member/exposure.ts'
 import { isSettled } from '../../member/replica-change.ts'
-import { acceptanceOf, hasQuorums, memberState, type NodeView } from './node-view.ts'
+import { acceptanceOf, downShardsOf, hasQuorums, memberState, type NodeView } from './node-view.ts'
 
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
@@ -105,6 +105,7 @@ export function topologyOf(view: NodeView & { readonly majority: Clock }, collec
     ranges: shards.map(rangeOwner),
     spares: spares.map(rangeOwner),
     time: view.majority.wallTime(),
+    down: downShardsOf(view),
   })
   return writer.take()
 }

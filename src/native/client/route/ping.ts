@@ -1,0 +1,23 @@
+/** Finds out whether the calls of this driver reach all shards. */
+
+import type { Millis } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { encodeLockQuery } from '../../format/command/lease.ts'
+import { ASK } from './body.ts'
+import { askStatus } from './nodes.ts'
+import type { Router } from './router.ts'
+
+/** Long enough for an election, and shorter than the second for which Kubernetes waits by default. */
+const READ_MS: Millis = 800
+
+/**
+ * Believes a node that says that all is well, so that mere load fails no check. Otherwise a read of each shard decides,
+ * because an election may be about to end, or another node may know a way.
+ */
+export async function ping(router: Router, options: CallOptions): Promise<void> {
+  const { accepts } = await askStatus(router, options)
+  if (accepts?.strong === 'all' && accepts.eventual) return
+  const call = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
+  const shards = [...(await router.whenReady(call)), ...router.routes.rangeShards]
+  await Promise.all(shards.map((shard) => router.ask(ASK, shard, call, (writer) => encodeLockQuery(writer, 'ping'))))
+}

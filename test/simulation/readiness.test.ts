@@ -1,0 +1,74 @@
+/** When a program is ready, and what still works while some shards are down. */
+
+import { afterEach, expect, test } from 'vitest'
+import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/index.ts'
+import { Scene } from './scene.ts'
+
+let scene: Scene
+afterEach(() => scene.close())
+
+const isReady = async (troupe: Troupe): Promise<boolean> => (await scene.settled(troupe.health())).isReady
+
+test('a replica stays ready through an election, is not ready without a majority, and is ready again with it', async () => {
+  scene = await Scene.begin({ shards: 4 })
+  const { leader, followers } = scene
+  const { troupe } = scene.application(followers.slice(0, 1))
+  scene.cluster.crash(leader)
+  for (const end = scene.now + 1000; scene.now < end; await scene.pass(10)) expect(await isReady(troupe)).toBe(true)
+  for (const node of followers.slice(1)) scene.cluster.crash(node)
+  await scene.pass(500)
+  const began = scene.now
+  const health = await scene.settled(troupe.health())
+  expect(scene.now - began).toBeLessThan(1000)
+  expect(health.isReady).toBe(false)
+  expect(health.reasons[0]).toMatch(new RegExp(`^NO_QUORUM.*start.*${leader}`))
+  scene.cluster.restart(leader)
+  await scene.pass(3000)
+  expect(await isReady(troupe)).toBe(true)
+})
+
+test('a replica that is cut off is not ready, while a client that reaches both sides is', async () => {
+  scene = await Scene.begin()
+  const side = scene.followers.slice(0, 1)
+  const [replica, client] = [scene.application(side).troupe, scene.application().troupe]
+  scene.split(side)
+  await scene.pass(2000)
+  expect(await isReady(replica)).toBe(false)
+  for (const _ of scene.cluster.nodes) expect(await isReady(client)).toBe(true)
+})
+
+test('a removed replica is ready exactly if its calls work', async () => {
+  scene = await Scene.begin({ nodes: 4 })
+  const removed = scene.followers.slice(0, 1)
+  const { troupe } = scene.application(removed)
+  await scene.settled(scene.application().troupe.cluster.removeNode(removed.join(), { timeout: 100_000 }))
+  await scene.pass(12_000)
+  const [read] = await scene.settled(Promise.allSettled([troupe.map(defineMap('users')).get('ann')]))
+  expect(await isReady(troupe)).toBe(read.status === 'fulfilled')
+})
+
+test('messages and records without a key avoid shards that are down, also in a program that starts then', async () => {
+  scene = await Scene.begin({ nodes: 5, shards: 8 })
+  const names = ['a', 'b', 'c', 'd', 'e', 'f']
+  const pairs = names.map((name) => [defineQueue(name), defineTopic(name, { partitions: 16 })] as const)
+  const lost = scene.cluster.status(scene.leader)?.groups[1]?.replicas.slice(0, 2) ?? []
+  const left = scene.cluster.nodes.filter((node) => !lost.includes(node))
+  const early = left.map((node) => scene.application([node]).troupe)
+  for (const [, topic] of pairs) for (const troupe of early) await scene.settled(troupe.topic(topic).publish(0))
+  for (const node of scene.cluster.nodes) if (lost.includes(node)) scene.cluster.crash(node)
+  await scene.pass(1000)
+
+  let handled = 0
+  for (const troupe of [...early, scene.application(left).troupe]) {
+    expect(await isReady(troupe)).toBe(false)
+    for (const [queue, topic] of pairs) {
+      troupe.queue(queue).work(() => void handled++)
+      for (let round = 0; round < 8; round++) {
+        await scene.settled(Promise.all([troupe.queue(queue).sendAll([1, 2]), troupe.topic(topic).publish(round)]))
+      }
+      await scene.settled(troupe.transaction((t) => t.emit(queue, 3)))
+    }
+  }
+  await scene.pass(2000)
+  expect(handled).toBe(4 * names.length * 17)
+})
