@@ -1,7 +1,7 @@
 /** Waits for a cluster while `open` runs: for a node that answers, and for the nodes without which it takes no writes. */
 
-import { clearTimeout, setTimeout } from 'node:timers'
 import { performance } from 'node:perf_hooks'
+import { clearTimeout, setTimeout } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isTransient } from '../api/data/waiting.ts'
 import { formatAddress } from '../api/runtime/address.ts'

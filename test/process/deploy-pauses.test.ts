@@ -45,24 +45,29 @@ function notesOf({ stdout }: OsProcess): readonly Note[] {
   return (stdout.match(/^\[.*\]$/gm) ?? []).map((line) => JSON.parse(line))
 }
 
-test.for(ROUNDS)('no work pauses for more than $limit ms when $victim gets $signal', async ({ victim, signal, limit }) => {
-  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
-  const replicas = startAll(addresses, victim === 'a client')
-  await Promise.all(replicas.map((replica) => replica.says('serves')))
-  await sleep(SETTLE_MS)
-  const { groups }: ClusterStatus = JSON.parse((await troupe(['status', '--json', '--connect', addresses.join()])).stdout)
-  const hub = Number(groups[0]?.leader?.slice(1))
-  const [ended, driver] = [replicas[(hub + (victim === 'the hub' ? 0 : 1)) % 3], replicas[(hub + 2) % 3]]
-  driver?.kill('SIGHUP')
-  await sleep(WARM_UP_MS)
+test.for(ROUNDS)(
+  'no work pauses for more than $limit ms when $victim gets $signal',
+  async ({ victim, signal, limit }) => {
+    const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
+    const replicas = startAll(addresses, victim === 'a client')
+    await Promise.all(replicas.map((replica) => replica.says('serves')))
+    await sleep(SETTLE_MS)
+    const { groups }: ClusterStatus = JSON.parse(
+      (await troupe(['status', '--json', '--connect', addresses.join()])).stdout,
+    )
+    const hub = Number(groups[0]?.leader?.slice(1))
+    const [ended, driver] = [replicas[(hub + (victim === 'the hub' ? 0 : 1)) % 3], replicas[(hub + 2) % 3]]
+    driver?.kill('SIGHUP')
+    await sleep(WARM_UP_MS)
 
-  const since = Date.now() - 500
-  expect(await ended?.end(signal)).toMatchObject(signal === 'SIGKILL' ? { signal } : { code: 0 })
-  await sleep(AFTER_MS)
-  driver?.kill('SIGHUP')
-  await sleep(AFTER_MS)
+    const since = Date.now() - 500
+    expect(await ended?.end(signal)).toMatchObject(signal === 'SIGKILL' ? { signal } : { code: 0 })
+    await sleep(AFTER_MS)
+    driver?.kill('SIGHUP')
+    await sleep(AFTER_MS)
 
-  const pauses = Object.entries(longestOf(replicas.flatMap(notesOf), since))
-  console.log(`${victim}, ${signal}: ${pauses.map(([kind, pause]) => `${kind} ${pause} ms`).join(', ')}`)
-  expect(pauses.filter(([, pause]) => pause > limit)).toEqual([])
-})
+    const pauses = Object.entries(longestOf(replicas.flatMap(notesOf), since))
+    console.log(`${victim}, ${signal}: ${pauses.map(([kind, pause]) => `${kind} ${pause} ms`).join(', ')}`)
+    expect(pauses.filter(([, pause]) => pause > limit)).toEqual([])
+  },
+)

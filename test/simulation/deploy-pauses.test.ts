@@ -48,6 +48,5 @@ test.for(CASES)('no work pauses for more than $limit ms at the $end of $victim',
   isOver = true
   await scene.pass(limit)
 
-  console.log(victim, end, JSON.stringify(longestOf(notes, since)))
   expect(Object.entries(longestOf(notes, since)).filter(([, pause]) => pause > limit)).toEqual([])
 })

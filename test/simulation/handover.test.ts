@@ -70,7 +70,10 @@ test.for(['drains', 'dies'])('a busy entity has one owner if the next owner of i
 
 test('a draining program that is suspended loses its busy entity, and cannot commit its handler later', async () => {
   const old = await owner('old')
-  old.entity('slow').add(4000).catch(() => {})
+  old
+    .entity('slow')
+    .add(4000)
+    .catch(() => {})
   const next = await owner('next')
   void old.troupe.drain()
   await scene.pass(500)
@@ -147,7 +150,10 @@ test('the next leader delivers no message again that a blocked worker has, and s
   const [slow, other] = [defineQueue('slow'), defineQueue('other')]
   const [busy, idle] = [new Replica(scene, 'busy'), scene.application().troupe]
   const handled: unknown[] = []
-  busy.open().queue(slow).work(() => busy.sleep(3000))
+  busy
+    .open()
+    .queue(slow)
+    .work(() => busy.sleep(3000))
   await scene.settled(Promise.all([idle.queue(slow).send('slow'), idle.queue(other).send('other')]))
   await scene.pass(500)
   void busy.computer.block(800)
@@ -183,27 +189,30 @@ test('an actor beside a leader that is only cut off loses its name before anothe
   expect(name.signal.aborted).toBe(true)
 })
 
-test.for(['a client', 'the hub'])('%s that dies at any moment of a commit holds its keys for less than 1.5 s', async (victim) => {
-  scene.close()
-  scene = await Scene.begin({ shards: 4 })
-  const [accounts, keys] = [defineMap('accounts'), ['a', 'b', 'c', 'd', 'e']]
-  const map = scene.application().troupe.map(accounts)
-  const pauses: number[] = []
-  for (let moment = 1; moment <= 10; moment++) {
-    const node = scene.leader
-    const replica = new Replica(scene, `old-${moment}`, victim === 'the hub' ? node : undefined)
-    const troupe = replica.open()
-    await scene.pass(500)
-    void troupe.transaction((t) => void keys.map((key) => t.set(accounts, key, moment)))
-    await scene.pass(moment)
-    replica.kill()
-    await scene.pass(20)
-    const values = Promise.all(keys.map((key) => map.get(key)))
-    pauses.push(await durationOf(values))
-    expect(new Set((await values).map((entry) => entry?.value)).size).toBe(1)
-    scene.cluster.restart(node)
-    await scene.pass(8000)
-  }
-  expect(Math.max(...pauses)).toBeGreaterThan(150)
-  expect(Math.max(...pauses)).toBeLessThan(1400)
-})
+test.for(['a client', 'the hub'])(
+  '%s that dies at any moment of a commit holds its keys for less than 1.5 s',
+  async (victim) => {
+    scene.close()
+    scene = await Scene.begin({ shards: 4 })
+    const [accounts, keys] = [defineMap('accounts'), ['a', 'b', 'c', 'd', 'e']]
+    const map = scene.application().troupe.map(accounts)
+    const pauses: number[] = []
+    for (let moment = 1; moment <= 10; moment++) {
+      const node = scene.leader
+      const replica = new Replica(scene, `old-${moment}`, victim === 'the hub' ? node : undefined)
+      const troupe = replica.open()
+      await scene.pass(500)
+      void troupe.transaction((t) => void keys.map((key) => t.set(accounts, key, moment)))
+      await scene.pass(moment)
+      replica.kill()
+      await scene.pass(20)
+      const values = Promise.all(keys.map((key) => map.get(key)))
+      pauses.push(await durationOf(values))
+      expect(new Set((await values).map((entry) => entry?.value)).size).toBe(1)
+      scene.cluster.restart(node)
+      await scene.pass(8000)
+    }
+    expect(Math.max(...pauses)).toBeGreaterThan(150)
+    expect(Math.max(...pauses)).toBeLessThan(1400)
+  },
+)

@@ -1,6 +1,5 @@
 /** Transactions without a delivered message. */
 
-import { placeFrom } from '../../../contract/convention/spread.ts'
 import { checkInteger, invalidArgument } from '../../../base/argument.ts'
 import type { ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
@@ -26,6 +25,7 @@ import type {
   Written,
 } from '../../../contract/contract.ts'
 import { placedShards } from '../../../contract/convention/placed-shards.ts'
+import { placeFrom } from '../../../contract/convention/spread.ts'
 import { COMMAND, encodeSet } from '../../format/command/command.ts'
 import { lifetimeOf } from '../../format/command/key.ts'
 import { encodeFence, LEASE_COMMAND, placeOfLock } from '../../format/command/lease.ts'

@@ -45,10 +45,10 @@ export class WaitNotice {
       print: watched((text) => terminal.print(text)),
       write: watched((bytes) => terminal.write(bytes)),
       printProgress: (text) => {
- if (text !== this.#progress) this.#moved()
- this.#progress = text
- terminal.printProgress(text)
-},
+        if (text !== this.#progress) this.#moved()
+        this.#progress = text
+        terminal.printProgress(text)
+      },
       input: () => this.#input(),
       connect: async (addresses, options) => {
         this.#client = addresses.join(', ') || 'the engine'
@@ -56,7 +56,12 @@ export class WaitNotice {
         return this.#client
       },
     }
-    this.terminal = Object.setPrototypeOf(own, terminal)
+    this.terminal = new Proxy(terminal, {
+ get: (_, name: keyof Terminal) => {
+ const member: unknown = own[name] ?? Reflect.get(terminal, name)
+ return typeof member === 'function' ? member.bind(terminal) : member
+},
+})
   }
 
   end(): void {
@@ -120,11 +125,13 @@ export class WaitNotice {
     if (this.#command.awaits !== undefined)
       return this.#hasPrinted ? undefined : this.#command.awaits(this.#line, client)
     const plan = await client.cluster.moves(ASK).catch(() => undefined)
-    if (plan?.isPaused === true && plan.moves.length > 0) return "the cluster, whose moves of data are paused: run 'troupe plan --resume'"
+    if (plan?.isPaused === true && plan.moves.length > 0)
+      return "the cluster, whose moves of data are paused: run 'troupe plan --resume'"
     const { members } = await client.cluster.status(ASK)
     const away = members.filter((member) => !isServing(member)).map(({ node }) => node)
     if (away.length > 0) return `the cluster, and may need the nodes that are away: start ${away.join(', ')}`
-    if (plan !== undefined && plan.moves.length > 0) return "the cluster, which is moving data: 'troupe plan' shows how far it is"
+    if (plan !== undefined && plan.moves.length > 0)
+      return "the cluster, which is moving data: 'troupe plan' shows how far it is"
     return this.#looks > PATIENT_LOOKS ? "the cluster, which is healthy: 'troupe top' shows its load" : undefined
   }
 }

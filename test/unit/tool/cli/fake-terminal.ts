@@ -88,6 +88,7 @@ export class FakeTerminal implements Terminal {
       transaction: troupe.transaction.bind(troupe),
       observe: (name, options) => troupe.observe(name, options),
       health: (options) => troupe.health(options),
+      signal: troupe.signal,
       actors: troupe.actors,
       workflow: troupe.workflow.bind(troupe),
       workflows: troupe.workflows,
