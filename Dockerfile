@@ -27,8 +27,9 @@ USER 1000:1000
 WORKDIR /data
 VOLUME /data
 EXPOSE 7400 7480
+# Swarm restarts unhealthy containers, and resolves only the names of healthy ones. So the check must not need a majority.
 HEALTHCHECK --interval=5s --start-period=60s \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:7480/ready').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+  CMD ["node", "-e", "fetch('http://127.0.0.1:7480/live').then(({ ok }) => process.exit(ok ? 0 : 1))"]
 # No shell and no npm stand before the node, so it gets SIGTERM and hands over its shards.
 ENTRYPOINT ["troupe"]
 CMD ["start"]

@@ -46,7 +46,7 @@ test('the image runs `troupe start` without a shell, and as a user who owns the 
 test('the health check, the commands and the exposed ports of the image are those of its node', () => {
   const { listen, http } = parseOptions({}, { ...IMAGE, ...SECRET, ...NO_CLIENT })
   expect(dockerfile).toContain(`EXPOSE ${listen?.port} ${http?.port}\n`)
-  expect(dockerfile).toContain(`fetch('http://127.0.0.1:${http?.port}/ready')`)
+  expect(dockerfile).toContain(`fetch('http://127.0.0.1:${http?.port}/live')`)
   expect(IMAGE.TROUPE_CONNECT).toBe(`127.0.0.1:${listen?.port}`)
 })
 

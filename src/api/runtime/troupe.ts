@@ -397,7 +397,8 @@ export interface Troupe extends DeprecatedCalls {
 
   /**
    * Shuts down in an orderly way. Workers take no new messages, and `signal` aborts, which ends loops and watches that
-   * use it. Handlers and writes under way may finish within the `timeout`. The node then hands its leaderships to other
+   * use it. Handlers, batches of consumer groups and writes under way may finish within the `timeout`. Other programs get
+   * each entity and partition as soon as it is idle. The node then hands its leaderships to other
    * nodes, and the Troupe closes. After the `timeout` the Troupe abandons unfinished work, without an error.
    */
   drain(options?: DrainOptions): Promise<void>

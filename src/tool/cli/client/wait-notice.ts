@@ -57,11 +57,11 @@ export class WaitNotice {
       },
     }
     this.terminal = new Proxy(terminal, {
- get: (_, name: keyof Terminal) => {
- const member: unknown = own[name] ?? Reflect.get(terminal, name)
- return typeof member === 'function' ? member.bind(terminal) : member
-},
-})
+      get: (_, name: keyof Terminal) => {
+        const member: unknown = own[name] ?? Reflect.get(terminal, name)
+        return typeof member === 'function' ? member.bind(terminal) : member
+      },
+    })
   }
 
   end(): void {

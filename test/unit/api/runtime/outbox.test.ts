@@ -138,7 +138,8 @@ describe('a commit that sends to another engine', () => {
 describe('an outbox whose engine fails', () => {
   test('a program is ready within a second while its broker is silent, and not while its locks are away', async () => {
     const pair: EnginePair = new EnginePair({
-      ping: ({ timeout = 0 }) => pause({ clock: pair.time, scheduler: pair.time }, timeout).then(failing('UNREACHABLE')),
+      ping: ({ timeout = 0 }) =>
+        pause({ clock: pair.time, scheduler: pair.time }, timeout).then(failing('UNREACHABLE')),
     })
     const began = pair.time.now()
     expect(await pair.during(pair.open().health())).toMatchObject({ isReady: true, isWritable: false })

@@ -347,6 +347,7 @@ export class Engine {
     const { operation, id, bytes } = request
     if (operation === OPERATION.topology) this.#sendTopology(channel)
     else if (operation === OPERATION.status) this.#reply(channel, id, REPLY.status, text(statusText(this.node)))
+    else if (operation === OPERATION.presence) return
     else if (operation === OPERATION.credit || operation === OPERATION.end) this.#adjust(channel, request)
     else {
       const conduct = this.world.conduct(this, request)

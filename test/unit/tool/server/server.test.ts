@@ -177,24 +177,30 @@ test('requests for `/live` and `/ready`, and no others, tell a node that a load 
       return { state: 'ready' } as const
     },
     services: () => {
-      throw new Error('no route needs them here')
+      throw new Error('the node is still starting')
     },
   }
   const { signal } = new AbortController()
   expect(await healthAnswer({ path: '/api/queues', signal }, ports)).toBeUndefined()
   expect(asked).toBe(0)
-  expect(await healthAnswer({ path: '/ready', signal }, ports)).toMatchObject({ status: 200 })
+  expect(await healthAnswer({ path: '/ready', signal }, ports)).toMatchObject({ status: 503 })
   expect(asked).toBe(1)
 })
 
-test('a node on the minority side of a partition is ready for what it still accepts, and says so', async () => {
+test('a node on the minority side of a partition is not ready, and says why and what it still accepts', async () => {
   const accepts = { strong: 'none', stale: 'all', staleMs: 4000, eventual: true, paxos: false } as const
   const status = { ...(await api.troupe.cluster.status()), accepts }
-  const troupe = { cluster: { status: async () => status } }
+  const troupe = {
+    cluster: { status: async () => status },
+    health: async () => ({ isReady: false, reasons: ['NO_QUORUM'] }),
+  }
   const services = () => Object.create(null, { troupe: { value: troupe } })
   const { signal } = new AbortController()
   const answer = await healthAnswer({ path: '/ready', signal }, { health: () => ({ state: 'ready' }), services })
-  expect(answer).toMatchObject({ status: 200, body: expect.stringContaining('"state":"ready"') })
+  expect(answer).toMatchObject({
+    status: 503,
+    body: expect.stringContaining('"state":"unavailable","reason":"NO_QUORUM"'),
+  })
   expect(answer).toMatchObject({ body: expect.stringContaining(`"accepts":${JSON.stringify(accepts)}`) })
 })
 

@@ -54,7 +54,7 @@ export class OwnRequests {
 
   /** Sends a bequest once. If it is lost, the next leader waits as after a crash. */
   bequeath(node: NodeId, shard: number, bytes: Uint8Array): void {
-    this.#send(node, { operation: OPERATION.bequest, shard, bytes }, NOBODY)
+    this.send(node, { operation: OPERATION.bequest, shard, bytes }, NOBODY)
   }
 
   /** Sends a request that any node answers at once. */

@@ -27,6 +27,7 @@ function scene(term: number) {
   let isActive = true
   const deliveries = new Deliveries({
     barOf: () => undefined,
+    inherited: () => undefined,
     clock: time,
     scheduler: time,
     time: { now: () => 0, when: () => 0 } as unknown as LeaderTime,

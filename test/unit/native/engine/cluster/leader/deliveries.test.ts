@@ -37,6 +37,7 @@ class Scene {
   readonly #stream: number
   readonly #deliveries = new Deliveries({
     barOf: () => undefined,
+    inherited: () => undefined,
     clock: this.time,
     scheduler: this.time,
     time: { now: () => this.machine.ms * 1000, when: (due: number) => due / 1000 } as unknown as LeaderTime,

@@ -74,6 +74,7 @@ class Model {
   readonly #sent: number[] = []
   readonly #deliveries = new Deliveries({
     barOf: () => undefined,
+    inherited: () => undefined,
     clock: this.#time,
     scheduler: this.#time,
     time: { now: () => this.#machine.ms * 1000, when: (due: number) => due / 1000 } as unknown as LeaderTime,

@@ -25,6 +25,7 @@ function scene() {
   const message = machine.send('film')
   const deliveries = new Deliveries({
     barOf: () => undefined,
+    inherited: () => undefined,
     clock: time,
     scheduler: time,
     time: { now: () => machine.ms * 1000, when: () => 0 } as unknown as LeaderTime,
