@@ -84,15 +84,15 @@ export const STORAGE = [
   {
     name: 'let a recovery claim the shards that a new node has not copied',
     file: 'native/engine/cluster/rescue/recovery-plan.js',
-    find: 'node, others: members.members.map((member) => member.node).filter((other) => other !== node), kept: where((group) => whole.has(group)), lost: where((group) => !whole.has(group)), partial: where((group) => partial.has(group)), lostKeys: shardMap === undefined ? [] : lostKeysOf(withoutLostMoves(shardMap, whole), whole, data),',
+    find: 'node, others: members.members.map((member) => member.node).filter((other) => other !== node), kept: where((group) => whole.has(group)), lost: where((group) => !whole.has(group)), partial: where((group) => partial.has(group)), lostKeys: shardMap === undefined ? [] : lostRangesOf(withoutLostMoves(shardMap, whole), whole, cuts),',
     replace:
-      'node, others: members.members.map((member) => member.node).filter((other) => other !== node), kept: where((group) => shardMap.groups.some((it) => it.group === group && it.replicas.includes(node))), lost: where((group) => !whole.has(group)), partial: where((group) => partial.has(group)), lostKeys: shardMap === undefined ? [] : lostKeysOf(withoutLostMoves(shardMap, whole), whole, data),',
+      'node, others: members.members.map((member) => member.node).filter((other) => other !== node), kept: where((group) => shardMap.groups.some((it) => it.group === group && it.replicas.includes(node))), lost: where((group) => !whole.has(group)), partial: where((group) => partial.has(group)), lostKeys: shardMap === undefined ? [] : lostRangesOf(withoutLostMoves(shardMap, whole), whole, cuts),',
     seeds: 30,
     options: ['--workload', 'backup', '--nodes', '3', '--faults', 'transfer', '--seconds', '3'],
   },
   {
     name: 'let a recovery hide the keys of ranges that the node lacks',
-    file: 'native/engine/cluster/rescue/recovery-plan.js',
+    file: 'native/engine/cluster/recovery/intervals.js',
     find: 'lost = taken.reduce(withoutInterval, missing).reduce(withInterval, lost);',
     replace: '',
     seeds: 20,

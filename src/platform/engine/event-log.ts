@@ -63,11 +63,12 @@ export class EventLog {
   }
 }
 
-function describeRecovery({ at, user, host, members, lastIndexes }: RecoveryRecord): string {
+function describeRecovery({ at, user, host, members, lost, lastIndexes }: RecoveryRecord): string {
   const entries = Object.entries(lastIndexes).map(([group, index]) => `${index} in group ${group}`)
+  const how = lost === undefined ? 'on one node' : `and gave up ${lost.join(', ')}`
   return (
-    `user ${user} on ${host} ran \`troupe recover\` at ${new Date(at).toISOString()}, on one node of the cluster of ` +
-    `${members.join(', ')}. Writes after these log entries were lost, if there were any: ${entries.join(', ')}`
+    `user ${user} on ${host} ran \`troupe recover\` at ${new Date(at).toISOString()}, ${how} of the cluster of ` +
+    `${members.join(', ')}. Writes after these log entries were lost, if there were any: ${entries.join(', ') || 'none'}`
   )
 }
 

@@ -119,6 +119,8 @@ export type NodeQuestion =
   | { readonly type: 'report'; readonly events: readonly LogEvent[] }
   /** Asks a node to set the log level of a module, on the node and in its program. */
   | { readonly type: 'level'; readonly module: string; readonly level: LogLevel }
+  /** Asks a node for a step of `troupe recover`. Only that command knows the steps and their answers. */
+  | { readonly type: 'recover'; readonly step: object }
   /** Asks a node to cut its connections to others for `duration`, or with 0 to end that. Only in this `cluster`. */
   | {
       readonly type: 'split'
@@ -139,4 +141,5 @@ export interface NodeAnswers {
   readonly report: true
   readonly level: true
   readonly split: true
+  readonly recover: unknown
 }

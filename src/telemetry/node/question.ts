@@ -21,6 +21,7 @@ export function readQuestion(bytes: Uint8Array): NodeQuestion {
   if (question.type === 'facts') checkType('sampleMs', question.sampleMs, 'number')
   else if (question.type === 'events') checkQuery(question.query)
   else if (question.type === 'report') checkEvents(question.events)
+  else if (question.type === 'recover') checkRecord('step', question.step)
   else if (question.type === 'level') {
     checkType('module', question.module, 'string')
     checkChoice('level', question.level, LOG_LEVELS)

@@ -23,6 +23,7 @@ import { TOPIC_COMMANDS } from './command/message/topic-commands.ts'
 import { WORK_COMMAND } from './command/message/work-command.ts'
 import { CERTIFICATES_COMMAND } from './command/node/certificates-command.ts'
 import { DEV_COMMAND } from './command/node/dev-command.ts'
+import { RECOVER_COMMAND } from './command/node/recover-command.ts'
 import { RESCUE_COMMANDS } from './command/node/rescue-commands.ts'
 import { START_COMMAND } from './command/node/start-command.ts'
 import { TOKEN_COMMAND } from './command/node/token-command.ts'
@@ -53,6 +54,7 @@ export const COMMANDS: readonly Command[] = [
   ...BACKUP_COMMANDS,
   MIGRATE_COMMAND,
   ...RESCUE_COMMANDS,
+  RECOVER_COMMAND,
   TOP_COMMAND,
   DOCTOR_COMMAND,
   CONSOLE_COMMAND,

@@ -14,6 +14,9 @@ export interface Member {
   readonly address: string
 }
 
+/** Stands for the directory of a member that `troupe recover` has given up. No node has it, so all refuse that member. */
+export const LOST_DIRECTORY = 'lost'
+
 export interface ZonedMember extends Member {
   /** The zone that the node has named last; undefined for none. */
   readonly zone?: string | undefined
@@ -76,6 +79,11 @@ export function keepersOf({ members }: MemberList): readonly NodeId[] {
 
 export function isKeeper({ departure, isSpare }: ListedMember): boolean {
   return departure === undefined && !isSpare
+}
+
+/** The members that `troupe recover` has given up, and whose copies are not replaced yet. */
+export function lostOf({ members }: MemberList): readonly NodeId[] {
+  return members.filter(({ directory }) => directory === LOST_DIRECTORY).map(({ node }) => node as NodeId)
 }
 
 export function mutedOf({ members }: MemberList): readonly NodeId[] {

@@ -24,6 +24,7 @@ const ENGINES: ReadonlySet<number> = new Set([
   COMMAND.relay,
   COMMAND.carry,
   COMMAND.relayed,
+  COMMAND.skip,
   QUEUE_COMMAND.lapse,
   QUEUE_COMMAND.childLost,
   LEASE_COMMAND.leaseExpire,

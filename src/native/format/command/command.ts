@@ -27,6 +27,8 @@ import { type Level, LOSSLESS_LEVEL } from './level.ts'
  * - `restore` restores the shard from a backup, step by step: see `restore.ts`. From level 3 on.
  * - The kinds 10 to 20 belong to migrations: see `migration.ts`.
  * - `bundle` stands for several `set`s or `send`s: see `bundle.ts`. From level 4 on.
+ * - `skip` `[date u53]` skips the revisions, offsets and sequences that lost entries may have used until this date. Only
+ *   `troupe recover` makes it. From level 5 on.
  */
 export const COMMAND = {
   resolve: 1,
@@ -39,6 +41,7 @@ export const COMMAND = {
   carry: 8,
   restore: 9,
   bundle: 21,
+  skip: 28,
   set: 32,
   delete: 33,
   splice: 34,

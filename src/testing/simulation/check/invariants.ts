@@ -185,10 +185,15 @@ export class Invariants {
       const isLong = (this.#reach.get(node)?.get(group) ?? -1) >= ledger.decided
       // A deposed leader can have other entries in the place of the committed ones.
       if (isLong && ledger.has({ chainAt: (index) => log?.chainAt(group, index) }, ledger.decided)) continue
-      this.#ledgers.delete(group)
-      this.#forgotten.add(group)
+      this.forgetHistory(group)
     }
     this.restored(node)
+  }
+
+  /** Notes that an operator gives up the last committed entries of a group. */
+  forgetHistory(group: GroupId): void {
+    this.#ledgers.delete(group)
+    this.#forgotten.add(group)
   }
 
   /** Notes that a stopped node has lost its disk. */

@@ -1,7 +1,7 @@
 /** Runs the production engine on virtual computers, disks and a virtual network. */
 
 import { isTroupeError } from '../../../base/error.ts'
-import type { NodeId } from '../../../base/identity.ts'
+import type { GroupId, NodeId } from '../../../base/identity.ts'
 import { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ClusterStatus } from '../../../contract/model/status.ts'
@@ -354,6 +354,16 @@ export class SimulatedCluster implements Victim {
   recover(node: NodeId): Promise<void> {
     this.#invariants.continuesAlone(node)
     return recoverSite(this.#site(node))
+  }
+
+  /** Tells the checks that `troupe recover` lets a group of running nodes go on without its majority. */
+  forgetHistory(group: GroupId): void {
+    this.#invariants.forgetHistory(group)
+  }
+
+  /** Ends the checks of a running node that `troupe recover` has given up. Its logs may differ from the cluster's now. */
+  giveUp(node: NodeId): void {
+    this.#invariants.stopped(node)
   }
 
   get hasOutdatedNode(): boolean {

@@ -24,7 +24,7 @@ import { Raft } from '../../protocol/raft/raft.ts'
 import { Ranking } from '../../protocol/raft/ranking.ts'
 import type { ColdStore, Spare } from '../../records/cold-store.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
-import { keepersOf, listOf, type MemberList, unmuted } from '../../wire/member.ts'
+import { keepersOf, listOf, lostOf, type MemberList, unmuted } from '../../wire/member.ts'
 import { type Evict, newEvictor } from './eviction.ts'
 import { Group, type GroupPorts } from './group.ts'
 import {
@@ -188,7 +188,8 @@ export class Groups {
 
   /** The members whose majority stands for the cluster: all but those that the cluster has taken the vote from. */
   get electorate(): readonly NodeId[] {
-    return unmuted(this.#members, this.placed(META_GROUP)?.replicas ?? [])
+    const lost = lostOf(this.#members)
+    return unmuted(this.#members, this.placed(META_GROUP)?.replicas.filter((node) => !lost.includes(node)) ?? [])
   }
 
   get memberList(): MemberList {
@@ -317,6 +318,13 @@ export class Groups {
     this.#add(placed)
   }
 
+  /** Returns this node's replica of a group, and starts an empty one if it has none. */
+  open(id: GroupId): Group | undefined {
+    const placed = this.#placed.get(id)
+    if (placed !== undefined) this.#add(placed, true)
+    return this.#all.get(id)
+  }
+
   /** Stops a replica and deletes its data, except its term and its vote. */
   #empty(group: Group): void {
     const { id, core } = group
@@ -419,11 +427,11 @@ export class Groups {
    * Starts this node's replica of a group, if the node has one. This includes a replica that the shard map does not
    * name any more: the group may still need its vote. It retires once others have taken over.
    */
-  #add(placed: Placed): void {
+  #add(placed: Placed, isWanted = false): void {
     const { group: id, replicas } = placed
     this.#placed.set(id, placed)
     const isPlaced = id === META_GROUP || replicas.includes(this.#settings.node)
-    const isNeeded = isPlaced || this.#mayVote(id) || this.#isOnDisk(id)
+    const isNeeded = isWanted || isPlaced || this.#mayVote(id) || this.#isOnDisk(id)
     if (!isNeeded || this.#all.has(id)) return
     const ports: GroupPorts = {
       self: this.#settings.node,

@@ -180,6 +180,8 @@ export interface RecoveryRecord {
   readonly host: string
   /** The members before. */
   readonly members: readonly string[]
+  /** The members that a running cluster has given up; undefined if one stopped node became a new cluster. */
+  readonly lost?: readonly string[]
   /** The index of the last entry that the node had of each group, by group. Later entries are lost. */
   readonly lastIndexes: Readonly<Record<number, number>>
 }
@@ -191,13 +193,14 @@ export function appliedRecovery(meta: Group): RecoveryRecord | undefined {
   return record && { user: 'unknown', host: 'unknown', lastIndexes: {}, ...record }
 }
 
-/** Returns the commands that make a cluster of the one node that is left, and record what happened. */
+/** Returns the commands that give the cluster its members after a recovery, and record what happened. */
 export function recoveryCommands(
   { shardMap, members, acceptors }: RecoveredFacts,
   record: RecoveryRecord,
 ): readonly Uint8Array[] {
   const list = new ByteWriter()
   writeMemberList(list, members)
+  writeDetails(list, members)
   const values: [key: string, value: Uint8Array][] = [
     [MEMBERS_KEY, list.take()],
     [RECOVERY_KEY, new TextEncoder().encode(JSON.stringify(record))],

@@ -115,7 +115,7 @@ export class OutboxRelay {
       batch.executed[at] = status === REPLY.answered && (bytes[0] === STATUS.ok || bytes[0] === STATUS.duplicate)
       if (++batch.answers === batch.sequences.length) this.#answered(progress, batch)
     }
-    const settled = this.#ports.outbox().settled(lane.shard)
+    const settled = this.#ports.outbox().settled(lane.shard, failures > 0)
     for (const [at, { body }] of pending.entries()) {
       const command = body.length < SHORT_BYTES ? this.#scratch : new ByteWriter(body.length + 64)
       encodeRelay(command, shards.shard, body, settled)

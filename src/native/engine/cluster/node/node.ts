@@ -29,6 +29,7 @@ import { StoredCharter } from './join/charter.ts'
 import { Introductions } from './join/introductions.ts'
 import { OrderlyStop } from './join/orderly-stop.ts'
 import { NodeRecovery } from './join/recovery.ts'
+import { Survivor } from './join/survivor.ts'
 import { Inspection, type Measured } from './serve/inspection.ts'
 import { NodeRouter } from './serve/router.ts'
 import { NodeContext, type PartPorts, UNSETTLED_MS } from './shared/context.ts'
@@ -237,7 +238,7 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   const replicas = new Replicas(context, { ...core, disk, announcer })
   const members = new Members({ ...settings, ...ports, ...core, gathering, copies })
   const stop = new OrderlyStop(context, { ...core, members, leaderless })
-  const inspection = new Inspection(context, core)
+  const inspection = new Inspection(context, { ...core, survivor: new Survivor(context, { ...core, leaderless }) })
   const router = new NodeRouter(context, { ...core, settings, gathering, disk, leaderless, members, inspection })
 
   // The parts hear of each event in this order. So the replicas learn of a peer when all other parts know of it.

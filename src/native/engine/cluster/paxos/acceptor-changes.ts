@@ -11,9 +11,9 @@ import type { NodeId } from '../../../../base/identity.ts'
 import type { Clock, Millis } from '../../../../base/time.ts'
 import type { Term } from '../../protocol/core.ts'
 import { type Acceptors, allAcceptors, firstFloor, hasLife } from '../../protocol/paxos/acceptors.ts'
-import { zonesOf } from '../../wire/member.ts'
+import { lostOf, zonesOf } from '../../wire/member.ts'
 import type { Groups } from '../group/groups.ts'
-import { appliedAcceptors, proposeAcceptors } from '../group/meta.ts'
+import { appliedAcceptors, appliedMembers, proposeAcceptors } from '../group/meta.ts'
 import type { AcceptorReport, MemberRequests } from '../member/request.ts'
 import { nextAcceptors } from './acceptor-plan.ts'
 import type { PaxosRegisters } from './registers.ts'
@@ -72,9 +72,12 @@ export class AcceptorChanges {
     this.#since ??= clock.now()
     const isLate = clock.now() - this.#since > FIRST_MS
     const { members, memberList } = groups
+    // The meta group lists a member as lost only once all acceptors have skipped its revisions.
+    const listed = groups.meta && appliedMembers(groups.meta)
+    const lost = listed === undefined ? [] : lostOf(listed)
     const places = {
       nodes: groups.voters,
-      members,
+      members: members.filter((node) => !lost.includes(node)),
       zones: zonesOf(memberList),
       copies: memberList.copies,
       isAlive,

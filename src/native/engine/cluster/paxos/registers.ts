@@ -216,6 +216,19 @@ export class PaxosRegisters {
     this.#retire()
   }
 
+  /** Skips the revisions that lost acceptors may have given out, if the others are no quorum. Then calls `done`. */
+  outlive(lost: readonly NodeId[], done: () => void): void {
+    const { acceptors, registers } = this.#core
+    const { store, clock, schedule } = this.#ports
+    const left = acceptors?.present.filter(({ node }) => !lost.includes(node)) ?? []
+    if (acceptors !== undefined && 2 * left.length <= acceptors.present.length) {
+      registers.raiseFloor(Math.max(firstFloor(clock.wallTime()), registers.floor + LATER))
+      skipRounds(registers, registers.floor)
+    }
+    store.sync(done)
+    schedule()
+  }
+
   received(from: NodeId, frame: Uint8Array): void {
     const reader = new ByteReader(frame, 1)
     const now = this.#ports.clock.now()
@@ -549,14 +562,17 @@ export function keepRegisters(store: LocalStore, acceptor: Acceptor, now: WallMi
   // A node that has lost its store does not know the epoch of the meta group. The clock is ahead of any epoch.
   const { epoch, floor } = stored === undefined ? { epoch: first, floor: 0 } : readAcceptors(new ByteReader(stored))
   const acceptors = { epoch: epoch + LATER, present: [acceptor], next: [], floor: Math.max(first, floor + LATER) }
-  const registers = new Registers(store)
-  for (const key of registers.keys()) {
-    const round = Math.max(acceptors.floor, registers.refusedRound(key) + LATER)
-    registers.promise(key, { round, proposer: 0 })
-  }
+  skipRounds(new Registers(store), acceptors.floor)
   storeLife(store, acceptor.life)
   storeAcceptors(store, acceptors)
   return acceptors
+}
+
+function skipRounds(registers: Registers, floor: number): void {
+  for (const key of registers.keys()) {
+    const round = Math.max(floor, registers.refusedRound(key) + LATER)
+    registers.promise(key, { round, proposer: 0 })
+  }
 }
 
 function storeLife(store: LocalStore, life: number): void {

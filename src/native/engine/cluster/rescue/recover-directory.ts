@@ -4,9 +4,8 @@
  */
 
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
-import { BatchWriter } from '../../../format/command/batch.ts'
 import type { FirstNode } from '../../../format/sharding/ranges.ts'
-import type { ShardMap } from '../../../format/sharding/shard-map.ts'
+import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import { CharterFile, nameFile } from '../../host/directory/data-directory.ts'
 import { LoggedStore } from '../../host/local-store.ts'
 import type { LogDevice } from '../../host/log-device.ts'
@@ -19,9 +18,11 @@ import { type RecoveryRecord, recoveryCommands } from '../group/meta.ts'
 import { EMPTY } from '../group/recovered-log.ts'
 import { type Charter, encodeCharter } from '../node/join/charter.ts'
 import { keepRegisters } from '../paxos/registers.ts'
-import { assignments, withoutLostMoves } from './recovery-plan.ts'
+import { assignments } from '../recovery/intervals.ts'
+import { entriesOf, LATER, resumingEntries, TERMS_LATER } from '../recovery/resumption.ts'
+import { withoutLostMoves } from './recovery-plan.ts'
 import { type IdleDirectory, openData, readOwner } from './repair-directory.ts'
-import { copiesOf, lastPositionOf, newerSnapshot, registersIn } from './stored-data.ts'
+import { auditOf, copiesOf, lastPositionOf, newerSnapshot, registersIn } from './stored-data.ts'
 
 export interface RecoveryOrder extends Pick<RecoveryRecord, 'user' | 'host'> {
   /** A new random name of the data directory. */
@@ -42,6 +43,7 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
   const store = (next: Charter): Promise<void> =>
     toPromise((done) => new CharterFile(disk).replace(encodeCharter(next), done))
   const copies = copiesOf(disk, { log, snapshots })
+  const { missed } = await auditOf({ log, snapshots }, charter.shardMap)
   const settled = { ...charter, shardMap: charter.shardMap && withoutLostMoves(charter.shardMap, copies.whole) }
   const changed = withoutOthers(settled, identity.node, name)
   const { membership } = changed
@@ -60,22 +62,20 @@ export async function recoverDirectory(directory: IdleDirectory, order: Recovery
     groups.map((group) => [group, lastPositionOf({ log, snapshots }, group).index]),
   )
   const record = { at: now, user, host, members: members.map(({ node }) => node), lastIndexes }
+  const { level, shardMap } = changed
+  const shards = shardMap && shardsByGroup(shardMap)
   for (const group of groups) {
     const commands =
-      group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, record) : assignments(changed.shardMap, group)
-    becomeOnlyVoter(log, snapshots, { group, node: identity.node, payload: entryOf(commands, changed.level, now) })
+      group === META_GROUP ? recoveryCommands({ ...changed, acceptors }, record) : assignments(shardMap, group)
+    const resuming = resumingEntries(shards?.get(group) ?? [], { now, level, missed, commands: [] })
+    const payloads = [...resuming, ...entriesOf(commands, level, now * 1000)]
+    becomeOnlyVoter(log, snapshots, { group, node: identity.node, payloads })
   }
   await toPromise((done) => log.commit(done))
   await new Promise<void>((resolve) => log.close(resolve))
   await store(changed)
   return record
 }
-
-/**
- * How much later the new shard map and list of members are than those in the charter. The log may have some that the
- * node has not executed yet, and nodes never go back to an earlier one.
- */
-const LATER = 2 ** 20
 
 function renameDirectory(disk: Disk, name: string): Promise<void> {
   return toPromise((done) => nameFile(disk).replace(new TextEncoder().encode(name), done))
@@ -118,28 +118,15 @@ function ownedBy(map: ShardMap, owner: FirstNode): ShardMap {
   }
 }
 
-function entryOf(commands: readonly Uint8Array[], level: number, now: number): Uint8Array | undefined {
-  if (commands.length === 0) return
-  const batch = new BatchWriter()
-  for (const command of commands) batch.add(command)
-  return batch.finish(now * 1000, level)
-}
-
 interface NewVoter {
   readonly group: GroupId
   readonly node: NodeId
-  /** The content of an entry that follows the change of members; undefined if there is none. */
-  readonly payload: Uint8Array | undefined
+  /** The entries that follow the change of members. */
+  readonly payloads: readonly Uint8Array[]
 }
 
-/**
- * How much later the term of a recovered group is than the last one that this node knows. The lost nodes may have gone on
- * without this one. If one of them joins the new cluster, none of its entries may look like one of this node.
- */
-const TERMS_LATER = 1024
-
 /** Appends a change of members to the log of a group, in a later term than all others of the old cluster. */
-function becomeOnlyVoter(log: LogDevice, snapshots: SnapshotFiles, { group, node, payload }: NewVoter): void {
+function becomeOnlyVoter(log: LogDevice, snapshots: SnapshotFiles, { group, node, payloads }: NewVoter): void {
   const recovered = log.recovered.get(group) ?? EMPTY
   const snapshot = newerSnapshot({ log, snapshots }, group)
   if (snapshot !== undefined) log.stage(group, { type: 'snapshot', position: snapshot.position, chain: snapshot.chain })
@@ -148,6 +135,7 @@ function becomeOnlyVoter(log: LogDevice, snapshots: SnapshotFiles, { group, node
   log.stage(group, { type: 'hard-state', term, vote: node })
   const configuration = encodeConfiguration({ incoming: [node], outgoing: [], learners: [] })
   const entries: Entry[] = [{ index: last.index + 1, term, kind: 'configuration', payload: configuration }]
-  if (payload !== undefined) entries.push({ index: last.index + 2, term, kind: 'command', payload })
+  for (const payload of payloads)
+    entries.push({ index: last.index + 1 + entries.length, term, kind: 'command', payload })
   log.stage(group, { type: 'entries', entries })
 }

@@ -2,18 +2,19 @@
 
 import { dateAt } from '../../../../base/calendar/date.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
-import { FIRST_POINT, type KeyInterval, withInterval, withoutInterval } from '../../../../base/key/key-interval.ts'
-import { assignCommand, retakeCommand, sealCommand } from '../../../format/command/interval.ts'
+import { FIRST_POINT, type KeyInterval } from '../../../../base/key/key-interval.ts'
 import { withoutMove, withTaken } from '../../../format/sharding/range-plan.ts'
-import { allRanges, intervalsOf, NO_RANGES } from '../../../format/sharding/ranges.ts'
+import { allRanges } from '../../../format/sharding/ranges.ts'
 import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import { LoggedStore } from '../../host/local-store.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { Registers } from '../../protocol/paxos/acceptor.ts'
+import type { Audit } from '../recovery/audit.ts'
+import { lostKeysOf } from '../recovery/intervals.ts'
 import { type IdleDirectory, readData, readOwner } from './repair-directory.ts'
-import { copiesOf, lastPositionOf, lastWriteOf, ownedIntervals, registersIn, type StoredData } from './stored-data.ts'
+import { auditOf, copiesOf, lastPositionOf, lastWriteOf, registersIn } from './stored-data.ts'
 
-export interface Recovery {
+export interface Recovery extends Pick<Audit, 'transactions' | 'unchecked'> {
   readonly node: NodeId
   /** The other members of the old cluster. */
   readonly others: readonly string[]
@@ -48,6 +49,7 @@ export async function planRecovery(directory: IdleDirectory): Promise<Recovery> 
     shards.filter(({ group }) => isChosen(group)).map(({ shard }) => shard)
   const all = [{ shard: 'meta' as const, group: META_GROUP }, ...shards]
   const time = Math.max(...all.map(({ group }) => lastWriteOf(data, group)))
+  const { cuts, transactions, unchecked } = await auditOf(data, shardMap)
   const everything = { from: '', until: '', limit: Number.POSITIVE_INFINITY }
   return {
     node,
@@ -55,30 +57,22 @@ export async function planRecovery(directory: IdleDirectory): Promise<Recovery> 
     kept: where((group) => whole.has(group)),
     lost: where((group) => !whole.has(group)),
     partial: where((group) => partial.has(group)),
-    lostKeys: shardMap === undefined ? [] : lostKeysOf(withoutLostMoves(shardMap, whole), whole, data),
+    lostKeys: shardMap === undefined ? [] : lostRangesOf(withoutLostMoves(shardMap, whole), whole, cuts),
+    transactions,
+    unchecked,
     positions: all.map(({ shard, group }) => ({ shard, ...lastPositionOf(data, group) })),
     lastWrite: dateAt(time / 1000).toISOString(),
     registers: new Registers(new LoggedStore(registersIn(data))).list(everything).length,
   }
 }
 
-/** Returns the keys that the shard map gives to a shard whose copy does not own them, because it has missed a move. */
-function lostKeysOf({ ranges }: ShardMap, whole: ReadonlySet<GroupId>, data: StoredData): readonly KeyInterval[] {
+function lostRangesOf({ ranges }: ShardMap, whole: ReadonlySet<GroupId>, cuts: Audit['cuts']): readonly KeyInterval[] {
   // A node that was still copying the meta group may not know that the cluster has such maps.
   if (ranges === undefined) return whole.has(META_GROUP) ? [] : [{ from: FIRST_POINT, until: undefined }]
-  const { shards, moves } = ranges
-  let lost: readonly KeyInterval[] = []
-  const groups = new Map(allRanges(ranges).map(({ shard, group }) => [shard, group]))
-  const owned = new Map(
-    [...groups].map(([shard, group]) => [shard, whole.has(group) ? ownedIntervals(data, group) : []]),
+  const kept = cuts.filter((cut) =>
+    allRanges(ranges).some(({ shard, group }) => shard === cut.shard && whole.has(group)),
   )
-  for (const [shard, intervals] of owned) {
-    const missing = intervals.reduce(withoutInterval, intervalsOf(shards, shard))
-    // The target of a move keeps the keys that it has taken.
-    const taken = moves.filter((move) => move.source === shard).flatMap((move) => owned.get(move.shard) ?? [])
-    lost = taken.reduce(withoutInterval, missing).reduce(withInterval, lost)
-  }
-  return lost
+  return lostKeysOf(ranges, (shard) => kept.find((cut) => cut.shard === shard)?.owned ?? [])
 }
 
 /**
@@ -93,18 +87,4 @@ export function withoutLostMoves(map: ShardMap, groups: ReadonlySet<GroupId>): S
     else if (!kept.has(source)) settled = withTaken(settled, number) ?? settled
   }
   return settled
-}
-
-/**
- * Returns the commands that give a range shard the intervals of the shard map. The two replicas of a move may have come
- * to different steps. So the source seals the interval, and serves it again once it learns that the target has not taken it.
- */
-export function assignments(map: ShardMap | undefined, group: GroupId): readonly Uint8Array[] {
-  const { shards, moves } = map?.ranges ?? NO_RANGES
-  const shard = allRanges(map?.ranges).find((range) => range.group === group)?.shard
-  if (shard === undefined) return []
-  const intervals = intervalsOf(shards, shard)
-  const arriving = moves.find((move) => move.shard === shard)
-  if (arriving !== undefined) return [retakeCommand(arriving, intervals)]
-  return [assignCommand(intervals), ...moves.filter((move) => move.source === shard).map(sealCommand)]
 }

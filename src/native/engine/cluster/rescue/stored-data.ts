@@ -4,20 +4,19 @@ import { ByteReader } from '../../../../base/binary/bytes.ts'
 import { FrameReader } from '../../../../base/binary/frame.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
-import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import { BatchReader, type LeaderMicros, readNamed } from '../../../format/command/batch.ts'
 import { allRanges } from '../../../format/sharding/ranges.ts'
-import { firstPlacesOf } from '../../../format/sharding/shard-map.ts'
+import { firstPlacesOf, type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import { nameFile } from '../../host/directory/data-directory.ts'
-import { catchDiskError } from '../../host/disk-error.ts'
 import { LOCAL_GROUP, LocalLog } from '../../host/local-log.ts'
 import type { LogDevice, SnapshotHeader, SnapshotStore } from '../../host/log-device.ts'
 import type { Disk } from '../../host/port.ts'
-import { SHARD_LIMITS, Shard } from '../../machine/shard/shard.ts'
 import { FRAME_LIMIT_BYTES, readSnapshotHeader, SNAPSHOT_FRAME } from '../../machine/shard/snapshot.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { EMPTY, reaches } from '../group/recovered-log.ts'
 import { hasForgotten } from '../node/join/charter.ts'
+import { type Audit, audit, examine } from '../recovery/audit.ts'
+import type { GroupCopy } from '../recovery/replay.ts'
 import { readOwner } from './repair-directory.ts'
 
 export interface StoredData {
@@ -102,25 +101,26 @@ export function lastWriteOf(data: StoredData, group: GroupId): LeaderMicros {
   return time
 }
 
-/** Executes everything that the node has of a range shard. Returns the intervals that the shard then owns. */
-export function ownedIntervals(data: StoredData, group: GroupId): readonly KeyInterval[] {
-  const shard = new Shard({ ...SHARD_LIMITS, hasInterval: true })
-  const snapshot = data.snapshots.newest(group)
-  const error = catchDiskError(() => {
-    if (snapshot === undefined) return
-    const restoration = shard.beginRestore()
-    for (let at = 0; at < snapshot.bytes; at += READ_BYTES) restoration.push(snapshot.read(at, READ_BYTES))
-    restoration.finish()
+/** Checks the transactions of a node that goes on alone, so that each of its groups may lack entries. */
+export function auditOf(data: StoredData, shardMap: ShardMap | undefined): Promise<Audit> {
+  const shards: ReadonlyMap<GroupId, readonly number[]> = shardMap === undefined ? new Map() : shardsByGroup(shardMap)
+  const groups = [...shards.keys()]
+  return audit(groups, groups, async (group, inquiry) => {
+    const limits = { hasInterval: allRanges(shardMap?.ranges).some((range) => range.group === group) }
+    const steps = examine({ ...copyOf(data, group), shards: shards.get(group) ?? [], limits }, inquiry)
+    for (;;) {
+      const { done, value } = steps.next()
+      if (done) return value
+    }
   })
-  snapshot?.close()
-  if (error !== undefined) return []
-  const until = lastPositionOf(data, group).index + 1
-  for (let from = (snapshot?.header.position.index ?? 0) + 1; from < until; ) {
-    const entries = data.log.entries(group, { from, until, bytes: READ_BYTES })
-    for (const { kind, payload } of entries) if (kind === 'command') shard.apply(batchOf(payload), () => {})
-    from += entries.length
-  }
-  return shard.view.intervals.owned
+}
+
+function copyOf(data: StoredData, group: GroupId): Omit<GroupCopy, 'shards' | 'limits'> {
+  const { index: start } = newerSnapshot(data, group)?.position ?? (data.log.recovered.get(group) ?? EMPTY).start
+  const snapshot = data.snapshots.newest(group)
+  // A log is of no use if the snapshot before it is damaged.
+  const end = (snapshot?.header.position.index ?? 0) < start ? 0 : lastPositionOf(data, group).index
+  return { snapshot, start, end, entries: (range) => data.log.entries(group, range) }
 }
 
 /** The log of the node's Paxos registers. */

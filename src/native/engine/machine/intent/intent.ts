@@ -89,6 +89,14 @@ export class IntentTable implements Table, IntentView {
     return this.#claims.all.has(ticket)
   }
 
+  get lastTicket(): number {
+    return this.#state.lastTicket
+  }
+
+  prepared(): readonly Uint8Array[] {
+    return [...this.#claims.all.values()].filter(({ state }) => state === 'holding').map(({ body }) => body)
+  }
+
   lapsed(now: LeaderMicros): readonly number[] {
     return lapsedIn(this.#claims, now)
   }
@@ -100,8 +108,7 @@ export class IntentTable implements Table, IntentView {
 
   orders(): readonly Order[] {
     const orders: Order[] = []
-    for (const { state, body } of this.#claims.all.values()) {
-      if (state !== 'holding') continue
+    for (const body of this.prepared()) {
       const reader = partsIn(body)
       forEachPart(reader, body.length, (kind) => {
         if (isOrdered(kind)) orders.push(readOrder(kind, reader))

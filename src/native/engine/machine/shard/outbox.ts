@@ -6,7 +6,13 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { ANONYMOUS, COMMAND, encodeHead, expectEnd, STATUS } from '../../../format/command/command.ts'
 import { INTENT_COMMAND } from '../../../format/command/intent.ts'
-import { CORRECTED_LEVEL, FIRST_LEVEL, type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
+import {
+  CORRECTED_LEVEL,
+  FIRST_LEVEL,
+  type Level,
+  LOSSLESS_LEVEL,
+  STRICT_LEVEL,
+} from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
 import type { Part } from '../../../format/command/transaction.ts'
 import type { Lane, OutboxView } from '../table/leader-view.ts'
@@ -28,7 +34,7 @@ const RECORD = { lane: 1, pending: 2, source: 3, emitted: 4, settled: 5, receive
  * All lanes share one sequence from level 3 on, which begins above this number. Below level 3, each lane has a sequence
  * of its own, which never reaches it.
  */
-const FIRST_SHARED: number = 2 ** 40
+export const FIRST_SHARED: number = 2 ** 40
 /** The latest time that becomes a sequence, so that sequences stay safe integers. */
 const LATEST_SHARED: number = 2 ** 52
 
@@ -131,6 +137,15 @@ export class OutboxTable implements Table, OutboxView {
     return Math.max(this.#emitted, FIRST_SHARED)
   }
 
+  /** Gives new commands sequences above this one. */
+  skip(sequence: number): void {
+    this.#emitted = Math.max(this.#emitted, sequence)
+  }
+
+  received(): ReturnType<Inbox['records']> {
+    return this.inbox.records()
+  }
+
   lanes(): Iterable<Lane> {
     return this.#waiting
   }
@@ -155,10 +170,10 @@ export class OutboxTable implements Table, OutboxView {
 
   /**
    * Returns up to which number the commands for a shard are done. Computes that only after as many changes as there are
-   * lanes, because it reads all lanes. An older result is too low, which is harmless.
+   * lanes, because it reads all lanes. An older result is too low, which only delays a lane that has a gap.
    */
-  settled(shard: number): number {
-    if (this.version - this.#settledAt >= this.#waiting.size) {
+  settled(shard: number, isExact = false): number {
+    if (this.version - this.#settledAt >= (isExact ? 1 : this.#waiting.size) || (isExact && this.#settled.size === 0)) {
       this.#settledAt = this.version
       this.#settled.clear()
       for (const lane of this.#waiting) {
@@ -476,13 +491,19 @@ export class Inbox {
   }
 
   /** Whether the command is new, and all earlier commands of its lane have been executed. */
-  isNext(lane: Lane, { sequence, previous }: { readonly sequence: number; readonly previous: number }): boolean {
+  isNext(
+    lane: Lane,
+    { sequence, previous }: { readonly sequence: number; readonly previous: number },
+    level: Level = FIRST_LEVEL,
+  ): boolean {
     const last = this.lastOf(lane)
     const lanes = this.#senders.get(lane.shard)?.lanes
     const isKnown = lanes?.has(lane.name) === true
     // The limit of lanes does not apply to the lane without a name, whose commands empty queues.
     if (!isKnown && lane.name !== '' && (lanes?.size ?? 0) >= this.#limit) return false
-    return sequence > last && (previous === 0 || (isKnown ? previous === last : previous <= last))
+    // After `troupe recover`, one of the two shards may lack the previous command for good.
+    const settled = level >= STRICT_LEVEL ? (this.#senders.get(lane.shard)?.settled ?? 0) : 0
+    return sequence > last && (previous <= settled || (isKnown ? previous === last : previous <= last))
   }
 
   admit({ shard, name }: Lane, sequence: number): void {

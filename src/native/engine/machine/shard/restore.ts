@@ -6,13 +6,14 @@ import { isRanged } from '../../../../base/key/ranged-name.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { isCatalogue } from '../../../../contract/convention/catalogue.ts'
 import { DOUBT, type LeaderMicros } from '../../../format/command/batch.ts'
-import { type Outcome, STATUS } from '../../../format/command/command.ts'
+import { expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
 import { NO_END } from '../../../format/command/key.ts'
 import { type Level, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type RestoreStep, roundOf } from '../../../format/command/restore.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
 import { dateOf } from '../table/calendar.ts'
 import type { PieceStore } from '../table/pieces.ts'
+import type { Task } from '../table/table.ts'
 import { NOT_RESTORED, type RestoreState } from './restore-state.ts'
 import { FRAME_LIMIT_BYTES, readSnapshotHeader, SNAPSHOT_FRAME } from './snapshot.ts'
 import type { Tables } from './tables.ts'
@@ -22,6 +23,8 @@ import type { Tables } from './tables.ts'
  * ahead.
  */
 const MARGIN_MICROS: LeaderMicros = 60_000_000
+/** A later date counts as this one, so that all numbers stay safe integers. */
+const LATEST_SKIPPED: LeaderMicros = 2 ** 52
 
 export interface RestoredState {
   readonly keyValue: KeyValue
@@ -145,6 +148,19 @@ export class ShardRestore {
     }
     tables.reopen(time, { level, gap: Math.max(0, time - savedAt) + MARGIN_MICROS })
     return answer(STATUS.ok, 0)
+  }
+
+  /** Executes `skip`. A recovered copy is like a restored backup: clients may have seen later numbers than it has. */
+  skip({ reader, end, time, level, outcome }: Task): void {
+    const { keyValue, tables } = this.#ports.state()
+    const date = dateOf(time, tables.calendar)
+    const gap = Math.max(0, Math.min(reader.u53(), LATEST_SKIPPED) - date) + MARGIN_MICROS
+    expectEnd(reader, end)
+    keyValue.raise(Math.max(time + gap, keyValue.revision + MARGIN_MICROS))
+    tables.topics.reopen(date, gap, level)
+    tables.outbox.skip(time + gap)
+    this.#ports.changed()
+    Object.assign(outcome, answer(STATUS.ok, 0))
   }
 
   /** Loads frames of a snapshot. They were checked when the backup was read. */

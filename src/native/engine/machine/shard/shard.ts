@@ -587,6 +587,7 @@ export class Shard implements Machine {
       runLoad(this.#tables, task, (part, reader, end) => this.#run(part, reader, end))
     else if (kind === MIGRATION_COMMAND.pause && level >= STRICT_LEVEL)
       runPause(this.#tables, task, (part, reader, end) => this.#run(part, reader, end))
+    else if (kind === COMMAND.skip && level >= STRICT_LEVEL) this.#restore.skip(task)
     else this.#tables.outbox.run(task)
   }
 
@@ -756,7 +757,7 @@ function runCarried(task: OuterTask, { inbox }: OutboxTable, run: Run): void {
   const kind = reader.u8()
   const source = { shard, name: laneNameOf(kind, reader) }
   task.source = shard
-  if (!inbox.isNext(source, { sequence, previous })) {
+  if (!inbox.isNext(source, { sequence, previous }, task.level)) {
     const last = inbox.lastOf(source)
     outcome.status = sequence <= last ? STATUS.duplicate : STATUS.conflict
     outcome.revision = last

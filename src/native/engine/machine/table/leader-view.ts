@@ -201,7 +201,11 @@ export interface OutboxView {
     after?: number,
   ): readonly { readonly sequence: number; readonly body: Uint8Array }[]
   /** Returns a sequence up to which that shard has executed everything that was emitted for it. */
-  settled(shard: number): number
+  settled(shard: number, isExact?: boolean): number
+  /** A sequence that no emitted command exceeds. */
+  readonly newest: number
+  /** Yields the last executed sequence of each incoming lane, and without a lane the settled one of each sender. */
+  received(): Iterable<readonly [lane: Lane | undefined, shard: number, sequence: number]>
   readonly version: number
   /** Returns the lanes that have got commands since the last call. Lanes that are empty again are left out. */
   takeFilled(): readonly Lane[]
@@ -213,6 +217,9 @@ export interface IntentView {
   readonly size: number
   /** Whether the intent or the waiting command with this ticket is still there. */
   has(ticket: number): boolean
+  readonly lastTicket: number
+  /** Returns the body of each intent's `prepare`. */
+  prepared(): readonly Uint8Array[]
   /** Returns the ids of the reservations that have held their keys for their whole time. */
   lapsed(now: LeaderMicros): readonly number[]
   /** Returns the intents and reservations, also those that wait. */

@@ -36,6 +36,18 @@ export function finishChange(replica: Replica, leadership: Leadership): void {
   else handOver(replica, leadership, incoming)
 }
 
+/** Goes on without a majority. This is safe only if the old voters can never elect a leader again. */
+export function takeOver(replica: Replica, request: Extract<RaftRequest, { readonly type: 'take-over' }>): void {
+  const { term, learners, payloads } = request
+  if (replica.recovery !== undefined) replica.outbox.event({ type: 'recovered', term, index: replica.commit })
+  replica.recovery = undefined
+  replica.becomeFollower(term, undefined)
+  // The new voter comes last, so that no crash leaves a group that serves without the commands.
+  for (const payload of payloads) replica.appendOwn('command', payload)
+  appendConfiguration(replica, { incoming: [replica.self], outgoing: [], learners })
+  replica.campaignSoon()
+}
+
 function isChanging({ configuration }: Replica): boolean {
   return configuration.outgoing.length > 0
 }

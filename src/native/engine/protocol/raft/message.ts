@@ -159,6 +159,13 @@ export type RaftRequest =
       readonly voters: readonly NodeId[]
       readonly learners: readonly NodeId[]
     }
+  /** Become the only voter in this later term, and append these commands. Entries that only others have are lost. */
+  | {
+      readonly type: 'take-over'
+      readonly term: Term
+      readonly learners: readonly NodeId[]
+      readonly payloads: readonly Uint8Array[]
+    }
   /** Delete the entries up to here, because a durable snapshot has their state. */
   | { readonly type: 'compact'; readonly upTo: LogPosition }
   /** Report that a snapshot from the leader of this term has arrived completely and is durable here. */

@@ -18,6 +18,7 @@ import {
   leaderWakeAt,
   leaderWakes,
 } from './leader.ts'
+import { takeOver } from './membership.ts'
 import type { Configuration, RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite, Role } from './message.ts'
 import type { ProgressState } from './progress.ts'
 import type { RaftReady } from './ready.ts'
@@ -182,6 +183,7 @@ export class Raft implements Core<RaftMessage, RaftRequest, RaftOutput, RaftWrit
     if (request.type === 'compact') this.#compact(request.upTo)
     else if (request.type === 'install-snapshot') onInstallSnapshot(replica, request)
     else if (request.type === 'recover') startRecovery(replica)
+    else if (request.type === 'take-over') takeOver(replica, request)
     else if (request.type === 'damaged') noteDamage(replica)
     else if (replica.leadership !== undefined) leaderSubmits(replica, replica.leadership, request)
     else followerSubmits(replica, request)

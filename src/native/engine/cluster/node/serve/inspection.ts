@@ -9,12 +9,15 @@ import type { NodeFacts } from '../../../../../telemetry/node/facts.ts'
 import { readQuestion } from '../../../../../telemetry/node/question.ts'
 import { REPLY, type Request } from '../../../../format/wire/request.ts'
 import type { Groups } from '../../group/groups.ts'
-import { refusal, refusalOf } from '../../stream/refusal.ts'
+import type { RecoveryStep } from '../../recovery/step.ts'
+import { leaderHint, refusal, refusalOf } from '../../stream/refusal.ts'
 import type { Source } from '../../stream/source.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { Transport } from '../contact/transport.ts'
+import type { Survivor } from '../join/survivor.ts'
 import type { NodeContext, PartPorts } from '../shared/context.ts'
 import { Activity } from './activity.ts'
+import { takeTurns } from './measures.ts'
 
 /** How long to wait for a peer when round trips are measured. A peer that is slower has no round-trip time. */
 const PATIENCE_MS: Millis = 500
@@ -28,6 +31,7 @@ interface InspectionParts {
   readonly transport: Transport
   readonly groups: Groups
   readonly requests: OwnRequests
+  readonly survivor: Survivor
 }
 
 export class Inspection {
@@ -50,7 +54,9 @@ export class Inspection {
     const { transport, requests } = this.#parts
     const reader = new ByteReader(request.bytes)
     const node = reader.text() as NodeId
-    if (node !== self && node !== '') {
+    if (!this.#parts.survivor.isMember && isRecoveryStep(request.bytes.subarray(reader.at)))
+      source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
+    else if (node !== self && node !== '') {
       if (!source.isPeer && transport.isTrusted(node)) requests.forwards.forward(source, request, node)
       else source.reply(request.id, REPLY.status, NOTHING)
     } else if (answer === undefined) source.reply(request.id, REPLY.refused, UNSUPPORTED)
@@ -64,11 +70,25 @@ export class Inspection {
         schedule()
       }
       try {
-        answer(readQuestion(reader.raw(reader.remaining)), reply, fail)
+        const question = readQuestion(reader.raw(reader.remaining))
+        if (question.type === 'recover') this.#recover(question.step as RecoveryStep, reply, fail)
+        else answer(question, reply, fail)
       } catch (error) {
         fail(error)
       }
     }
+  }
+
+  #recover(step: RecoveryStep, reply: (answer: unknown) => void, fail: (error: unknown) => void): void {
+    const { survivor } = this.#parts
+    function* steps(): Generator<void> {
+      try {
+        yield* survivor.take(step, reply)
+      } catch (error) {
+        fail(error)
+      }
+    }
+    takeTurns(steps(), this.#ports, () => {})
   }
 
   /** Measures round trips to the other nodes, and for `sampleMs` the calls of keys. */
@@ -103,6 +123,14 @@ export class Inspection {
       isSampled = true
       if (missing === 0) end()
     })
+  }
+}
+
+function isRecoveryStep(question: Uint8Array): boolean {
+  try {
+    return readQuestion(question).type === 'recover'
+  } catch {
+    return false
   }
 }
 

@@ -27,6 +27,8 @@ function relaying(lostReports = 0) {
     isActive: () => true,
     outbox: () => ({
       version,
+      newest: 0,
+      received: () => [],
       lanes: () => (left.length > 0 ? [LANE] : []),
       takeFilled: () => [LANE],
       pending: (_, limit, after = 0) => {

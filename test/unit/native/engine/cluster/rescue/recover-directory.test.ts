@@ -11,6 +11,7 @@ import { AtomicFile } from '../../../../../../src/native/engine/host/atomic-file
 import { CharterFile, claimDirectory } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
 import { toPromise } from '../../../../../../src/native/engine/host/port.ts'
 import { SnapshotFiles } from '../../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
+import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
 import { decodeConfiguration } from '../../../../../../src/native/engine/protocol/raft/configuration.ts'
 import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
@@ -78,6 +79,7 @@ test('a node that is recovered alone keeps a snapshot that is newer than its log
   // The node crashed after it had stored a snapshot of its leader, and before its log had dropped the entries.
   const header = { position: { index: 5, term: 4 }, chain: 9, configuration: new Uint8Array(0) }
   const writer = new SnapshotFiles(disk).begin(group(1), header)
+  for (const chunk of new Shard().freeze().chunks()) writer.write(chunk)
   await toPromise((done) => writer.finish(done))
   const record = await recoverDirectory({ disk, salt: 7 }, { directory: 'new', now: 1, ...OPERATOR })
   expect(record).toEqual({ at: 1, ...OPERATOR, members: ['n1', 'n2', 'n3'], lastIndexes: { 0: 2, 1: 5, 2: 2 } })
