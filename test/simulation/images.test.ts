@@ -6,6 +6,7 @@ import { defineMap, defineQueue } from '../../src/index.ts'
 import type { Group } from '../../src/native/engine/cluster/group/group.ts'
 import { BALANCE_LIMITS } from '../../src/native/engine/cluster/member/balancer.ts'
 import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
+import { withParity } from '../../src/native/engine/host/snapshot/parity.ts'
 import { damagedBlock } from '../../src/native/engine/records/cold-store.ts'
 import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
 import { catchUp } from '../../src/testing/simulation/run/catch-up.ts'
@@ -134,7 +135,7 @@ test('a snapshot of a cold map writes none of its cold values again, and the nod
     await churn()
     await scene.pass(3000)
     // The slab that has taken the last writes is in memory.
-    expect(bytesOf(ALONE, 'snapshot-1-')).toBeLessThan(65_536 + 10_000)
+    expect(bytesOf(ALONE, 'snapshot-1-')).toBeLessThanOrEqual(withParity(65_536 + 10_000))
     expect(bytesOf(ALONE, 'blocks-')).toBeLessThanOrEqual(blockBytes)
   }
   expect(scene.cluster.coverage.counts()['image-loaded']).toBe(3)
@@ -433,19 +434,19 @@ test('the data of the cluster itself stays in memory, because the whole node rea
   expect(bytesOf(ALONE, 'blocks-')).toBe(0)
 })
 
-test('a single node refuses to read a damaged block, and names the file', async () => {
+test('a single node refuses to read a damaged value, and names its key', async () => {
   await begin()
   await damage(ALONE, flipBlock)
   await start(ALONE)
   await expect(expectData()).rejects.toMatchObject({
     code: 'DATA_DAMAGED',
-    message: expect.stringContaining('blocks-'),
+    message: expect.stringMatching(/the key 'k\d+' of the map 'texts'/),
   })
   expect(scene.cluster.isRunning(ALONE)).toBe(true)
 })
 
 test.each(DAMAGES)(
-  '`repair` names the lost shard, changes nothing, and can give the shard up, if %s',
+  '`repair` names the damaged shard, changes nothing, and can give the damage up, if %s',
   async (_, change) => {
     await begin()
     await stop(ALONE, async (disk) => {

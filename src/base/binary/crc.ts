@@ -1,5 +1,6 @@
+const POLYNOMIAL = 0xedb88320
 /** Four tables of 256 entries one after another: entry n of table k is the CRC of byte n followed by k zero bytes. */
-const TABLES: Uint32Array = makeTables(0xedb88320)
+const TABLES: Uint32Array = makeTables(POLYNOMIAL)
 const CASTAGNOLI_TABLES: Uint32Array = makeTables(0x82f63b78)
 
 /**
@@ -9,6 +10,18 @@ const CASTAGNOLI_TABLES: Uint32Array = makeTables(0x82f63b78)
  */
 export function crc32(bytes: Uint8Array, seed = 0): number {
   return checksum(TABLES, bytes, seed)
+}
+
+/**
+ * Returns the number of the one bit whose flip changes the CRC-32 of so many bytes by this exclusive or. Undefined if no
+ * single bit does. Bits count from the lowest one of the first byte.
+ */
+export function flippedBit(difference: number, length: number): number | undefined {
+  for (let bit = 8 * length - 1, change = 1; bit >= 0; bit--) {
+    change = change & 1 ? POLYNOMIAL ^ (change >>> 1) : change >>> 1
+    if ((change ^ difference) === 0) return bit
+  }
+  return undefined
 }
 
 /** CRC-32C (Castagnoli), as in iSCSI and in Kafka's record batches. */

@@ -7,6 +7,7 @@ import { DATE_PROTOTYPE, dateAt } from '../calendar/date.ts'
 import { isTroupeError, TroupeError } from '../error.ts'
 import { lazy } from '../lazy.ts'
 import { VALUE_LIMIT_BYTES } from '../limit.ts'
+import { lossOf } from './lost-value.ts'
 import { NOT_SHORT, ShortDecoder, ShortEncoder } from './short-value.ts'
 import { SimpleCheck } from './simple-value.ts'
 import { tooLarge } from './value-size.ts'
@@ -89,7 +90,7 @@ export class ValueCodec {
     const content = new Uint8Array(bytes.buffer, bytes.byteOffset + 1, bytes.length - 1)
     if (format === RAW) return content.slice()
     if (format !== MESSAGE_PACK && format !== TABLE)
-      throw malformed(`the format of an encoded value must be 0 to ${TABLE}, got ${format}`)
+      throw lossOf(bytes) ?? malformed(`the format of an encoded value must be 0 to ${TABLE}, got ${format}`)
     try {
       const value: unknown = this.#packr().unpack(content)
       if (format === MESSAGE_PACK) return value

@@ -77,6 +77,8 @@ const REPORTS_OF_LOAD = {
   gathered: report('info', 'cluster', 'WORK_GATHERED', 'the load has fallen, so one node leads all shards again'),
 }
 
+const RECOVERED = 'the other members have brought this node up to date, and it votes again'
+
 function reportOf(event: NodeEvent, self: string): LogReport {
   switch (event.type) {
     case 'raft':
@@ -112,6 +114,8 @@ function reportOf(event: NodeEvent, self: string): LogReport {
     case 'disk-full':
     case 'disk-back':
       return reportOfDisk(event)
+    case 'page-restored':
+      return reportOfPage(event)
     case 'clock-drift':
     case 'clock-back':
       return reportOfClock(event)
@@ -122,16 +126,12 @@ function reportOf(event: NodeEvent, self: string): LogReport {
     case 'damaged':
     case 'piece-repaired':
     case 'renewed':
+    case 'evacuated':
     case 'repaired':
     case 'undecided':
       return { ...reportOfGroup(event), group: event.group }
     case 'recovered':
-      return report(
-        'info',
-        'disk',
-        'DATA_RECOVERED',
-        'the other members have brought this node up to date, and it votes again',
-      )
+      return report('info', 'disk', 'DATA_RECOVERED', RECOVERED)
     case 'outdated': {
       const other = `the data directory of node ${event.node} is an older copy: the node does not vote until its data is up to date`
       return report('warn', 'disk', 'DATA_DAMAGED', event.node === self ? OUTDATED_DIRECTORY : other)
@@ -218,10 +218,15 @@ function reportOfClock(event: ClockEvent): LogReport {
   return report('warn', 'cluster', 'CLOCK_DRIFT', message)
 }
 
+function reportOfPage({ file, offset }: Extract<NodeEvent, { readonly type: 'page-restored' }>): LogReport {
+  const message = `the disk has damaged ${file} at byte ${offset}. The node has restored this page. Check the disk.`
+  return report('warn', 'disk', 'DATA_DAMAGED', message)
+}
+
 function reportOfGroup(
   event: Extract<
     NodeEvent,
-    { readonly type: 'failed' | 'damaged' | 'piece-repaired' | 'renewed' | 'repaired' | 'undecided' }
+    { readonly type: 'failed' | 'damaged' | 'piece-repaired' | 'renewed' | 'evacuated' | 'repaired' | 'undecided' }
   >,
 ): LogReport {
   switch (event.type) {
@@ -239,9 +244,17 @@ function reportOfGroup(
         return report('error', 'shard', 'DATA_DAMAGED', `${message} ${remedy}`)
       }
       const message = `the disk has damaged data of group ${event.group} (${String(file)}, byte ${String(offset)}).`
+      if (event.error.details.isInSnapshot === false)
+        return report('warn', 'disk', 'DATA_DAMAGED', `${message} The node loads this copy again. Check the disk.`)
       const remedy = event.isAlone
         ? 'No other node has this data, so its shards have stopped. Stop the node, and run `troupe repair` on its directory.'
         : 'This replica gets everything again from the leader of the group.'
+      return report('error', 'disk', 'DATA_DAMAGED', `${message} ${remedy} Check the disk.`)
+    }
+    case 'evacuated': {
+      const { file, offset } = event.error.details
+      const message = `the disk has damaged the only copy of values of group ${event.group} (${file}, byte ${offset}).`
+      const remedy = 'Their keys fail until you set or delete them. `troupe backup` and `troupe repair` list them.'
       return report('error', 'disk', 'DATA_DAMAGED', `${message} ${remedy} Check the disk.`)
     }
     case 'piece-repaired': {

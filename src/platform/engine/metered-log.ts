@@ -77,6 +77,10 @@ export class MeteredLog implements LogDevice {
     return this.#log.verify(group, from, bytes)
   }
 
+  stored(group: GroupId): ReturnType<LogDevice['stored']> {
+    return this.#log.stored(group)
+  }
+
   chainAt(group: GroupId, index: number): number | undefined {
     return this.#log.chainAt(group, index)
   }

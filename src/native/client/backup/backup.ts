@@ -16,13 +16,13 @@ import { readRecord } from '../../format/command/interval.ts'
 import { NO_END } from '../../format/command/key.ts'
 import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
 import { type NamedMark, readMarks } from '../../format/command/mark.ts'
-import { COPY_ANSWER, type CopyRequest, writeCopyRequest } from '../../format/wire/copy.ts'
+import { COPY_ANSWER, type CopyRequest, MOST_LOST_NAMES, writeCopyRequest } from '../../format/wire/copy.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { encodeValue, idempotentVerb, requestVerb } from '../route/body.ts'
 import type { Router } from '../route/router.ts'
 import { orderedKey } from '../route/write-order.ts'
 import { EntryBlocks, type LeaderlessMaps, leaderlessBlocks } from './entries.ts'
-import { type BackupBlock, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
+import { type BackupBlock, type BackupEnding, type BackupHeader, type CopiedRange, FORMAT } from './format.ts'
 
 /** How often all shards are copied again, after one of them has not stood still or has lost its leader. */
 const ATTEMPTS = 20
@@ -83,10 +83,10 @@ export class Backup {
         position = { header, parts: Array.from({ length: header.shards }, () => 0) }
         yield { type: 'header', ...header }
       }
-      const parts = yield* this.#content(position, { ...options, after })
+      const ending = yield* this.#content(position, { ...options, after })
       await this.#inAll(shardsOf(position.header), { step: 'end', backup: position.header.backup, part: 0 }, options)
-      if (parts !== undefined) {
-        yield { type: 'ending', parts, without }
+      if (ending !== undefined) {
+        yield { type: 'ending', ...ending, without }
         return
       }
       if (attempt >= ATTEMPTS) throw unsettled()
@@ -118,16 +118,17 @@ export class Backup {
   }
 
   /**
-   * Yields the missing parts of all shards, and all entries. Returns the numbers of parts; undefined if a copy is gone.
+   * Yields the missing parts of all shards, and all entries. Returns undefined if a copy is gone.
    */
   async *#content(
     { header, parts }: BackupPosition,
     options: EventualOptions,
-  ): AsyncGenerator<BackupBlock, readonly number[] | undefined> {
+  ): AsyncGenerator<BackupBlock, BackupEnding | undefined> {
     const { backup } = header
     const leased = await this.#leasedKeys(header, options)
     if (leased === undefined) return undefined
     const counts = [...parts]
+    const losses: Uint8Array[] = []
     const entries = new EntryBlocks()
     const waiting = shardsOf(header)
     let renewedAt = this.#router.clock.now()
@@ -142,7 +143,10 @@ export class Backup {
         }
         const found = await this.#ask(shard, { step: 'read', backup, part }, options)
         if (found.state === COPY_ANSWER.gone) return undefined
-        if (found.state === COPY_ANSWER.done) break
+        if (found.state === COPY_ANSWER.done) {
+          losses.push(found.part)
+          break
+        }
         if (isRange) addRecords(found.part, entries, leased)
         else yield { type: 'part', shard, part, frames: found.part }
         yield* entries.take()
@@ -150,7 +154,7 @@ export class Backup {
       if (!isRange) counts[shard] = part
     }
     yield* leaderlessBlocks(this.#maps, entries, options)
-    return counts
+    return { parts: counts, ...lostIn(losses) }
   }
 
   /** Returns the `versionName` of each key of a range shard that ends with a lease; undefined if a copy is gone. */
@@ -230,6 +234,18 @@ export class Backup {
 
 function shardsOf({ shards, ranges = [] }: BackupHeader): number[] {
   return [...Array(shards).keys(), ...ranges.map(({ shard }) => shard)]
+}
+
+/** Reads the names of lost keys and messages from the last answer of each shard. */
+function lostIn(answers: readonly Uint8Array[]): Pick<BackupEnding, 'lost'> {
+  const lost: string[] = []
+  let count = 0
+  for (const reader of answers.map((answer) => new ByteReader(answer))) {
+    if (reader.remaining > 0) count += reader.u32()
+    while (reader.remaining > 0 && lost.length < MOST_LOST_NAMES) lost.push(reader.text())
+  }
+  if (count > lost.length) lost.push(`${count - lost.length} more keys or messages`)
+  return count === 0 ? {} : { lost }
 }
 
 function unsettled(): TroupeError {

@@ -27,7 +27,15 @@ export async function checkBackup(open: OpenBackup): Promise<CheckedBackup> {
     bytes = end
   }
   if (header === undefined) throw new TroupeError('DATA_DAMAGED', 'the backup has no header: use another backup')
-  return { header, parts: ending.parts, without: ending.without ?? [], from, entriesFrom, bytes }
+  return {
+    header,
+    parts: ending.parts,
+    without: ending.without ?? [],
+    lost: ending.lost ?? [],
+    from,
+    entriesFrom,
+    bytes,
+  }
 }
 
 /** Yields the blocks of a backup. Throws if it is damaged or incomplete. */

@@ -61,6 +61,8 @@ export interface BackupEnding {
   readonly parts: readonly number[]
   /** The members whose writes to eventually consistent maps may be missing. Absent before version 0.3.0. */
   readonly without?: readonly string[]
+  /** Names the keys and messages that a disk had damaged. Absent if there are none. */
+  readonly lost?: readonly string[]
 }
 
 /** A header begins the backup. A further one begins it again, and voids all blocks before it. */

@@ -2,6 +2,7 @@
 
 import { ByteReader } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { lossOf } from '../../../base/value/lost-value.ts'
 import type { Absent, Counted, Revision, StoredValue, Verdict, Written } from '../../../contract/contract.ts'
 import { notCounter, outOfBounds } from '../../../contract/convention/counter.ts'
 import { usedFor, verdictOf } from '../../../contract/convention/rate.ts'
@@ -47,8 +48,8 @@ export const INCREMENT: KeyVerb<Counted> = keyVerb(KEY_COMMAND.increment, 'incre
   if (status !== 'ok' && status !== 'conflict') throw refusal(status, revision)
   const extra = extraOf(bytes, operation)
   const value = extra.f64()
-  if (status === 'conflict') throw refusedIncrement(value, operation)
   const ttl = extra.u53()
+  if (status === 'conflict') throw lossOf(extra.raw(extra.remaining)) ?? refusedIncrement(value, operation)
   const counted = { value, revision: BigInt(revision), receipt: operation.receipt }
   return ttl === 0 ? counted : { value, revision: counted.revision, receipt: counted.receipt, ttl }
 })

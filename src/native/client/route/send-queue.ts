@@ -294,7 +294,7 @@ export class SendQueue {
 
   /** Handles an answer that is malformed, or says that the operation was not executed. */
   #answerFailed(operation: Operation<unknown>, error: unknown, status: number): void {
-    if (isTroupeError(error, 'DATA_DAMAGED')) throw error
+    if (isTroupeError(error, 'DATA_DAMAGED') && error.details.lost === undefined) throw error
     if (error instanceof SendAgain) this.#sendAgain(operation, error)
     else if (isFilling(operation, error)) this.#replace(operation, 'a conversion is filling its map')
     else {

@@ -1,6 +1,7 @@
 /** A small file that is replaced atomically and protected by a checksum. */
 
 import { TroupeError } from '../../../base/error.ts'
+import { type Correction, correctBit, correctWord } from './correction.ts'
 import { catchDiskError, REMEDY } from './disk-error.ts'
 import type { Disk, Done } from './port.ts'
 
@@ -75,7 +76,16 @@ export class AtomicFile {
   }
 }
 
-function readWhole(disk: Disk, name: string): Uint8Array {
+/** Returns the correction of such a file, if one of its bits has flipped. */
+export function fileCorrections(disk: Disk, file: string): readonly Correction[] {
+  if (!disk.list().includes(file)) return []
+  const bytes = readWhole(disk, file)
+  const offset =
+    correctWord(bytes, 0, MAGIC) ?? correctBit(disk, bytes, { checksumAt: 4, from: 8, until: bytes.length })
+  return offset === undefined ? [] : [{ file, offset, bytes: bytes.subarray(offset, offset + 1), group: undefined }]
+}
+
+export function readWhole(disk: Disk, name: string): Uint8Array {
   const file = disk.open(name)
   try {
     return file.read(0, file.size)

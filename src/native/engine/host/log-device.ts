@@ -6,6 +6,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { LogIndex, LogPosition, Term } from '../protocol/core.ts'
 import type { Entry, RaftWrite } from '../protocol/raft/message.ts'
 import type { AdoptBlock, KeepBlock } from '../records/cold-store.ts'
+import type { Correction } from './correction.ts'
 
 export interface RecoveredEntry {
   readonly term: Term
@@ -112,6 +113,8 @@ export interface LogDevice {
   readonly room?: LogRoom | undefined
   /** The groups in the log, as they were when it was opened. */
   readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
+  /** Like `recovered`, for one group at present. */
+  stored(group: GroupId): RecoveredGroup
   /** Copies a write to the next batch. The write can be read back at once, and is durable after the next `commit`. */
   stage(group: GroupId, write: RaftWrite): void
   /** Whether there are writes for the next commit. */
@@ -160,6 +163,10 @@ export interface SnapshotStore {
   readonly unfinishedBytes?: number
   /** Undefined unless snapshots can refer to cold blocks. */
   readonly blocks?: BlockRoom | undefined
+  /** Tells whether the next snapshot of a group gets a parity. The node sets this. */
+  needsParity?: (group: GroupId) => boolean
+  /** The damaged pages that their parity has restored. The node empties this list. */
+  readonly restored?: Correction[]
   /** See `Holding.staleBytes`. */
   staleBytes?(group: GroupId): number
   /**

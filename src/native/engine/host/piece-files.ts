@@ -20,7 +20,7 @@ export interface PieceStores {
 
 const NAME = /^pieces-(\d+)-(\d+)$/
 
-function nameOf(group: number, upload: number): string {
+export function piecesName(group: number, upload: number): string {
   return `pieces-${group}-${upload}`
 }
 
@@ -42,7 +42,7 @@ export class PieceFiles implements PieceStores {
     this.#log = log
     for (const name of disk.list()) {
       const [group, upload] = NAME.exec(name)?.slice(1).map(Number) ?? []
-      if (group === undefined || upload === undefined || nameOf(group, upload) !== name) continue
+      if (group === undefined || upload === undefined || piecesName(group, upload) !== name) continue
       this.#pieces(group as GroupId).adopt(upload)
     }
   }
@@ -176,7 +176,7 @@ class GroupPieces implements PieceStore {
   }
 
   #name(upload: number): string {
-    return nameOf(this.#group, upload)
+    return piecesName(this.#group, upload)
   }
 }
 

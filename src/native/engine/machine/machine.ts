@@ -88,6 +88,8 @@ export interface Machine {
    * @param withKeys whether short keys may leave too, which each write needs. Default false.
    */
   evict(bytes: number, withKeys?: boolean): number
+  /** Gives up the cold blocks of maps that are known as damaged. Lost values take the place of the damaged ones. */
+  evacuate(): void
   /** The size of all messages of queues and all records of topics. A snapshot has at least so many bytes. */
   readonly backlogBytes: number
   /** About the size of the maps in a snapshot. */
@@ -139,13 +141,22 @@ export interface Restoration {
   finish(): void
 }
 
+/** A key whose value a disk has damaged. */
+export interface LostKey {
+  readonly map: string
+  readonly key: string
+  /** Names both for people. */
+  readonly name: string
+}
+
 export interface FrozenState {
   /**
    * Returns the state in consecutive parts of at most 64 KiB or one record, whichever is larger.
    *
    * @param buffer takes each part that fits, until the next one. New buffers would cause garbage collections.
+   * @param lost is called for each lost value
    */
-  chunks(buffer?: Uint8Array): Iterable<Uint8Array>
+  chunks(buffer?: Uint8Array, lost?: (key: LostKey) => void): Iterable<Uint8Array>
   /**
    * Like `chunks`, but maps with cold data are copies of their memory, which only refer to that data. These bytes differ
    * between replicas. Each part is valid until the next one.

@@ -173,6 +173,16 @@ export class ColdSlabs {
     return bytes
   }
 
+  /** See `ColdStore.unchecked`. */
+  unchecked(address: Address): Uint8Array {
+    const row = this.#rowAt(address)
+    return this.#store.unchecked?.(this.#blockOf(row), slotOf(address), this.#shapeOf(row)) ?? NO_BYTES
+  }
+
+  isDamaged(address: Address): boolean {
+    return this.#store.isDamaged?.(this.#blockOf(this.#rowAt(address))) === true
+  }
+
   /** Forgets the last value that was read. */
   unload(): void {
     this.#loaded = NOT_LOADED

@@ -31,8 +31,23 @@ export function damagedBlock(file: string, offset: number): TroupeError {
   )
 }
 
+/** The error for a damaged block whose content follows from the snapshot and the log. */
+export function damagedCopy(file: string, offset: number): TroupeError {
+  return new TroupeError(
+    'DISK_FAILED',
+    `the file ${file} is damaged at byte ${offset}. This part is a copy of other data, which the next start of the ` +
+      'node writes again: restart the node, and check the disk.',
+    { details: { file, offset, isInSnapshot: false } },
+  )
+}
+
+/** Whether `damagedBlock` or `damagedCopy` has made this error. */
 export function isDamagedBlock(error: unknown): error is TroupeError {
-  return isTroupeError(error, 'DISK_FAILED') && error.details.isInSnapshot === true
+  return isTroupeError(error, 'DISK_FAILED') && error.details.isInSnapshot !== undefined
+}
+
+export function isDamagedCopy(error: TroupeError | undefined): boolean {
+  return error?.details.isInSnapshot === false
 }
 
 /** Keeps blocks on the disk of a node. Only those to which a snapshot refers survive the process. */
@@ -51,6 +66,10 @@ export interface ColdStore {
   get(block: BlockId, slot: number, shape: BlockShape, into?: Uint8Array): Uint8Array
   /** Like `get`, for all slots. `into` must have the length of the block. */
   load(block: BlockId, shape: BlockShape, into: Uint8Array): void
+  /** Returns what the disk has of a slot, however damaged. The result is shorter if the disk cannot read it. */
+  unchecked?(block: BlockId, slot: number, shape: BlockShape): Uint8Array
+  /** Whether a read has found damage in a block that a snapshot needs. */
+  isDamaged?(block: BlockId): boolean
   /**
    * How much too long the reads of this turn of the event loop have waited. A reader of many values pauses once it has
    * increased this number. No replicated state may depend on it.

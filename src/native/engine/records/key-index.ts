@@ -88,6 +88,18 @@ export class KeyIndex {
     if (leaf.count === 0 && this.#leaves.length > 1) this.#removeLeaf(at)
   }
 
+  /** Removes records whose keys are unknown. This searches the whole index. */
+  removeAll(records: ReadonlySet<RecordNumber>): void {
+    this.#settle()
+    this.#size -= records.size
+    this.#version++
+    for (let at = this.#leaves.length - 1; at >= 0; at--) {
+      const leaf = this.#leaf(at)
+      for (let slot = leaf.count - 1; slot >= 0; slot--) if (records.has(leaf.record(slot))) leaf.remove(slot)
+      if (leaf.count === 0 && this.#leaves.length > 1) this.#removeLeaf(at)
+    }
+  }
+
   /** The position of the first record whose key is not below `key`. */
   seek(key: Span): IndexPosition {
     this.#settle()

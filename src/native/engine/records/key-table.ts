@@ -62,6 +62,22 @@ export class KeyTable<Sought extends Key = Key> {
     }
   }
 
+  /** Whether the key of a record has this hash. */
+  has(hash: number, record: RecordNumber): boolean {
+    const { slots, mask } = this.#segment(hash)
+    for (let slot = hash & mask; slots[2 * slot + 1] !== 0; slot = (slot + 1) & mask)
+      if (slots[2 * slot + 1] === record + 1) return slots[2 * slot] === hash
+    return false
+  }
+
+  /** Searches the whole table for the hashes of these records. */
+  hashesOf(records: ReadonlySet<RecordNumber>): ReadonlyMap<RecordNumber, number> {
+    const hashes = new Map<RecordNumber, number>()
+    for (const segment of new Set(this.#directory))
+      segment.visit((hash, record) => records.has(record) && hashes.set(record, hash))
+    return hashes
+  }
+
   /** Adds a record, whose key must not be in the table. */
   add(hash: number, record: RecordNumber): void {
     let segment = this.#segment(hash)
@@ -194,7 +210,7 @@ class Segment {
 
   enlarged(): Segment {
     const larger = new Segment(2 * this.size, this.depth)
-    this.#forEach((hash, record) => larger.add(hash, record))
+    this.visit((hash, record) => larger.add(hash, record))
     return larger
   }
 
@@ -215,7 +231,7 @@ class Segment {
     return high
   }
 
-  #forEach(visit: (hash: number, record: RecordNumber) => void): void {
+  visit(visit: (hash: number, record: RecordNumber) => void): void {
     for (let at = 0; at < this.slots.length; at += 2) {
       const record = (this.slots[at + 1] ?? 0) - 1
       if (record !== NONE) visit(this.slots[at] ?? 0, record)

@@ -2,7 +2,7 @@
 
 import { assert, required } from '../../../base/assert.ts'
 import { copyBytes, longLivedBuffer } from '../../../base/binary/shared-memory.ts'
-import { commonLength, copySpan, type Span } from '../../../base/binary/span.ts'
+import { bytesIn, commonLength, copySpan, type Span, spanOf } from '../../../base/binary/span.ts'
 import { ColdSlabs, hasBit, type SavedSlab, type UsedSlots } from './cold-slabs.ts'
 import { type BlockShape, type ColdStore, SLAB_BYTES, type SpareSlabs } from './cold-store.ts'
 import { Regions, ROOMY_SLABS } from './regions.ts'
@@ -214,6 +214,20 @@ export class ValueArena {
     return span
   }
 
+  /** Returns a copy of a head, also from a damaged block. Zeros stand for bytes that the disk cannot read. */
+  uncheckedHead(address: Address, length: number): Uint8Array {
+    const head = new Uint8Array(length)
+    if (this.isDamaged(address) && !this.#hasColdHead(address, length))
+      head.set(this.#coldSlabs().unchecked(address).subarray(0, length))
+    else head.set(bytesIn(this.head(address, length, spanOf(head))))
+    return head
+  }
+
+  /** Whether a value is in a block with known damage. The value itself may be intact. */
+  isDamaged(address: Address): boolean {
+    return this.#slabAt(address) === undefined && this.#coldSlabs().isDamaged(address)
+  }
+
   /** Whether a value begins with a head, which must not be longer than the value. This copies less than `head`. */
   beginsWith(address: Address, head: Span): boolean {
     const length = head.end - head.start
@@ -370,9 +384,8 @@ export class ValueArena {
     this.#regainable = this.#warm.size > ROOMY_SLABS ? REGAINED_SLABS : 0
     this.#regions.adapt(length, this.#cold?.countOf(sizeClass) ?? 0, this.#warm.size)
     const slab =
-      sparse === undefined
-        ? this.#newSlab(this.#nextAddress(), { slots: this.#nextSlots(sizeClass, slotBytes), slotBytes }, first)
-        : this.#coldSlabs().takeBack(sparse, this.#buffer, (content) => this.#slabOf({ ...content, region: first }))
+      (sparse === undefined ? undefined : this.#takeBack(sparse, first)) ??
+      this.#newSlab(this.#nextAddress(), { slots: this.#nextSlots(sizeClass, slotBytes), slotBytes }, first)
     this.#regions.openOf(slab)?.push(slab)
     return slab
   }
@@ -385,8 +398,19 @@ export class ValueArena {
     const cold = this.#coldSlabs()
     if (this.#regainable === 0 || isLarge(address) || !cold.hasLostHeads(address)) return
     this.#regainable--
-    const slab = cold.takeBack(address, this.#buffer, (content) => this.#slabOf(content))
-    if (!isFull(slab)) this.#regions.openOf(slab)?.push(slab)
+    const slab = this.#takeBack(address)
+    if (slab !== undefined && !isFull(slab)) this.#regions.openOf(slab)?.push(slab)
+  }
+
+  /** Returns a slab to memory. A damaged one stays on the disk, until a reader or the daily check reports it. */
+  #takeBack(address: Address, region?: number): Slab | undefined {
+    const create = (content: SlabContent): Slab => this.#slabOf({ ...content, region: region ?? content.region })
+    try {
+      return this.#coldSlabs().takeBack(address, this.#buffer, create)
+    } catch (error) {
+      if (this.isDamaged(address)) return undefined
+      throw error
+    }
   }
 
   #nextSlots(sizeClass: number, slotBytes: number): number {

@@ -9,6 +9,7 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
  *   The answer of a range shard has the intervals that it owns.
  * - `confirm`: the log goes on. The answer says whether it has stood still since `begin`.
  * - `read`: the answer has the next part of the copy: frames of a snapshot, or the records that a range shard owns.
+ *   After the last part, it may have the number (u32) of lost keys and messages, and their first names as texts.
  * - `end`: the copy is not needed any more.
  *
  * From level 4 on, a backup with range shards also asks for these facts of a copy:
@@ -18,6 +19,9 @@ import { type ByteReader, type ByteWriter, malformed } from '../../../base/binar
  *   `part` on; see `writeBinding`. After the last one, it is `done`.
  */
 const STEPS = ['begin', 'confirm', 'read', 'end', 'marks', 'leased'] as const
+
+/** How many lost keys and messages a backup names. It counts the others. */
+export const MOST_LOST_NAMES = 200
 
 export interface CopyRequest {
   readonly step: (typeof STEPS)[number]

@@ -319,8 +319,17 @@ export class Invariants {
       throw new Violation(`${id} applied ${applied.index} of group ${group.id}, committed is ${decided}`)
     }
     const isDue = Math.floor(applied.index / DIGEST_EVERY) > Math.floor((before?.applied ?? 0) / DIGEST_EVERY)
-    if (isDue && !this.#isUnreadable(id, group))
+    if (isDue && !this.#isUnreadable(id, group) && !this.#hasLostValues(id, group))
       this.#ledger(group.id).digests(id, applied.index, group.machine.digest())
+  }
+
+  /** Whether a fault has cost the only replica of a group some values, which it had at the same index before. */
+  #hasLostValues(id: NodeId, { machine, isAlone }: Group): boolean {
+    if (!isAlone || !this.#decayed.has(id)) return false
+    const [frozen, lost] = [machine.freeze(), new Set<unknown>()]
+    digestOf(frozen.chunks(undefined, (key) => lost.add(key)))
+    frozen.release()
+    return lost.size > 0
   }
 
   /** Whether a fault has damaged a cold block of a replica. A node reads no blocks at its start, so it may not know yet. */

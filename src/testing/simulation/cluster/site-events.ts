@@ -9,9 +9,11 @@ import type { Site } from './site.ts'
 export function noteEvent(site: Site, event: NodeEvent, invariants: Invariants): unknown {
   if (event.type === 'recovered' && event.node === site.name) noteCaughtUp(site, invariants)
   if (event.type === 'outdated' && event.node === site.name) site.isOutdated = true
+  if (event.type === 'evacuated' && !site.isRestored) return event.error
+  if (event.type === 'page-restored' && !site.isRestored) return `${site.id} has a damaged page in ${event.file}`
   if (event.type === 'damaged') {
     // No power failure may cost a block of a snapshot. A repair would hide that bug.
-    if (event.error.details.isInSnapshot === true && !site.isRestored) return event.error
+    if (event.error.details.isInSnapshot !== undefined && !site.isRestored) return event.error
     site.isOutdated = true
     invariants.restored(site.id)
   }

@@ -192,6 +192,11 @@ export class Storage {
     return `${name} ${at}`
   }
 
+  /** Changes the disk under a running node. */
+  whileRunning(change: (disk: VirtualDisk) => void): void {
+    if (this.#disk !== undefined) change(this.#disk)
+  }
+
   /** Runs a task on the disk of a stopped node, as a command of the operator does. */
   async whileStopped(task: (disk: VirtualDisk) => Promise<unknown>): Promise<void> {
     const disk = this.#disk?.clone({ random: this.#random })

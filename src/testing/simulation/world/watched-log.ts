@@ -95,6 +95,10 @@ export class WatchedLog implements LogDevice {
     return this.#log.verify(group, from, bytes)
   }
 
+  stored(group: GroupId): RecoveredGroup {
+    return this.#log.stored(group)
+  }
+
   chainAt(group: GroupId, index: LogIndex): number | undefined {
     return this.#log.chainAt(group, index)
   }

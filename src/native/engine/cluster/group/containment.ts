@@ -7,7 +7,7 @@
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Scheduler, TimePorts, Timer } from '../../../../base/time.ts'
-import { isDamagedBlock } from '../../records/cold-store.ts'
+import { isDamagedBlock, isDamagedCopy } from '../../records/cold-store.ts'
 
 /** The pause before another replica is asked to take over the leadership. */
 const AGAIN_MS: Millis = 500
@@ -21,6 +21,8 @@ export interface ContainmentPorts extends TimePorts {
   /** Returns the other replicas that are connected; undefined if this one does not lead any more. */
   successors(): readonly NodeId[] | undefined
   transfer(to: NodeId): void
+  /** Whether this replica is the only voter of its group. */
+  isAlone(): boolean
   /** Called when this replica has stopped executing its log. */
   failed(reason: TroupeError): void
   /** Called when the replica no longer leads, and can leave its group. */
@@ -81,7 +83,9 @@ export class Containment implements Scheduler {
       ? new TroupeError('DATA_DAMAGED', found.message, { details: found.details })
       : found
     this.#reason = error
-    this.run(() => this.#ports.damaged(error))
+    // A restart writes a damaged copy again, and the other replicas serve meanwhile.
+    if (isDamagedCopy(found) && !this.#ports.isAlone()) this.#ports.fatal(found)
+    else this.run(() => this.#ports.damaged(error))
   }
 
   /**

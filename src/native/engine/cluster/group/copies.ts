@@ -22,6 +22,7 @@ import type { Piece } from '../../machine/table/pieces.ts'
 import type { LogIndex } from '../../protocol/core.ts'
 import { refusalOf } from '../stream/refusal.ts'
 import type { ReplyTarget } from '../stream/source.ts'
+import { Losses } from './losses.ts'
 
 /** A part ends once it has this many bytes. Its last frame can add 2 MiB. */
 const PART_BYTES = 512 * 1024
@@ -39,6 +40,8 @@ export interface CopyPorts extends TimePorts {
   /** Keeps new entries of this shard out of the log, until `release` or for a second. Returns the log's last index. */
   pause(): LogIndex
   isPaused(): boolean
+  /** Whether this replica is the only voter of its group. */
+  isAlone(): boolean
   release(): void
   /** The last index of the log that the replica has executed. */
   applied(): LogIndex
@@ -51,6 +54,7 @@ interface Copy {
   readonly parts: Iterator<Uint8Array, void>
   readonly marks: readonly NamedMark[]
   readonly leased: readonly Binding[]
+  readonly losses: Losses
   next: number
   /** The answer with the part that was sent last, to repeat it if it gets lost. */
   answer: Uint8Array
@@ -164,6 +168,7 @@ export class Copies {
     const writer = new ByteWriter(1 + (found.value?.length ?? 0))
     writer.u8(found.done === true ? COPY_ANSWER.done : COPY_ANSWER.more)
     if (found.value !== undefined) writer.raw(found.value)
+    else copy.losses.write(writer)
     copy.answer = writer.take()
     copy.next++
     return copy.answer
@@ -190,9 +195,12 @@ export class Copies {
     const pieces = [...machine.pieces()]
     const frozen = machine.freeze()
     const { owned, version } = machine.view.intervals
-    const parts = version > 0 ? ownedRecords(frozen, owned, PART_BYTES) : partsOf(frozen, pieces, this.#ports)
+    const large = machine.view.queues.messagesOf(new Set(pieces.map(({ upload }) => upload)))
+    const losses = new Losses(this.#ports.shards.shard, large)
+    const frames = frozen.chunks(undefined, ({ name }) => losses.add(name))
+    const parts = version > 0 ? ownedRecords(frames, owned, PART_BYTES) : partsOf(frames, pieces, losses, this.#ports)
     const at = { time: machine.time, revision: machine.revision }
-    const facts = { marks: machine.view.marks.all, leased: machine.view.leases.bindings() }
+    const facts = { losses, marks: machine.view.marks.all, leased: machine.view.leases.bindings() }
     this.#copies.set(backup, { frozen, at, parts, ...facts, next: 0, answer: GONE, timer: this.#expire(backup) })
   }
 
@@ -228,22 +236,30 @@ function leasedFrom({ leased }: Copy, first: number): Uint8Array {
 }
 
 /** Yields the frames of the frozen state, then the pieces of its large payloads, in parts of whole frames. */
-function* partsOf(frozen: FrozenState, pieces: readonly Piece[], ports: CopyPorts): Generator<Uint8Array, void> {
+function* partsOf(
+  frames: Iterable<Uint8Array>,
+  pieces: readonly Piece[],
+  losses: Losses,
+  ports: CopyPorts,
+): Generator<Uint8Array, void> {
   const part = new ByteWriter(PART_BYTES)
-  for (const frame of frozen.chunks()) {
+  for (const frame of frames) {
     part.raw(frame)
     if (part.length >= PART_BYTES) yield part.copy()
   }
   for (const piece of pieces) {
-    part.raw(encodePiece(piece, pieceOf(piece, ports)))
+    const bytes = pieceOf(piece, ports)
+    if (bytes === undefined) losses.addPiece(piece)
+    part.raw(encodePiece(piece, bytes))
     if (part.length >= PART_BYTES) yield part.copy()
   }
   if (part.length > 0) yield part.copy()
 }
 
-function pieceOf(piece: Piece, { machine, shards: { shard } }: CopyPorts): Uint8Array {
+/** Returns undefined for a damaged piece that no other replica has. */
+function pieceOf(piece: Piece, { machine, isAlone, shards: { shard } }: CopyPorts): Uint8Array | undefined {
   const bytes = machine.readPiece(piece)
-  if (bytes !== undefined) return bytes
+  if (bytes !== undefined || isAlone()) return bytes
   throw new TroupeError(
     'DATA_DAMAGED',
     `the leader of shard ${shard} has a damaged large message on its disk: let another node lead with ` +
@@ -258,7 +274,7 @@ const DECODER = new TextDecoder('utf-8', { ignoreBOM: true })
  * keys are moving.
  */
 function* ownedRecords(
-  frozen: FrozenState,
+  frames: Iterable<Uint8Array>,
   owned: readonly KeyInterval[],
   partBytes: number,
 ): Generator<Uint8Array, void> {
@@ -272,7 +288,7 @@ function* ownedRecords(
         writeRecord(part, { map, key, revision: record.revision, value: bytesIn(record.value), end: record.end })
     }
   })
-  for (const frame of frozen.chunks()) {
+  for (const frame of frames) {
     reader.push(frame)
     if (part.length >= partBytes) yield part.copy()
   }

@@ -12,6 +12,7 @@ import type { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { Liveness, LogIndex, LogPosition, Written } from '../../protocol/core.ts'
 import type { Entry, RaftEvent, RaftMessage, RaftOutput, RaftRequest, RaftWrite } from '../../protocol/raft/message.ts'
 import type { PeerProgress, Raft } from '../../protocol/raft/raft.ts'
+import { isDamagedCopy } from '../../records/cold-store.ts'
 import type { LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
 import type { MajorityClock } from '../leader/majority-clock.ts'
@@ -19,6 +20,7 @@ import { LOADING, leaderHint, refusal, staleMessage } from '../stream/refusal.ts
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Containment } from './containment.ts'
 import { Execution, type NodeMeters } from './execution.ts'
+import { OnlyCopy } from './only-copy.ts'
 import type { Question } from './piece-repair.ts'
 import { ColdReads, OVERLOADED_READS, type Read, Reads } from './reads.ts'
 import { ShardReplica } from './shard-replica.ts'
@@ -79,6 +81,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   readonly id: GroupId
   readonly core: Raft
   readonly machine: ShardSet
+  readonly onlyCopy: OnlyCopy = new OnlyCopy(this)
   readonly #ports: GroupPorts
   /** Most groups have one shard, so a search takes less time than a `Map`. */
   readonly #shards: readonly ShardReplica[]
@@ -114,6 +117,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       transfer: (to) => this.submit({ type: 'transfer', to }),
       failed: (reason) => this.#failed(reason),
       leave: () => this.stop(),
+      isAlone: () => this.isAlone,
       damaged: (reason) => {
         this.submit({ type: 'damaged' })
         ports.observe({ type: 'damaged', group: id, error: reason, isAlone: this.isAlone })
@@ -158,6 +162,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       isNamed,
       majority: ports.majority,
       isActive: () => this.#isActive() && !machine.isClosed,
+      isAlone: () => this.isAlone,
       core: this.core,
       level: () => ports.level(),
       bequeath: (to, bequest) => ports.bequeath(to, shard, bequest),
@@ -210,7 +215,12 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
 
   /** Whether this replica has failed, and no other can take over. */
   get hasGivenUp(): boolean {
-    return this.#containment.hasGivenUp || (this.isDamaged && this.isAlone)
+    return this.#containment.hasGivenUp || (this.isDamaged && this.isAlone && !this.needsReload)
+  }
+
+  /** Whether this replica has stopped for a damaged block whose content its snapshot and its log have. */
+  get needsReload(): boolean {
+    return isDamagedCopy(this.failure)
   }
 
   /** Whether this replica is the only voter of its group. */
@@ -558,7 +568,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
   #sendEntries(output: Extract<RaftOutput, { type: 'send-entries' }>): void {
     const { from, until, term, previous, commit } = output
     // The entries were removed from the log after Raft asked for them. Raft repairs this like a lost message.
-    if (previous.index < this.core.first.index) return
+    if (previous.index < this.core.first.index || previous.index < this.onlyCopy.withheld) return
     this.send(output.to, { type: 'append', term, previous, entries: this.#entries(from, until), commit })
   }
 

@@ -12,6 +12,7 @@ import { NO_SHARD } from '../../../format/wire/request.ts'
 import type { Host } from '../../host/host.ts'
 import type { RecoveredGroup, SnapshotHeader, SnapshotStore } from '../../host/log-device.ts'
 import type { PieceStores } from '../../host/piece-files.ts'
+import type { DamagePolicy } from '../../machine/key-value/salvage.ts'
 import { SHARD_LIMITS, Shard } from '../../machine/shard/shard.ts'
 import { ShardSet } from '../../machine/shard/shard-set.ts'
 import type { MachineLimits } from '../../machine/table/limits.ts'
@@ -128,7 +129,7 @@ export class Groups {
   /** The groups whose replicas this node has deleted, so that its log says nothing about their first members. */
   #left = new Set<GroupId>()
   #caughtUp = new Set<GroupId>()
-  /** The empty logs of the groups whose replicas were deleted since this node started. */
+  /** The logs of the groups whose replicas were deleted or reloaded since this node started. */
   readonly #emptied = new Map<GroupId, RecoveredGroup>()
   #shardMap: ShardMap | undefined
   #shards: ReadonlyMap<GroupId, readonly number[]> = new Map()
@@ -325,6 +326,18 @@ export class Groups {
     return this.#all.get(id)
   }
 
+  /** Replaces a stopped replica by one that loads the same snapshot and log, as after a start. The log must be durable. */
+  reload(group: Group): void {
+    const { id, machine } = group
+    const placed = this.#placed.get(id)
+    if (placed === undefined || this.#all.get(id) !== group) return
+    machine.discard()
+    this.#all.delete(id)
+    this.#emptied.set(id, this.#resources.log.stored(id))
+    this.#host.remove(group)
+    this.#add(placed)
+  }
+
   /** Stops a replica and deletes its data, except its term and its vote. */
   #empty(group: Group): void {
     const { id, core } = group
@@ -444,7 +457,13 @@ export class Groups {
     const limits = { hasInterval, ...SHARD_LIMITS, ...this.#settings.machine, level: this.#settings.level }
     // All parts of the node read the meta group. A damaged block would stop the node there, and again at each start.
     const cold = id === META_GROUP ? undefined : this.#resources.cold
-    const create = (pieces: PieceStore): Shard => new Shard(limits, this.#hash, pieces, cold)
+    const policyOf = (shard: number): DamagePolicy => ({
+      tolerates: (error) => group.onlyCopy.tolerates(error),
+      guess: () => group.onlyCopy.guess(),
+      propose: (command) => group.isLeader && group.shard(shard)?.add({ reply: () => {} }, 0, command),
+    })
+    const create = (pieces: PieceStore, shard: number): Shard =>
+      new Shard({ ...limits, damage: policyOf(shard) }, this.#hash, pieces, cold)
     const machine = new ShardSet(this.shardsOf(id), this.#resources.pieces.of(id), create)
     const group = new Group(id, { core: this.#newCore(id), machine }, ports)
     this.#all.set(id, group)
@@ -474,7 +493,7 @@ export class Groups {
 
   /** Whether the disk has a replica of the group since before this start. */
   #isOnDisk(id: GroupId): boolean {
-    const { start, log } = (this.#emptied.has(id) ? undefined : this.#resources.log.recovered.get(id)) ?? EMPTY
+    const { start, log } = this.#emptied.get(id) ?? this.#resources.log.recovered.get(id) ?? EMPTY
     return start.index + log.length > 0
   }
 

@@ -42,6 +42,7 @@ export interface ShardPorts extends TimePorts {
   readonly majority: MajorityClock
   /** Whether the group's log has other shards before this one, so that its entries must name it. */
   readonly isNamed: boolean
+  isAlone(): boolean
   /** Whether this replica leads the group, and has executed everything that was committed before. */
   isActive(): boolean
   readonly core: Raft

@@ -3,14 +3,24 @@
 import { TroupeError } from '../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
 import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
+import { fileCorrections } from '../../host/atomic-file.ts'
+import { applyCorrections, type Correction, corrected } from '../../host/correction.ts'
 import { CharterFile, readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
 import { isLocal } from '../../host/local-log.ts'
+import { logCorrections } from '../../host/log/flipped-bits.ts'
 import { readOnlyLog } from '../../host/log/read-only-log.ts'
-import { inspectLog, type LogOptions, openLog } from '../../host/log/write-ahead-log.ts'
+import {
+  type InspectedLog,
+  inspectLog,
+  type LogOptions,
+  openLog,
+  withLostStates,
+} from '../../host/log/write-ahead-log.ts'
 import type { LogDevice, Loss } from '../../host/log-device.ts'
 import { type Disk, toPromise } from '../../host/port.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
 import { type Charter, decodeCharter, encodeCharter } from '../node/join/charter.ts'
+import { salvageGroups, snapshotCorrections } from './salvage-directory.ts'
 
 /** A shard that has lost writes. */
 export interface LostWrites {
@@ -23,6 +33,8 @@ export interface LostWrites {
   readonly offset: number
   /** The first and the last entry of the shard's log that are lost. Undefined if they are not known. */
   readonly entries: readonly [from: number, to: number] | undefined
+  /** If the shard keeps all its entries: the keys and messages that it loses. Empty if `repair` can restore everything. */
+  readonly names?: readonly string[]
 }
 
 export interface ExaminedDirectory {
@@ -43,18 +55,44 @@ export interface IdleDirectory {
 }
 
 /** Reads everything in a data directory, and changes nothing. */
-export async function examineDirectory(directory: IdleDirectory): Promise<ExaminedDirectory> {
+export async function examineDirectory(given: IdleDirectory): Promise<ExaminedDirectory> {
+  const corrections = await findCorrections(given)
+  const directory = { ...given, disk: corrected(given.disk, corrections) }
   const { charter, identity } = readOwner(directory.disk)
-  const { loss } = await readData(directory)
+  const inspected = await inspectLog(optionsOf(directory))
+  const salvaged = await salvage(directory, inspected, 'list')
+  const unsaved = [...inspected.recovered.content.groups.values()].filter(({ id }) => !salvaged.has(id))
+  const loss = withLostStates(inspected.recovered, checkSnapshots(directory).check(unsaved))
   const others = charter.members.members.map(({ node }) => node).filter((node) => node !== identity.node)
   const found = loss === undefined ? [] : lostWrites(loss, charter.shardMap)
   const missing = missingWrites(charter).filter(({ shard }) => found.every((other) => other.shard !== shard))
-  return {
-    node: identity.node,
-    cluster: identity.cluster,
-    others,
-    lost: [...found, ...missing],
-  }
+  const restorable = corrections.flatMap(({ group = META_GROUP, file, offset }) =>
+    shardsOf(group, charter.shardMap).map((shard) => ({ shard, file, offset, names: [] })),
+  )
+  const named = [...[...salvaged.values()].flat(), ...restorable].map((part) => ({ ...part, entries: undefined }))
+  return { node: identity.node, cluster: identity.cluster, others, lost: [...found, ...missing, ...named] }
+}
+
+/** Finds the damaged bytes that checksums and parities can restore. Other members are a better source. */
+async function findCorrections(directory: IdleDirectory): Promise<readonly Correction[]> {
+  const ofCharter = fileCorrections(directory.disk, 'charter')
+  const disk = corrected(directory.disk, ofCharter)
+  if (readOwner(disk).charter.members.members.length > 1) return ofCharter
+  const { loss } = await inspectLog(optionsOf({ ...directory, disk }))
+  const ofLog = loss === undefined || loss.groups?.length === 0 ? [] : logCorrections(disk)
+  return [...ofCharter, ...snapshotCorrections(disk), ...ofLog]
+}
+
+/** See `salvageGroups`. A member that lacks entries cannot know whether it is still the only voter of a group. */
+async function salvage(
+  { disk }: IdleDirectory,
+  inspected: InspectedLog,
+  mode: 'list' | 'save',
+): ReturnType<typeof salvageGroups> {
+  const { charter, identity } = readOwner(disk)
+  const lacksEntries = inspected.loss !== undefined || missingWrites(charter).length > 0
+  if (lacksEntries && charter.members.members.length > 1) return new Map()
+  return salvageGroups({ disk, charter, node: identity.node, log: readOnlyLog(disk, inspected) }, mode)
 }
 
 /** Reads the log and the snapshots of a directory, and changes nothing. */
@@ -73,9 +111,11 @@ function checkSnapshots({ disk }: IdleDirectory): SnapshotFiles {
   return snapshots
 }
 
-/** Gives up everything that is damaged. The node then starts with what is left, and votes again. */
+/** Restores what it can, and gives up all other damage. The node then starts with what is left, and votes again. */
 export async function giveUpDamage(directory: IdleDirectory): Promise<void> {
   const { disk } = directory
+  await applyCorrections(disk, await findCorrections(directory))
+  await salvage(directory, await inspectLog(optionsOf(directory)), 'save')
   const { charter } = readOwner(disk)
   const { log, snapshots } = await openData(directory, async () => {})
   await toPromise((done) => log.commit(done))
@@ -107,9 +147,9 @@ export function readOwner(disk: Disk): {
   throw new TroupeError('NOT_FOUND', 'the directory has no data of a node. Name the `dataDir` of the stopped node.')
 }
 
-function optionsOf({ disk, salt, isSeized = false }: IdleDirectory, snapshots: SnapshotFiles): LogOptions {
+function optionsOf({ disk, salt, isSeized = false }: IdleDirectory, snapshots?: SnapshotFiles): LogOptions {
   const salts = saltsOf(readOwner(disk).identity)
-  return { disk, durability: 'disk', salt, salts, isSeized, check: (groups) => snapshots.check(groups) }
+  return { disk, durability: 'disk', salt, salts, isSeized, check: (groups) => snapshots?.check(groups) ?? [] }
 }
 
 /** The writes for which a node waits that was started with damage, or with an older copy of its directory. */

@@ -288,6 +288,7 @@ export class Snapshotter {
     // Many small snapshots can be due together, and their syncs must not share one turn of the event loop.
     const next = (): void => scheduler.defer(() => guard(() => this.review(groups, [])))
     const position = group.applied
+    const { evacuations } = group.onlyCopy
     const chain = log.chainAt(group.id, position.index)
     const isForced = isWanted || this.#damaged.has(group)
     const oldest = group.core.first.index + (isForced ? 0 : 1)
@@ -319,7 +320,9 @@ export class Snapshotter {
         Math.max(share || 2 * SPARED_BYTES, bytes + coldBytes + pieceBytesOf(group)),
       )
       // The new snapshot replaces a damaged log completely.
-      this.#forget(group, this.#damaged.delete(group) ? position.index : Math.min(compactTo, needed))
+      const isRenewed = evacuations === group.onlyCopy.evacuations && this.#damaged.delete(group)
+      this.#forget(group, isRenewed ? position.index : Math.min(compactTo, needed))
+      if (this.#damaged.has(group)) this.#candidates.add(group)
       next()
     }
     this.#write({ group, groups, frozen, writer, finished, hasLeft })

@@ -2,14 +2,15 @@
 
 import { required } from '../../../../base/assert.ts'
 import { BytePool } from '../../../../base/binary/byte-pool.ts'
-import { ByteWriter, equalBytes, viewOf, wordAt } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, equalBytes, NO_BYTES, viewOf, wordAt } from '../../../../base/binary/bytes.ts'
 import { xxHash32 } from '../../../../base/binary/xxhash.ts'
-import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
 import {
   type BlockId,
   type BlockShape,
   type ColdStore,
   damagedBlock,
+  damagedCopy,
   SLAB_BYTES,
   SpareSlabs,
 } from '../../records/cold-store.ts'
@@ -28,7 +29,6 @@ import {
   checksumsBytesOf,
   classOfKept,
   type KeptBlock,
-  offsetOf,
   PART_BYTES,
   type Part,
   partOf,
@@ -71,6 +71,7 @@ export class ColdFiles implements ColdStore, BlockRoom {
   readonly #cache = new BlockCache(MOST_PARTS)
   readonly #preloads: Preloads
   readonly #scheduler: PreloadPorts['scheduler']
+  readonly #damagedBlocks = new Set<BlockId>()
   #isCompacting = false
   #isClosed = false
 
@@ -112,9 +113,20 @@ export class ColdFiles implements ColdStore, BlockRoom {
   /** Returns the error for a damaged block of a snapshot, if a table still holds the block. */
   damageOf(kept: KeptBlock): TroupeError | undefined {
     const size = classOfKept(kept)
-    return this.#files[size]?.placeAt(kept.position) === undefined
-      ? undefined
-      : damagedBlock(blocksName(size), offsetOf(kept))
+    const place = this.#files[size]?.placeAt(kept.position)
+    return place === undefined ? undefined : this.#damaged(blockAt(place, size), 0)
+  }
+
+  isDamaged(block: BlockId): boolean {
+    return this.#damagedBlocks.has(block)
+  }
+
+  unchecked(block: BlockId, slot: number, { slotBytes }: BlockShape): Uint8Array {
+    let bytes = NO_BYTES
+    catchDiskError(() => {
+      bytes = this.#read(block, slot * slotBytes, (slot + 1) * slotBytes)
+    })
+    return bytes
   }
 
   /** Returns what a later process needs to adopt a block. It is valid until the next change. */
@@ -210,6 +222,7 @@ export class ColdFiles implements ColdStore, BlockRoom {
   delete(block: BlockId): void {
     if (this.#fileOf(block).addHolders(placeOf(block), -1) > 0) return
     this.#cache.deleted(block)
+    this.#damagedBlocks.delete(block)
     this.#last = undefined
     this.#checksums.free(this.#checksumsAt(block))
   }
@@ -269,7 +282,7 @@ export class ColdFiles implements ColdStore, BlockRoom {
       const bytes = this.#preloads.read(file, this.#positionOf(block) * blockBytes + from, until - from, into)
       if (bytes.length === until - from) return bytes
     } catch (error) {
-      if (!isTroupeError(error, 'DISK_FAILED') || !this.#isPinned(block)) throw error
+      if (!isTroupeError(error, 'DISK_FAILED') || !(this.#isPinned(block) || this.isDamaged(block))) throw error
     }
     throw this.#damaged(block, from)
   }
@@ -298,12 +311,7 @@ export class ColdFiles implements ColdStore, BlockRoom {
   #damaged(block: BlockId, at: number): TroupeError {
     const file = blocksName(sizeClassOf(block))
     const offset = this.#positionOf(block) * this.#fileOf(block).blockBytes + at
-    if (this.#isPinned(block)) return damagedBlock(file, offset)
-    return new TroupeError(
-      'DISK_FAILED',
-      `the file ${file} is damaged at byte ${offset}. This part is a copy of other data, which the next start of the ` +
-        'node writes again: restart the node, and check the disk.',
-      { details: { file, offset } },
-    )
+    if (this.#isPinned(block)) this.#damagedBlocks.add(block)
+    return this.isDamaged(block) ? damagedBlock(file, offset) : damagedCopy(file, offset)
   }
 }

@@ -18,7 +18,7 @@ export const RECORD_HEAD = 40
 /** CRC-32, as the disk port provides it. */
 export type Checksum = (bytes: Uint8Array, seed?: number) => number
 
-const MAGIC = 0x4c505254 // 'TRPL'
+export const MAGIC = 0x4c505254 // 'TRPL'
 
 /** The kinds of records. These numbers are on disk and never change their meaning. */
 export const RECORD = {

@@ -63,6 +63,10 @@ export class MemoryLog implements LogDevice {
     return Number.POSITIVE_INFINITY
   }
 
+  stored(group: GroupId): RecoveredGroup {
+    return this.#content.group(group).recovered()
+  }
+
   chainAt(group: GroupId, index: LogIndex): number | undefined {
     return this.#content.group(group).chainAt(index)
   }

@@ -27,6 +27,7 @@ export function readOnlyLog(disk: Disk, { recovered: { content }, lostStates }: 
   }
   return {
     recovered: content.recovered(),
+    stored: (group) => content.group(group).recovered(),
     isDirty: false,
     entries: (group, range) => readEntries(content.group(group), range, load),
     verify: (group, from, bytes) => verifyEntries(content.group(group), from, bytes, load),

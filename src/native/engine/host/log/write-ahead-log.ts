@@ -112,7 +112,7 @@ export async function inspectLog(options: LogOptions): Promise<InspectedLog> {
 }
 
 /** Adds the groups whose snapshots are damaged to those that have lost entries. */
-function withLostStates({ loss, content }: RecoveredLog, lostStates: readonly LostState[]): Loss | undefined {
+export function withLostStates({ loss, content }: RecoveredLog, lostStates: readonly LostState[]): Loss | undefined {
   const [first] = lostStates
   if (first === undefined || (loss !== undefined && loss.groups === undefined)) return loss
   const groups = new Map(loss?.groups?.map((group) => [group.id, group]))
@@ -322,6 +322,10 @@ class WriteAheadLog implements LogDevice, LogRoom {
   readonly #load = (number: number, offset: number, size: number): StoredRecord => {
     const { name, file } = this.#segments.get(number)
     return { number, name, offset, bytes: file.read(offset, size), checksum: this.#checksum }
+  }
+
+  stored(group: GroupId): RecoveredGroup {
+    return this.#content.group(group).recovered()
   }
 
   chainAt(group: GroupId, index: LogIndex): number | undefined {

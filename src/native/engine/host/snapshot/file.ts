@@ -1,10 +1,11 @@
 /** Reads and writes one file in the format of snapshots. */
 
 import { assert, required } from '../../../../base/assert.ts'
-import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { NO_BYTES, wordAt } from '../../../../base/binary/bytes.ts'
 import { hashNumber } from '../../../../base/binary/hash.ts'
 import type { GroupId } from '../../../../base/identity.ts'
 import type { LogIndex } from '../../protocol/core.ts'
+import { type Correction, correctBit } from '../correction.ts'
 import { catchDiskError, catchLackOfRoom } from '../disk-error.ts'
 import type { SnapshotHeader, StoredSnapshot } from '../log-device.ts'
 import type { Disk, DiskFile, Done } from '../port.ts'
@@ -16,11 +17,14 @@ import {
   damagedSnapshot,
   decodeHeader,
   encodeHeader,
+  type FileHeader,
   fileBytes,
   headerBytes,
   NO_BLOCKS,
   PREFIX_BYTES,
+  SECTOR,
 } from './format.ts'
+import { ParityWriter, type Restored, restorePart, withParity } from './parity.ts'
 
 interface Named {
   readonly group: GroupId
@@ -35,26 +39,42 @@ export interface SnapshotFile extends StoredSnapshot, BlockSizes {
   readList(): Uint8Array
 }
 
+/** Each reader restores damaged pages from the parity. This tells it what else to do. */
+export interface Mending {
+  restored(correction: Correction, file: DiskFile): void
+  /** Whether the checksum of a block may correct one flipped bit. Default: false. */
+  readonly correctsBits?: boolean
+}
+
 /** Opens a file, and checks its header and its size. Throws `DATA_DAMAGED`, `VERSION_SKEW`. */
-export function openSnapshot(disk: Disk, named: Named): SnapshotFile {
+export function openSnapshot(disk: Disk, named: Named, mending?: Mending): SnapshotFile {
   const file = disk.open(named.name)
   try {
-    return readSnapshot(disk, named, file)
+    return readSnapshot(disk, named, file, mending)
   } catch (error) {
     file.close()
     throw error
   }
 }
 
-function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile): SnapshotFile {
-  const size = headerBytes(file.read(0, PREFIX_BYTES))
-  const bytes = size === undefined || size > file.size ? undefined : file.read(0, size)
-  const found = bytes && decodeHeader(name, bytes, (part) => disk.crc32(part))
+function readSnapshot(disk: Disk, { group, index, name }: Named, file: DiskFile, mending?: Mending): SnapshotFile {
+  const restored: Restored = (offset, bytes) => mending?.restored({ file: name, offset, bytes, group }, file)
+  const decode = (part: Uint8Array): FileHeader | undefined =>
+    headerBytes(part) === part.length ? decodeHeader(name, part, (checked) => disk.crc32(checked)) : undefined
+  const isHeader = (part: Uint8Array): boolean => decode(part) !== undefined
+  const size = headerBytes(file.read(0, PREFIX_BYTES)) ?? 0
+  const stored = size > file.size ? NO_BYTES : file.read(0, size)
+  // The header of a group with few members has one sector.
+  const bytes = isHeader(stored) ? stored : restorePart(file, { from: 0, until: SECTOR }, isHeader, restored)
+  const found = bytes && decode(bytes)
   const isItsOwn = found?.group === group && found.header.position.index === index
   if (bytes === undefined || found === undefined || !isItsOwn) throw damagedSnapshot(name, 0)
-  if (file.size !== fileBytes(bytes.length, found.bodyBytes))
+  const end = fileBytes(bytes.length, found.bodyBytes)
+  // A file that lacks only some of its parity still has all content.
+  if (file.size < end || file.size > (found.hasParity === true ? withParity(end) : end))
     throw damagedSnapshot(name, Math.min(file.size, bytes.length))
-  const body = new SnapshotBody(disk, { name, file, headerBytes: bytes.length })
+  const correctsBits = mending?.correctsBits === true
+  const body = new SnapshotBody(disk, { name, file, headerBytes: bytes.length, end, restored, correctsBits })
   const { header, digest, listBytes, blockBytes } = found
   const frameBytes = found.bodyBytes - listBytes
   return {
@@ -77,6 +97,7 @@ interface Draft {
   readonly group: GroupId
   readonly header: SnapshotHeader
   readonly partial: string
+  readonly hasParity?: boolean
 }
 
 export class FileWriter {
@@ -86,6 +107,7 @@ export class FileWriter {
   /** Undefined once the file is finished or abandoned. */
   #file: DiskFile | undefined
   #syncer: Syncer | undefined
+  readonly #parity: ParityWriter | undefined
   /** The block of the snapshot that is being filled, with its checksum first. */
   readonly #block: Uint8Array = new Uint8Array(BLOCK_STRIDE)
   #filled = 0
@@ -100,6 +122,7 @@ export class FileWriter {
     this.#disk = disk
     this.#draft = draft
     this.#finished = finished
+    this.#parity = draft.hasParity === true ? new ParityWriter() : undefined
     this.#headerBytes = this.#header(NO_BLOCKS).length
     this.#attempt(() => {
       this.#file = disk.open(draft.partial, 0)
@@ -137,7 +160,9 @@ export class FileWriter {
   finish(done: Done, sizes: BlockSizes = NO_BLOCKS): void {
     this.#attempt(() => {
       if (this.#filled > 0) this.#flush()
-      this.#file?.write(0, this.#header(sizes))
+      if (this.#file === undefined) return
+      this.#put(0, this.#header(sizes))
+      this.#parity?.writeTo(this.#file)
     })
     if (this.#refusal !== undefined) {
       done(this.#syncer?.failure ?? this.#refusal)
@@ -165,14 +190,16 @@ export class FileWriter {
     return encodeHeader(fields, (part) => this.#disk.crc32(part))
   }
 
+  #put(position: number, bytes: Uint8Array): void {
+    required(this.#file, 'the file of a snapshot that is being written').write(position, bytes)
+    this.#parity?.add(position, bytes)
+  }
+
   #flush(): void {
     const block = this.#block.subarray(0, 4 + this.#filled)
     const checksum = this.#disk.crc32(block.subarray(4), this.#blocks)
     new DataView(block.buffer).setUint32(0, checksum, true)
-    required(this.#file, 'the file of a snapshot that is being written').write(
-      this.#headerBytes + this.#blocks * BLOCK_STRIDE,
-      block,
-    )
+    this.#put(this.#headerBytes + this.#blocks * BLOCK_STRIDE, block)
     this.#digest = hashNumber(checksum, this.#digest)
     this.#blocks++
     this.#filled = 0
@@ -183,6 +210,10 @@ interface BodyFile {
   readonly name: string
   readonly file: DiskFile
   readonly headerBytes: number
+  /** Where the last block ends. */
+  readonly end: number
+  readonly restored: Restored
+  readonly correctsBits: boolean
 }
 
 /** Reads the body of a snapshot file, and checks each of its blocks. */
@@ -233,13 +264,28 @@ class SnapshotBody {
   #block(number: number): Uint8Array {
     if (this.#checked?.number === number) return this.#checked.bytes
     this.#checked = undefined
-    const stored = this.#stored(number)
-    const bytes = stored.subarray(4)
-    const view = new DataView(stored.buffer, stored.byteOffset, stored.length)
-    if (stored.length < 4 || view.getUint32(0, true) !== this.#disk.crc32(bytes, number))
-      throw damagedSnapshot(this.#body.name, this.#positionOf(number))
-    this.#checked = { number, bytes }
-    return bytes
+    const { name, file, end, restored } = this.#body
+    const part = { from: this.#positionOf(number), until: Math.min(end, this.#positionOf(number + 1)) }
+    const isIntact = (block: Uint8Array): boolean =>
+      block.length >= 4 && wordAt(block, 0) >>> 0 === this.#disk.crc32(block.subarray(4), number)
+    let stored = NO_BYTES
+    const error = catchDiskError(() => {
+      stored = this.#stored(number).subarray(0, part.until - part.from)
+    })
+    const intact = isIntact(stored)
+      ? stored
+      : (restorePart(file, part, isIntact, restored) ?? this.#corrected(number, stored))
+    if (intact === undefined) throw error ?? damagedSnapshot(name, part.from)
+    this.#checked = { number, bytes: intact.subarray(4) }
+    return this.#checked.bytes
+  }
+
+  #corrected(number: number, block: Uint8Array): Uint8Array | undefined {
+    const part = { checksumAt: 0, from: 4, until: block.length, seed: number }
+    const at = this.#body.correctsBits ? correctBit(this.#disk, block, part) : undefined
+    if (at === undefined) return undefined
+    this.#body.restored(this.#positionOf(number) + at, Uint8Array.of(block[at] ?? 0))
+    return block
   }
 
   /** Returns a block with its checksum. */

@@ -8,11 +8,11 @@ import { REMEDY } from '../disk-error.ts'
 import type { SnapshotHeader } from '../log-device.ts'
 
 const MAGIC = 0x53505254 // 'TRPS'
-/** A file has the second format only if it refers to cold blocks, so that earlier versions can read all others. */
-const [FIRST_FORMAT, FORMAT_VERSION] = [1, 2]
+/** The second format adds cold blocks, and the third a parity. A file has the lowest one that it can have. */
+const [FIRST_FORMAT, BLOCKS_FORMAT, FORMAT_VERSION] = [1, 2, 3]
 /** The size of the fields after the configuration. Earlier versions wrote none, and padded the header with zeros. */
 const LATER_FIELDS_BYTES = 20
-const SECTOR = 512
+export const SECTOR = 512
 /** The size of the beginning of a snapshot file: magic number, checksum, format and length of the header. */
 export const PREFIX_BYTES = 16
 /** The size of a block of a snapshot, without its checksum. */
@@ -55,6 +55,8 @@ export interface FileHeader extends BlockSizes {
   readonly bodyBytes: number
   /** A hash of the checksums of the body. */
   readonly digest: number
+  /** See `parity.ts`. */
+  readonly hasParity?: boolean
 }
 
 /** Encodes the header with its padding. Its size depends only on the configuration. */
@@ -63,7 +65,7 @@ export function encodeHeader(fields: FileHeader, checksum: Checksum): Uint8Array
   const writer = new ByteWriter(SECTOR)
   writer.u32(MAGIC)
   writer.u32(0)
-  writer.u32(listBytes === 0 ? FIRST_FORMAT : FORMAT_VERSION)
+  writer.u32(fields.hasParity === true ? FORMAT_VERSION : listBytes === 0 ? FIRST_FORMAT : BLOCKS_FORMAT)
   writer.u32(0)
   writer.u32(group)
   writer.u53(header.position.index)
@@ -108,7 +110,16 @@ export function decodeHeader(name: string, bytes: Uint8Array, checksum: Checksum
   const bodyBytes = reader.u53()
   const header = { position, chain, configuration: reader.blob() }
   if (reader.remaining < LATER_FIELDS_BYTES) return { group, header, bodyBytes, digest: 0, ...NO_BLOCKS }
-  return { group, header, bodyBytes, digest: reader.u32(), listBytes: reader.u53(), blockBytes: reader.u53() }
+  const hasParity = format > BLOCKS_FORMAT
+  return {
+    group,
+    header,
+    bodyBytes,
+    hasParity,
+    digest: reader.u32(),
+    listBytes: reader.u53(),
+    blockBytes: reader.u53(),
+  }
 }
 
 export function fileBytes(headerSize: number, bodyBytes: number): number {

@@ -8,6 +8,7 @@ import type { BlockId } from '../../records/cold-store.ts'
 import { blocksName, classOfKept, offsetOf } from '../cold/blocks.ts'
 import type { ColdFiles } from '../cold/cold-files.ts'
 import type { Pins } from '../cold/pins.ts'
+import type { Correction } from '../correction.ts'
 import { catchDiskError } from '../disk-error.ts'
 import { isLocal } from '../local-log.ts'
 import type {
@@ -19,7 +20,7 @@ import type {
   SnapshotWriter,
   StoredSnapshot,
 } from '../log-device.ts'
-import type { Disk } from '../port.ts'
+import type { Disk, DiskFile } from '../port.ts'
 import { expectFiles, type ListedBlock, readBlocks, WholeSnapshot } from './block-list.ts'
 import { Draft } from './draft.ts'
 import { FileWriter, openSnapshot, type SnapshotFile } from './file.ts'
@@ -28,6 +29,8 @@ import { BLOCK_BYTES, damagedSnapshot, LEFT, missingSnapshot, PARTIAL, parseName
 /** Invariant: the blocks of a snapshot stay pinned until the removal of its file is durable, and nobody reads it. */
 export class SnapshotFiles implements SnapshotStore {
   readonly blocks: ColdFiles | undefined
+  needsParity: (group: GroupId) => boolean = () => false
+  readonly restored: Correction[] = []
   readonly #disk: Disk
   readonly #newest = new Map<GroupId, LogIndex>()
   /** The pins of the newest snapshots that refer to blocks. */
@@ -148,7 +151,13 @@ export class SnapshotFiles implements SnapshotStore {
   }
 
   #openFile(group: GroupId, index: LogIndex): SnapshotFile {
-    return openSnapshot(this.#disk, { group, index, name: snapshotName(group, index) })
+    const restored = (correction: Correction, file: DiskFile): void => {
+      // Only a running node changes the file. If the disk refuses, the next reader restores the page again.
+      if (this.blocks === undefined) return
+      catchDiskError(() => file.write(correction.offset, correction.bytes))
+      this.restored.push(correction)
+    }
+    return openSnapshot(this.#disk, { group, index, name: snapshotName(group, index) }, { restored })
   }
 
   #blocksOf(group: GroupId, index: LogIndex): readonly ListedBlock[] {
@@ -232,7 +241,7 @@ export class SnapshotFiles implements SnapshotStore {
     const number = ++this.#writers
     const { index } = header.position
     const partial = `${snapshotName(group, index)}.${this.#writers}${PARTIAL}`
-    const writer = new FileWriter(this.#disk, { group, header, partial }, () => {
+    const writer = new FileWriter(this.#disk, { group, header, partial, hasParity: this.needsParity(group) }, () => {
       if (number <= (this.#left.get(group) ?? 0)) {
         this.#disk.remove(partial)
         return

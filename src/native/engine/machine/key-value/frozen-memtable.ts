@@ -34,6 +34,8 @@ export interface MemtableContent {
   readonly index: KeyIndex
   readonly values: ValueArena
   readonly prefetch: Prefetch
+  /** See `Salvage`. */
+  salvage(): { keyAfter(error: unknown, record: RecordNumber): Uint8Array; lostValueOf(key: Uint8Array): Uint8Array }
 }
 
 /** A record whose key and value lie in the memtable's memory. It is valid until the next record or the next write. */
@@ -168,12 +170,18 @@ export class FrozenMemtable {
     const { revision, address, keyLength, valueLength, end } = this.versionOf(record)
     if (valueLength === ABSENT || revision > this.revision) return false
     const { key, value } = found
-    key.bytes = values.pass(address, buffer)
-    key.start = values.startOf(address)
-    key.end = key.start + keyLength
-    value.bytes = key.bytes
-    value.start = key.end
-    value.end = key.end + valueLength
+    try {
+      key.bytes = values.pass(address, buffer)
+      key.start = values.startOf(address)
+      key.end = key.start + keyLength
+      value.bytes = key.bytes
+      value.start = key.end
+      value.end = key.end + valueLength
+    } catch (error) {
+      const salvage = this.content.salvage()
+      Object.assign(key, spanOf(salvage.keyAfter(error, record)))
+      Object.assign(value, spanOf(salvage.lostValueOf(key.bytes)))
+    }
     found.revision = revision
     found.end = endOf(end, this.#postponed)
     return true
@@ -202,7 +210,11 @@ export class FrozenMemtable {
   /** The key at its current address, which the index uses. */
   #keyOf(record: RecordNumber): Span {
     const { records, values } = this.content
-    return values.head(records.address(record), records.keyLength(record), spanOf(NO_BYTES))
+    try {
+      return values.head(records.address(record), records.keyLength(record), spanOf(NO_BYTES))
+    } catch (error) {
+      return spanOf(this.content.salvage().keyAfter(error, record))
+    }
   }
 }
 

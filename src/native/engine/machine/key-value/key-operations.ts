@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import type { Span } from '../../../../base/binary/span.ts'
+import { isLost } from '../../../../base/value/lost-value.ts'
 import type { Demand } from '../../../../contract/contract.ts'
 import { counterBytes, readCounter } from '../../../../contract/convention/counter.ts'
 import { fullAtOf, rateOf, spend } from '../../../../contract/convention/rate.ts'
@@ -17,6 +18,7 @@ import {
   ttlAt,
 } from '../../../format/command/key.ts'
 import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
+import type { DamagePolicy } from './salvage.ts'
 
 /** The key of a command as it is before the command, and the means to change it. An expired key is absent. */
 export interface KeyAccess {
@@ -32,6 +34,9 @@ export interface KeyAccess {
   delete(): number
   /** Guards the absent key until this time. Returns the number of the guard. */
   guard(end: End): number
+  /** Uses up a revision instead of a write. The revisions of other keys must not depend on a value that can be lost. */
+  skip(): void
+  readonly policy: DamagePolicy | undefined
 }
 
 export interface KeyOperation {
@@ -66,7 +71,7 @@ function touch(outcome: Outcome, key: KeyAccess, end: End): void {
   outcome.revision = value === undefined ? key.delete() : key.write(end, value)
 }
 
-function increment({ value, time, outcome }: KeyOperation, key: KeyAccess, end: End): void {
+function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess, end: End): void {
   const operands = operandsOf(value)
   const [by, min, max] = [operands.f64(), operands.f64(), operands.f64()]
   const count = countOf(key)
@@ -76,8 +81,17 @@ function increment({ value, time, outcome }: KeyOperation, key: KeyAccess, end: 
   extra.f64(isAllowed ? sum : count)
   extra.u53(ttlAt(end, time))
   outcome.extra = extra.bytes
-  if (!isAllowed) outcome.status = STATUS.conflict
   outcome.revision = isAllowed ? key.write(end, counterBytes(sum)) : key.revision
+  if (isAllowed) return
+  outcome.status = STATUS.conflict
+  const stored = key.read()
+  if (stored !== undefined && isLost(stored)) {
+    if (min > Number.MIN_SAFE_INTEGER || max < Number.MAX_SAFE_INTEGER) key.policy?.guess?.()
+    // The reply ends with the lost value. The log may repeat an increment that gave the key a revision before the damage.
+    extra.raw(stored)
+    outcome.extra = extra.take(0)
+    key.write(end, stored)
+  } else if (level >= STRICT_LEVEL) key.skip()
 }
 
 function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess): void {
@@ -90,8 +104,11 @@ function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess)
 
 function take({ value, time, outcome }: KeyOperation, key: KeyAccess): void {
   const demand = checked(readTake(operandsOf(value, 4)), time)
-  const { used, next } = spend(key.read(), time, demand, key.end || undefined)
+  const stored = key.read()
+  if (stored !== undefined && isLost(stored)) key.policy?.guess?.()
+  const { used, next } = spend(stored, time, demand, key.end || undefined)
   if (next !== undefined) key.write(next.fullAt, next.value)
+  else key.skip()
   const extra = new ByteWriter(8)
   extra.u53(used.part)
   outcome.extra = extra.bytes

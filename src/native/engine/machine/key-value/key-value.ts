@@ -1,7 +1,7 @@
 /** The maps of a shard. Each change of a key has a revision. */
 
 import { assert } from '../../../../base/assert.ts'
-import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { Heap } from '../../../../base/collection/heap.ts'
 import { type KeyInterval, readIntervals, withInterval } from '../../../../base/key/key-interval.ts'
@@ -21,7 +21,6 @@ import type { CopiedRecord } from '../../../format/command/interval.ts'
 import { type End, hasLifetime, KEY_COMMAND, NO_END, readUsageQuery, ttlAt } from '../../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
-import { splicedLength, writeSpliced } from '../../../format/command/splice.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { emptyKey, type Key, keyOf, readKey } from '../../records/key.ts'
 import { type HashSecret, KeyHash } from '../../records/key-hash.ts'
@@ -31,6 +30,7 @@ import type { Announcement, Task } from '../table/table.ts'
 import { Barred } from './barred.ts'
 import type { ChangeLog, NewChange } from './changes.ts'
 import { isWithin, keysIn, type MapPart, recordsIn } from './count.ts'
+import { changeOf, lengthAfter, splicedValue, textOf } from './encoded-change.ts'
 import { Guards } from './guards.ts'
 import type { NextBlock } from './image.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
@@ -38,6 +38,7 @@ import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
 import { findIn, firstEndOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
 import { expectedUntil } from './range-check.ts'
 import { revisionAfter } from './revision.ts'
+import { type DamagePolicy, outdateIfLost } from './salvage.ts'
 import { answerScan, answerUsage, MOST_PAGE_ENTRIES } from './scan.ts'
 
 const ENCODER = new TextEncoder()
@@ -61,6 +62,7 @@ export class KeyValue {
   /** An image brings its own hash function. */
   #hash: KeyHash
   readonly #cold: ColdStore | undefined
+  readonly #policy: DamagePolicy | undefined
   /** How many bytes the next maps have to move to the cold store. Negative after a map has moved more than its share. */
   #due = 0
   /** Called when a key for which `reportNextChange` was called is written or deleted. */
@@ -94,7 +96,8 @@ export class KeyValue {
   readonly #value: Span = spanOf(NO_BYTES)
   readonly #change: NewChange = { kind: 0, map: '', bytes: NO_BYTES, start: 0, end: 0 }
 
-  constructor(changes: ChangeLog, hash: KeyHash, cold?: ColdStore) {
+  constructor(changes: ChangeLog, hash: KeyHash, cold?: ColdStore, policy?: DamagePolicy) {
+    this.#policy = policy
     this.#changes = changes
     this.#hash = hash
     this.#cold = cold
@@ -158,6 +161,14 @@ export class KeyValue {
     }
     this.#due = Math.min(this.#due, 0)
     return moved
+  }
+
+  /** See `Machine.evacuate`. */
+  evacuate(): void {
+    for (const map of this.#maps.values()) {
+      map.table?.evacuate()
+      this.#review(map)
+    }
   }
 
   /** Deletes everything from the cold store. The maps must not be used any more. */
@@ -377,19 +388,13 @@ export class KeyValue {
       outcome.revision = present
       return
     }
-    const length = splicedLength(former.length, reader, end)
-    // Watches get the whole new value, in the form in which a `set` has it.
-    const written = new ByteWriter(hunks - start + 4 + length)
-    written.raw(reader.bytes.subarray(start, hunks))
-    written.u32(length)
-    reader.at = hunks
-    writeSpliced(written, former, reader, end)
+    const value = splicedValue({ bytes: reader.bytes, start, end: hunks }, former, end)
     outcome.status = STATUS.ok
     outcome.revision = this.revise(time)
-    const { bytes } = written
-    this.#tableOf(map).set(this.#key, { bytes, start: bytes.length - length, end: bytes.length }, outcome.revision)
+    this.#tableOf(map).set(this.#key, value, outcome.revision)
     this.#review(map)
-    this.#note(COMMAND.set, map.name, spanOf(bytes))
+    this.#note(COMMAND.set, map.name, spanOf(value.bytes))
+    outdateIfLost(this.#policy, map.name, value, outcome.revision)
   }
 
   check(task: Task): void {
@@ -422,7 +427,7 @@ export class KeyValue {
     else readKey(reader, this.#key, this.#hash)
     const present = demanded < 0 ? demanded : revisionIn(map, this.#key, time)
     if (kind !== COMMAND.splice) expectEnd(reader, end)
-    else if (present === demanded) splicedLength(valueIn(map, this.#key, time).length, reader, end)
+    else if (present === demanded) lengthAfter(valueIn(map, this.#key, time), reader, end)
     outcome.status = present === demanded ? STATUS.ok : STATUS.conflict
     outcome.revision = present === demanded ? 0 : present
   }
@@ -659,7 +664,9 @@ export class KeyValue {
       return id
     }
     const read = (): Uint8Array | undefined => table?.valueOf(record)
-    return { revision: table?.revisionOf(record) ?? 0, end: table?.endOf(record), read, write, delete: remove, guard }
+    const skip = (): void => void (isTrial || this.revise(time))
+    const revision = table?.revisionOf(record) ?? 0
+    return { revision, end: table?.endOf(record), read, write, delete: remove, guard, skip, policy: this.#policy }
   }
 
   /** Deletes a record, and tells the watches. */
@@ -728,7 +735,8 @@ export class KeyValue {
 
   #tableOf(map: NamedMap): Memtable {
     if (map.table !== undefined) return map.table
-    map.table = new Memtable(this.#hash, (key) => this.keyChanged(map.name, DECODER.decode(key)), this.#cold)
+    const changed = (key: Uint8Array): void => this.keyChanged(map.name, DECODER.decode(key))
+    map.table = new Memtable(this.#hash, changed, this.#cold, { name: map.name, policy: this.#policy })
     if (this.#caches.has(map.name)) map.table.uses()
     this.#maps.set(map.name, map)
     this.#sorted?.add(map.name)
@@ -787,17 +795,4 @@ interface Accessing {
   readonly given: Span
   readonly time: LeaderMicros
   readonly isTrial: boolean
-}
-
-/** Reads the key of a change. */
-function textOf({ bytes, start }: Span): string {
-  return new ByteReader(bytes, start).text()
-}
-
-/** Encodes a change with the key of the command and another value. */
-function changeOf({ bytes, start }: Span, key: Key, value: Uint8Array): Span {
-  const change = new ByteWriter(key.end - start + 4 + value.length)
-  change.rawSpan({ bytes, start, end: key.end })
-  change.blob(value)
-  return spanOf(change.bytes)
 }

@@ -2,10 +2,10 @@
 
 import { assert } from '../../../../base/assert.ts'
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
-import { compareSpans, copySpan, isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { bytesIn, compareSpans, copySpan, isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type End, NO_END } from '../../../format/command/key.ts'
-import type { ColdStore } from '../../records/cold-store.ts'
+import { type ColdStore, isDamagedBlock } from '../../records/cold-store.ts'
 import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
@@ -18,6 +18,7 @@ import { REGIONS } from '../../records/slab.ts'
 import { ValueArena } from '../../records/value-arena.ts'
 import { FrozenMemtable, type MemtableContent, RecordMap } from './frozen-memtable.ts'
 import { ImageReader, imageBytesOf, type NextBlock } from './image.ts'
+import { Salvage, type SalvagedMap } from './salvage.ts'
 import { capacityFor, WriteBuffer } from './write-buffer.ts'
 
 /**
@@ -66,6 +67,9 @@ export class Memtable {
   readonly #keyChanged: (key: Uint8Array) => void
   readonly #records: RecordStore
   readonly #values: ValueArena
+  readonly #map: SalvagedMap | undefined
+  /** Undefined until the table meets damage. */
+  #salvage: Salvage | undefined
   #prefetch: Prefetch | undefined
   #buffer: WriteBuffer | undefined
   /** Reads the image that the table is loading. */
@@ -95,8 +99,10 @@ export class Memtable {
    * @param hash the hash function for all keys of this table
    * @param keyChanged is called once for each `reportNextChange`, when the key is next written or deleted
    * @param cold takes keys and values that do not fit into memory
+   * @param map tells what to do about damage in the cold store. Default: reads throw.
    */
-  constructor(hash: KeyHash, keyChanged: (key: Uint8Array) => void = () => {}, cold?: ColdStore) {
+  constructor(hash: KeyHash, keyChanged: (key: Uint8Array) => void = () => {}, cold?: ColdStore, map?: SalvagedMap) {
+    this.#map = map
     this.#hash = hash
     this.#keyChanged = keyChanged
     this.#records = new RecordStore(cold)
@@ -183,6 +189,12 @@ export class Memtable {
     return this.#values.evict(bytes, withKeys)
   }
 
+  /** See `Machine.evacuate`. */
+  evacuate(): void {
+    this.#drain()
+    if (this.coldBytes > 0) this.#salvager().evacuate()
+  }
+
   /**
    * Deletes everything from the cold store, once no frozen generation needs it. The table must not be used any more.
    */
@@ -195,7 +207,7 @@ export class Memtable {
   /** Finds the record of a present key; {@link NONE} when the key is absent. */
   find(key: Key): RecordNumber {
     this.#drain()
-    const record = this.#table.find(key)
+    const record = this.#find(key)
     return record === NONE || this.#records.valueLength(record) === ABSENT ? NONE : record
   }
 
@@ -205,6 +217,17 @@ export class Memtable {
    */
   read(key: Key, value: Span): RecordNumber {
     this.#drain()
+    try {
+      return this.#read(key, value)
+    } catch (error) {
+      if (!isDamagedBlock(error)) throw error
+      const record = this.find(key)
+      if (record !== NONE) Object.assign(value, spanOf(this.valueOf(record)))
+      return record
+    }
+  }
+
+  #read(key: Key, value: Span): RecordNumber {
     let record = this.#table.guess(key.hash)
     if (record !== NONE && !isEqualSpan(this.#load(record, value), key)) {
       record = this.#table.find(key)
@@ -244,7 +267,11 @@ export class Memtable {
     const start = this.#records.keyLength(record)
     const address = this.#records.address(record)
     const from = this.#values.startOf(address) + start
-    return this.#values.bytesAt(address).subarray(from, from + this.#records.valueLength(record))
+    try {
+      return this.#values.bytesAt(address).subarray(from, from + this.#records.valueLength(record))
+    } catch (error) {
+      return this.#salvager().lostValueOf(this.#salvager().keyAfter(error, record))
+    }
   }
 
   /** The size of the key and the value of a present record. */
@@ -291,7 +318,7 @@ export class Memtable {
   }
 
   readonly #set = (key: Key, value: Span, revision: number, end: End = NO_END): void => {
-    const found = this.#table.find(key)
+    const found = this.#find(key)
     const record = found === NONE ? this.#create(key) : found
     const isOld = revision <= this.#frozenRevision
     if (isOld && (found === NONE || !this.#isNeededByFrozen(found))) this.#frozen.at(-1)?.omit(record)
@@ -389,7 +416,37 @@ export class Memtable {
       index: this.#index,
       values: this.#values,
       prefetch,
+      salvage: () => this.#salvager(),
     }
+  }
+
+  #salvager(): Salvage {
+    this.#salvage ??= new Salvage({
+      ...(this.#map ?? { name: '', policy: undefined }),
+      ...this.#content(),
+      hash: this.#hash,
+      keyOf: (record) => this.keyOf(record),
+      valueAt: (record) => this.valueOf(record),
+      move: (record, key, value) => {
+        this.#bytes += value.end - value.start - this.#records.valueLength(record)
+        this.#release(record)
+        this.#write(record, key, value)
+      },
+      dropping: (record) => {
+        this.#size--
+        this.#bytes -= this.lengthOf(record)
+      },
+    })
+    return this.#salvage
+  }
+
+  /** Finds a record, also of a deleted key. A key whose bytes were lost returns when a command names it. */
+  #find(key: Key): RecordNumber {
+    const record = this.#table.find(key)
+    const lost = record === NONE ? this.#salvage?.recognize(key) : undefined
+    if (lost === undefined) return record
+    this.#set(key, spanOf(this.#salvager().lostValueOf(bytesIn(key))), lost.revision, lost.end)
+    return this.#table.find(key)
   }
 
   /** Orders records with the same end. Only those that were copied from different shards can have the same revision. */
@@ -426,12 +483,20 @@ export class Memtable {
   }
 
   #keyOf(record: RecordNumber): Span {
-    return this.#values.head(this.#records.address(record), this.#records.keyLength(record), this.#key)
+    try {
+      return this.#values.head(this.#records.address(record), this.#records.keyLength(record), this.#key)
+    } catch (error) {
+      return spanOf(this.#salvager().keyAfter(error, record))
+    }
   }
 
   #hasKey(record: RecordNumber, key: Span): boolean {
     const records = this.#records
-    return records.keyLength(record) === key.end - key.start && this.#values.beginsWith(records.address(record), key)
+    try {
+      return records.keyLength(record) === key.end - key.start && this.#values.beginsWith(records.address(record), key)
+    } catch (error) {
+      return isEqualSpan(spanOf(this.#salvager().keyAfter(error, record)), key)
+    }
   }
 
   /** Points the span to the key of a record, in bytes that have its value too. */
@@ -488,15 +553,22 @@ export class Memtable {
     const keyLength = key.end - key.start
     const address = this.#values.allocate(keyLength, keyLength)
     copySpan(key, this.#values.bytesAt(address), this.#values.startOf(address))
+    this.#release(record)
+    this.#records.setValue(record, address, ABSENT)
+  }
+
+  /** Gives up the present address of a record. */
+  #release(record: RecordNumber): void {
     if (this.#isNeededByFrozen(record)) this.#preserve(record)
     else this.#values.free(this.#records.address(record))
-    this.#records.setValue(record, address, ABSENT)
   }
 
   #remove(record: RecordNumber): void {
     const key = this.#keyOf(record)
-    this.#table.remove(this.#hash.of(key), record)
+    const hash = this.#hash.of(key)
+    // The index reads the key again, and only the hash table can prove a damaged key.
     this.#index.remove(record, { ...key })
+    this.#table.remove(hash, record)
     this.#values.free(this.#records.address(record))
     this.#records.remove(record)
   }

@@ -12,7 +12,7 @@ import { FIRST_LEVEL, type Level, RULED_LEVEL } from '../../../format/command/le
 import { encodeArrive, QUEUE_COMMAND, QUEUE_QUERY, RESULT_MAP, resultKey } from '../../../format/command/queue.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
 import { type Correction, dateOf } from '../table/calendar.ts'
-import type { HeldMessage, QueueView } from '../table/leader-view.ts'
+import type { HeldMessage, LargeMessage, QueueView } from '../table/leader-view.ts'
 import { limitAt, MACHINE_LIMITS, type MachineLimits } from '../table/limits.ts'
 import type { Piece, PieceStore } from '../table/pieces.ts'
 import {
@@ -407,6 +407,16 @@ export class QueueTable implements Table, QueueView {
 
   pieces(): Iterable<Piece> {
     return this.#uploads.pieces()
+  }
+
+  messagesOf(uploads: ReadonlySet<number>): readonly LargeMessage[] {
+    if (uploads.size === 0) return []
+    const awake = [...this.#queues.all].filter((queue) => queue instanceof QueueState)
+    return awake.flatMap(({ name, messages }) =>
+      [...messages.uploadOf]
+        .filter(([, upload]) => uploads.has(upload))
+        .map(([slot, upload]) => ({ queue: name, id: messages.idOf(slot), upload })),
+    )
   }
 
   findPiece(upload: number, offset: number): Piece | undefined {

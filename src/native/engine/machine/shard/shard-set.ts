@@ -19,9 +19,9 @@ export class ShardSet implements GroupMachine {
   readonly #pieces: PieceStore
 
   /** @param pieces the store of the whole group. Uploads have random numbers, which tell the shards' pieces apart. */
-  constructor(shards: readonly number[], pieces: PieceStore, create: (pieces: PieceStore) => Machine) {
+  constructor(shards: readonly number[], pieces: PieceStore, create: (pieces: PieceStore, shard: number) => Machine) {
     const store = shards.length > 1 ? shared(pieces) : pieces
-    this.shards = new Map(shards.map((shard) => [shard, create(store)]))
+    this.shards = new Map(shards.map((shard) => [shard, create(store, shard)]))
     this.#first = required([...this.shards.values()][0], 'a shard')
     this.#pieces = pieces
   }
@@ -35,7 +35,7 @@ export class ShardSet implements GroupMachine {
       }
     }
     return {
-      chunks: (buffer) => joined((state) => state.chunks(buffer)),
+      chunks: (buffer, lost) => joined((state) => state.chunks(buffer, lost)),
       image: (keep, buffer) => joined((state) => state.image(keep, buffer)),
       release() {
         for (const { state } of parts) state.release()
@@ -93,6 +93,10 @@ export class ShardSet implements GroupMachine {
     let moved = 0
     for (const machine of this.shards.values()) if (moved < bytes) moved += machine.evict(bytes - moved, withKeys)
     return moved
+  }
+
+  evacuate(): void {
+    for (const machine of this.shards.values()) machine.evacuate()
   }
 
   discard(): void {

@@ -43,6 +43,7 @@ import { endsAttempt } from '../intent/intent.ts'
 import { Barred } from '../key-value/barred.ts'
 import { ChangeLog } from '../key-value/changes.ts'
 import { KeyValue } from '../key-value/key-value.ts'
+import type { DamagePolicy } from '../key-value/salvage.ts'
 import type { FrozenState, Machine, ReplySink, Restoration } from '../machine.ts'
 import { isAboutShard, isMigrationQuery, MigrationAnswers } from '../migration/answers.ts'
 import { barsCommand, barsQuery, isAwaited } from '../migration/gate.ts'
@@ -69,6 +70,8 @@ export interface ShardLimits extends MachineLimits {
   readonly level: Level
   /** Whether the shard has the keys of an interval, and not those of a hash. */
   readonly hasInterval?: boolean
+  /** Default: a damaged cold block stops the shard. */
+  readonly damage?: DamagePolicy
 }
 
 /** How many expired keys an entry removes: a few, and for each of its commands two more, so that no writer outruns it. */
@@ -132,7 +135,7 @@ export class Shard implements Machine {
     this.#pieces = new PinnedPieces(pieces)
     this.#cold = cold
     this.changes = new ChangeLog(limits)
-    this.#keyValue = new KeyValue(this.changes, this.#hash, cold)
+    this.#keyValue = new KeyValue(this.changes, this.#hash, cold, limits.damage)
     this.#sessions = new Sessions(limits)
     this.#tables = new Tables(this.#keyValue, this.#pieces, limits, cold)
     this.#restore = new ShardRestore({
@@ -303,7 +306,7 @@ export class Shard implements Machine {
     const { secret } = this.#keyValue
     const unpin = this.#pieces.pin()
     return {
-      chunks: (buffer) => encodeSnapshot(beginning, { maps, tables }, buffer),
+      chunks: (buffer, lost) => encodeSnapshot(beginning, { maps, tables, lost }, buffer),
       image: (keep, buffer) => encodeImage({ beginning, maps, tables, secret }, keep, buffer),
       release() {
         unpin()
@@ -321,7 +324,7 @@ export class Shard implements Machine {
 
   beginRestore(adopt?: AdoptBlock): Restoration {
     this.#loading?.discard()
-    const keyValue = new KeyValue(this.changes, this.#hash, this.#cold)
+    const keyValue = new KeyValue(this.changes, this.#hash, this.#cold, this.#limits.damage)
     const sessions = new Sessions(this.#limits)
     const tables = new Tables(keyValue, this.#pieces, this.#limits, this.#cold)
     this.#loading = tables
@@ -384,6 +387,10 @@ export class Shard implements Machine {
   evict(bytes: number, withKeys = false): number {
     const moved = this.#tables.evict(bytes, withKeys)
     return moved < bytes ? moved + (this.#loading?.evict(bytes - moved, withKeys) ?? 0) : moved
+  }
+
+  evacuate(): void {
+    this.#keyValue.evacuate()
   }
 
   discard(): void {
@@ -687,7 +694,7 @@ export class Shard implements Machine {
     const { migration, calendar } = this.#tables
     for (const upload of this.#tables.queues.uploads) this.#pieces.delete(upload)
     this.#tables.discard()
-    this.#keyValue = new KeyValue(this.changes, this.#hash, this.#cold)
+    this.#keyValue = new KeyValue(this.changes, this.#hash, this.#cold, this.#limits.damage)
     this.#keyValue.raise(revision)
     this.#tables = new Tables(this.#keyValue, this.#pieces, this.#limits, this.#cold)
     this.#tables.level = this.#task.level

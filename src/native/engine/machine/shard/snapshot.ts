@@ -4,10 +4,11 @@ import { ByteReader, ByteWriter, malformed, viewOf } from '../../../../base/bina
 import { crc32 } from '../../../../base/binary/crc.ts'
 import { FRAME_HEADER_BYTES, FrameReader } from '../../../../base/binary/frame.ts'
 import { hashBytes } from '../../../../base/binary/hash.ts'
-import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { bytesIn, compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
 import { xxHash32 } from '../../../../base/binary/xxhash.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
+import { lostName } from '../../../../base/value/lost-value.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { isSettled, STATUS } from '../../../format/command/command.ts'
 import { NO_END } from '../../../format/command/key.ts'
@@ -17,7 +18,7 @@ import { emptyKey } from '../../records/key.ts'
 import { MOST_PREFETCHED } from '../../records/prefetch.ts'
 import type { FrozenMemtable, FrozenRecord } from '../key-value/frozen-memtable.ts'
 import type { LoadedRecord } from '../key-value/memtable.ts'
-import type { Restoration } from '../machine.ts'
+import type { LostKey, Restoration } from '../machine.ts'
 import { type CalendarState, ON_TIME } from '../table/calendar.ts'
 import type { Piece } from '../table/pieces.ts'
 import { expectVersion, type FrozenTable } from '../table/table.ts'
@@ -101,6 +102,8 @@ export interface FrozenSections {
 export interface FrozenContent {
   readonly maps: readonly FrozenMap[]
   readonly tables: readonly FrozenSections[]
+  /** See `FrozenState.chunks`. */
+  readonly lost?: ((key: LostKey) => void) | undefined
 }
 
 export interface FrozenMap {
@@ -178,7 +181,7 @@ function* encodeContent(
   yield* beginning
   const { writer } = frames
   for (const { name, table } of content.maps) {
-    const next = table.cursor()
+    const next = content.lost === undefined ? table.cursor() : reportingCursor({ name, table }, content.lost)
     const fill = (): Uint8Array | undefined => fillFrame(frames, name, next, table.expires)
     for (let full = fill(); full !== undefined; full = fill()) yield full
     if (frames.isOpen) yield frames.close()
@@ -190,6 +193,20 @@ function* encodeContent(
       writer.raw(section)
       yield frames.close()
     }
+  }
+}
+
+function reportingCursor(
+  { name: map, table }: FrozenMap,
+  lost: (key: LostKey) => void,
+): () => FrozenRecord | undefined {
+  const next = table.cursor()
+  const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+  return () => {
+    const record = next()
+    const name = record && lostName(record.value)
+    if (record !== undefined && name !== undefined) lost({ map, key: decoder.decode(bytesIn(record.key)), name })
+    return record
   }
 }
 

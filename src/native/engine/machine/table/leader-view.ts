@@ -82,6 +82,8 @@ export interface QueueView {
   nextAt(queue: string, now: LeaderMicros): LeaderMicros
   /** Returns the queues that may have new messages to deliver since the last call. Only while this replica leads. */
   takeChanged(): readonly string[]
+  /** Lists the messages whose large payloads are these uploads. */
+  messagesOf(uploads: ReadonlySet<number>): readonly LargeMessage[]
   total(): QueueCounts
   /** The `limit` queues with the most messages, and how many these are. */
   fullest(limit: number): ReadonlyMap<string, number>
@@ -310,4 +312,11 @@ export interface IntervalView {
 export interface SealedInterval extends Handover {
   /** The shard's revision when it sealed the interval, whose keys have not changed since. */
   readonly revision: number
+}
+
+/** A message whose payload is in pieces. */
+export interface LargeMessage {
+  readonly queue: string
+  readonly id: number
+  readonly upload: number
 }

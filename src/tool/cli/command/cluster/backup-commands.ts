@@ -109,9 +109,11 @@ async function save(backups: Backups, line: CommandLine, terminal: Terminal): Pr
   const report = progressReporter(terminal, REPORT_MS)
   let header = target.from?.header
   let done = 0
+  let lost: readonly string[] = []
   try {
     for await (const block of backups.blocks({ ...callOptions(line), without }, target.from)) {
       if (block.type === 'header') header = block
+      if (block.type === 'ending') lost = block.lost ?? []
       await target.write(block)
       if (block.type === 'header' || block.type === 'part') done = block.type === 'part' ? block.shard : 0
       // The maps outside of the shards come last, and their size is unknown.
@@ -125,7 +127,7 @@ async function save(backups: Backups, line: CommandLine, terminal: Terminal): Pr
   }
   const savedAt = header?.savedAt ?? ''
   const later = header === target.from?.header ? [`writes after ${savedAt}, when the interrupted backup began`] : []
-  const leftOut = [...later, ...leftOutOf(without)]
+  const leftOut = [...later, ...leftOutOf(without, lost)]
   const text = withLeftOut(`${name}: ${size(target.bytes)}, as of ${savedAt}`, leftOut)
   return { json: { file: name, bytes: target.bytes, savedAt, leftOut }, text, isAside: name === '-' }
 }
@@ -138,9 +140,10 @@ async function noteStrangers(line: CommandLine, terminal: Terminal, nodes: reado
 }
 
 /** Lists what a backup lacks that was made without these members. */
-function leftOutOf(without: readonly string[]): readonly string[] {
+function leftOutOf(without: readonly string[], lost: readonly string[]): readonly string[] {
   const writes = `writes to eventually consistent maps that only ${without.join(' or ')} had`
-  return without.length === 0 ? NEVER_SAVED : [writes, ...NEVER_SAVED]
+  const damaged = lost.map((name) => `${name}, which a disk has damaged`)
+  return [...damaged, ...(without.length === 0 ? [] : [writes]), ...NEVER_SAVED]
 }
 
 function withLeftOut(summary: string, leftOut: readonly string[]): string {
@@ -193,9 +196,9 @@ function withBackups(line: CommandLine, terminal: Terminal, use: (backups: Backu
   return closing(open, ({ backups }) => use(backups))
 }
 
-function describe({ header, bytes, without }: CheckedBackup): Result {
+function describe({ header, bytes, without, lost }: CheckedBackup): Result {
   const { cluster, savedAt, shards } = header
-  const leftOut = leftOutOf(without)
+  const leftOut = leftOutOf(without, lost)
   const text = withLeftOut(`${size(bytes)} in ${shards} shards, as of ${savedAt}`, leftOut)
   return { json: { cluster, savedAt, shards, bytes, leftOut }, text }
 }

@@ -28,6 +28,7 @@ const repair: Command = {
   notes: [
     `Stop the node first. A member of a cluster needs this command only if no other member has the data: the others
 repair a damaged node while it runs.`,
+    'On a single node, the command names each lost key and message. --lose deletes them, and corrects flipped bits.',
     'The exit code is 1 if there is damage that was not given up.',
   ],
   run: (line) =>
@@ -65,16 +66,20 @@ export function checkNames(
 async function damageText(examined: ExaminedDirectory, line: CommandLine): Promise<readonly string[]> {
   const { lost, node, others } = examined
   if (lost.length === 0) return [`${node}: no data is damaged`]
-  const rows = lost.map(({ shard, entries, file, offset }) => [
+  const rows = lost.map(({ shard, entries, names, file, offset }) => [
     String(shard),
-    entries === undefined ? 'unknown' : `${entries[0]} to ${entries[1]}`,
+    names !== undefined ? 'none' : entries === undefined ? 'unknown' : `${entries[0]} to ${entries[1]}`,
     file,
     String(offset),
   ])
   const table = await columns([['SHARD', 'LOST ENTRIES', 'DAMAGED FILE', 'BYTE'], ...rows])
-  if (line.has('lose')) return [table, `${node} starts without these entries now.`]
+  const named = lost.flatMap(({ names = [] }) => names.map((name) => `lost: ${name}`))
+  const isWhole = lost.every(({ names }) => names?.length === 0)
+  if (line.has('lose'))
+    return [table, ...named, `${node} starts ${isWhole ? 'with all its data' : 'without these entries'} now.`]
   const hope =
     others.length === 0 ? '' : ` ${others.join(' and ')} can have them: start all nodes, and they repair this one.`
   const command = `troupe repair ${line.parameter(0)} --lose ${shardsOf(examined).join(',')}`
-  return [table, `Nothing was changed.${hope}`, `Without another copy: ${command}`]
+  const offer = isWhole ? 'This repairs the files, and loses nothing' : 'Without another copy'
+  return [table, ...named, `Nothing was changed.${hope}`, `${offer}: ${command}`]
 }

@@ -184,14 +184,19 @@ async function* printAll(line: CommandLine, terminal: Terminal, dataset: Dataset
     yield { text: table.header }
     done = 0
   }
+  let leftOut = 0
   for await (const found of dataset.records()) {
-    yield exported(line, found, table === undefined ? json : (record) => table.row(record))
+    const result = exported(line, found, table === undefined ? json : (record) => table.row(record))
+    if (result.text === undefined) leftOut++
+    yield result
     count('exported')
   }
-  return done
+  if (leftOut === 0 || line.has('skip')) return done
+  const problem = `the export lacks ${leftOut} of ${done} records, which a disk has damaged`
+  throw new TroupeError('DATA_DAMAGED', `${problem}: accept that with --skip`)
 }
 
-/** Returns the line of a record. If the record cannot be exported, `--skip` leaves it out. */
+/** Returns the line of a record. If the record cannot be exported, `--skip` leaves it out. A lost one always is. */
 function exported(
   line: CommandLine,
   [what, fields]: Found,
@@ -202,7 +207,7 @@ function exported(
   } catch (error) {
     if (!isTroupeError(error, 'UNSERIALIZABLE', 'DATA_DAMAGED')) throw error
     const { code, message, details } = error
-    if (!line.has('skip')) {
+    if (!line.has('skip') && details.lost === undefined) {
       const remedy = 'leave it out with --skip'
       throw new TroupeError(code, `cannot export ${what}, because ${message}: ${remedy}`, { cause: error, details })
     }

@@ -234,7 +234,7 @@ describe('snapshot files', () => {
     const file = disk.open('snapshot-1-0000000000000009')
     const head = file.read(0, 512)
     const view = new DataView(head.buffer)
-    view.setUint32(8, 3, true)
+    view.setUint32(8, 4, true)
     view.setUint32(4, disk.crc32(head.subarray(8)), true)
     file.write(0, head)
     expect(

@@ -108,6 +108,10 @@ export type NodeEvent =
   | { readonly type: 'roles'; readonly keepers: readonly NodeId[] }
   /** The stop of this node would cost a majority, because these members are missing or stop too. */
   | { readonly type: 'stop'; readonly step: StopNeed | 'late'; readonly missing: readonly NodeId[] }
+  /** The only replica of this group has given up damaged cold blocks, and goes on. */
+  | { readonly type: 'evacuated'; readonly group: GroupId; readonly error: TroupeError }
+  /** The parity of a snapshot has restored a damaged page. */
+  | { readonly type: 'page-restored'; readonly file: string; readonly offset: number }
   /** The disk has damaged a snapshot of this node, which is written anew from memory. */
   | { readonly type: 'renewed'; readonly group: GroupId; readonly error: TroupeError }
   /** The replicas of this group have different states at an entry of the log, and no state has a majority. */

@@ -2,6 +2,7 @@
 
 import type { TroupeError } from '../../../../../base/error.ts'
 import { type GroupId, META_GROUP, type NodeId } from '../../../../../base/identity.ts'
+import { STRICT_LEVEL } from '../../../../format/command/level.ts'
 import { FRAME } from '../../../../format/wire/request.ts'
 import { LOCAL_GROUP, LocalLog } from '../../../host/local-log.ts'
 import { DEFAULT_COMPACTION } from '../../../host/snapshot-policy.ts'
@@ -43,6 +44,8 @@ export class NodeStorage implements NodePart {
     const { compaction = DEFAULT_COMPACTION } = settings
     this.#context = context
     this.#groups = groups
+    ports.snapshots.needsParity = (id) =>
+      groups.level >= STRICT_LEVEL && !ports.isDiskFull() && (groups.get(id)?.isAlone ?? groups.members.length === 1)
     const isVolatile = settings.durability === 'memory'
     const newLog = (group: GroupId, bytesBetween: number): LocalLog =>
       new LocalLog(ports, { group, isVolatile, isDamaged: charter.isDamaged(group), bytesBetween })
@@ -82,7 +85,9 @@ export class NodeStorage implements NodePart {
   }
 
   review(reviewed: readonly Group[]): boolean {
-    const { log, clock, schedule } = this.#context.ports
+    const { log, clock, schedule, snapshots, observe } = this.#context.ports
+    for (const { file, offset } of snapshots.restored?.splice(0) ?? []) observe({ type: 'page-restored', file, offset })
+    for (const group of reviewed) this.#outlive(group)
     this.budget.review()
     this.disk.review()
     this.snapshotter.review(this.#groups.all, reviewed)
@@ -104,10 +109,27 @@ export class NodeStorage implements NodePart {
     this.exchange.close()
   }
 
+  /** Lets the only replica of a group go on after it has met a damaged cold block. */
+  #outlive(group: Group): void {
+    const { ports } = this.#context
+    if (group.needsReload && !group.isStopped) {
+      group.stop()
+      ports.whenCommitted(() => this.#groups.reload(group))
+    }
+    if (group.failure !== undefined) return
+    group.contain(() => {
+      const error = group.onlyCopy.evacuate()
+      if (error === undefined) return
+      ports.observe({ type: 'evacuated', group: group.id, error })
+      this.snapshotter.renew(group)
+    })
+  }
+
   /** Replaces a snapshot that the disk has damaged, from the state in memory, unless that state has the damage too. */
   #replaceSnapshot(id: GroupId, error: TroupeError): void {
     const group = this.#groups.get(id)
-    if (isDamagedBlock(error)) group?.fail('its snapshot cannot be read', error)
+    if (isDamagedBlock(error) && group?.onlyCopy.tolerates(error) === false)
+      group.fail('its snapshot cannot be read', error)
     if (group === undefined || isDamagedBlock(error) || !this.snapshotter.renew(group)) return
     this.#context.ports.observe({ type: 'renewed', group: id, error })
     this.snapshotter.review(this.#groups.all)

@@ -25,6 +25,7 @@ function makeShard() {
       writePause.begin(0)
       return log.last
     },
+    isAlone: () => false,
     isPaused: () => writePause.has(0),
     release: () => writePause.end(0),
     applied: () => log.applied,

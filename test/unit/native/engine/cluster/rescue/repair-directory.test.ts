@@ -33,7 +33,7 @@ async function directory() {
 test('an operator can give up a shard whose snapshot is damaged, and the other shards keep everything', async () => {
   const disk = await directory()
   expect((await examineDirectory({ disk, salt: 7 })).lost).toEqual([])
-  disk.flip(SNAPSHOT, 600)
+  for (const offset of [600, 601]) disk.flip(SNAPSHOT, offset)
   const files = disk.list()
   const lost = [{ shard: 0, file: SNAPSHOT, offset: 512, entries: [1, 5] }]
   expect((await examineDirectory({ disk, salt: 7 })).lost).toEqual(lost)

@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest'
 import { SeededRandom } from '../../../../../../src/base/random.ts'
 import { ColdFiles } from '../../../../../../src/native/engine/host/cold/cold-files.ts'
 import { catchDiskError } from '../../../../../../src/native/engine/host/disk-error.ts'
-import { type BlockId, isDamagedBlock } from '../../../../../../src/native/engine/records/cold-store.ts'
+import type { BlockId } from '../../../../../../src/native/engine/records/cold-store.ts'
 import { VirtualDisk } from '../../../../../../src/testing/simulation/world/disk.ts'
 
 /** Reads take no time. */
@@ -92,9 +92,9 @@ test('only the damage of a pinned block is one that a restart cannot repair', ()
   disk.flip(disk.list()[0] ?? '', 0)
   const errorOf = (): unknown => catchDiskError(() => store.load(id, SHAPE, block(0)))
   expect(errorOf()).toMatchObject({ code: 'DISK_FAILED' })
-  expect(isDamagedBlock(errorOf())).toBe(false)
+  expect(errorOf()).toMatchObject({ details: { isInSnapshot: false } })
   store.newPins().add(store.describe(id, SHAPE))
-  expect(isDamagedBlock(errorOf())).toBe(true)
+  expect(errorOf()).toMatchObject({ details: { isInSnapshot: true } })
 })
 
 test('the store for data that has left the memory reads a value into the buffer of its caller only if it fits', () => {
