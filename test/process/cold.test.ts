@@ -2,8 +2,9 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect, test } from 'vitest'
 import { isTroupeError } from '../../src/base/error.ts'
-import { defineMap } from '../../src/index.ts'
+import { defineMap, defineTopic } from '../../src/index.ts'
 import { ProcessCluster } from './cluster.ts'
+import { flipBit } from './fault/damage.ts'
 import { endAll, until } from './os-process.ts'
 
 const PATIENCE_MS = 300_000
@@ -63,6 +64,28 @@ test(
       await check()
     }
     expect(cluster.logOf('n1').join('\n')).not.toMatch(/damaged/)
+    await cluster.close()
+  },
+  2 * PATIENCE_MS,
+)
+
+test(
+  'a single node loses no record of a topic, and does not stop, if a bit flips in its cold files',
+  async () => {
+    const cluster = await ProcessCluster.start({ size: 1, environmentOf: () => ({ TROUPE_MEMORY_MB: '256' }) })
+    const news = (await cluster.client()).topic(defineTopic<string>('news', { partitions: 1 }))
+    const directory = cluster.directoryOf('n1')
+    const first = 'the first record'
+    await news.publish(first)
+    while (bytesOf(directory, 'blocks-') < 2_000_000) await news.publish('x'.repeat(200_000), { timeout: PATIENCE_MS })
+    flipBit(
+      readdirSync(directory).flatMap((name) => (name.startsWith('blocks-') ? join(directory, name) : [])),
+      first,
+    )
+    expect(await news.peek({ partition: 0, from: 0n, limit: 1, timeout: PATIENCE_MS })).toMatchObject([
+      { value: first },
+    ])
+    expect(cluster.process('n1').stderr).toContain('loads this copy again')
     await cluster.close()
   },
   2 * PATIENCE_MS,

@@ -77,7 +77,9 @@ export async function examineDirectory(given: IdleDirectory): Promise<ExaminedDi
 async function findCorrections(directory: IdleDirectory): Promise<readonly Correction[]> {
   const ofCharter = fileCorrections(directory.disk, 'charter')
   const disk = corrected(directory.disk, ofCharter)
-  if (readOwner(disk).charter.members.members.length > 1) return ofCharter
+  const { charter, identity } = readOwner(disk)
+  if (charter.shardMap?.groups.every(({ replicas }) => replicas.some((node) => node !== identity.node)))
+    return ofCharter
   const { loss } = await inspectLog(optionsOf({ ...directory, disk }))
   const ofLog = loss === undefined || loss.groups?.length === 0 ? [] : logCorrections(disk)
   return [...ofCharter, ...snapshotCorrections(disk), ...ofLog]
