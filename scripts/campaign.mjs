@@ -41,6 +41,7 @@ const READERS = {
   jobs: (value) => String(integer('jobs', value)),
   minutes: (value) => String(integer('minutes', value)),
   postgres: (names) => among('postgres', POSTGRES_SETUPS, names),
+  seed: (value) => String(integer('seed', value)),
   seconds: (value) => (Number(value) > 0 ? value : refuse(`--seconds must be a number above 0, got '${value}'`)),
 }
 

@@ -24,7 +24,7 @@
  *
  * @typedef {TestCampaign | ScriptCampaign} Campaign
  * @typedef {keyof typeof CAMPAIGNS} CampaignName
- * @typedef {'durability' | 'engine' | 'from' | 'history' | 'jaeger' | 'jobs' | 'minutes' | 'postgres' | 'seconds'} OptionName
+ * @typedef {'durability' | 'engine' | 'from' | 'history' | 'jaeger' | 'jobs' | 'minutes' | 'postgres' | 'seconds' | 'seed'} OptionName
  */
 
 /** The commits of the versions 0.1.0, 0.2.0 and 0.3.0. */
@@ -55,6 +55,7 @@ export const OPTIONS = {
     means: 'kills PostgreSQL: a `single` server, or one with a standby (`hosts`, `moving` address, `pooler`)',
   },
   seconds: { value: 'S', means: 'the duration of each measurement', default: '2' },
+  seed: { value: 'N', means: 'chooses the events and their order', default: '1' },
 }
 
 /** Each of these scenarios lets one kind of fault happen to real nodes. Its file has the name of its row. */
@@ -121,6 +122,12 @@ const REAL_NODES = {
     files: ['test/process/members.test.ts'],
     size: { counts: 'minutes', default: 10 },
     options: ['from'],
+  },
+  unattended: {
+    checks: 'the shop outlasts scaling, deploys and faults by itself, and returns from S3; needs root',
+    files: ['test/process/unattended/shop.test.ts'],
+    size: { counts: 'minutes', default: 20 },
+    options: ['seed'],
   },
   moves: {
     checks: 'each increment counts once while keys move and leaders are killed',

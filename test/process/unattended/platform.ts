@@ -1,0 +1,136 @@
+/** Runs replicas of the shop as a platform does: it starts, probes and stops them, and tells Troupe nothing. */
+
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync, statfsSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect } from 'vitest'
+import { required } from '../../../src/base/assert.ts'
+import { Faults } from '../fault/faults.ts'
+import { freePorts, OsProcess, until } from '../os-process.ts'
+import type { Stage } from '../stage.ts'
+
+export const MOST_REPLICAS = 7
+const DISK_SIZE = 'size=512m'
+const PROBE_MS = 500
+
+export interface Replica {
+  /** The address of its node. */
+  readonly address: string
+  /** The port of its page. */
+  readonly port: number
+  readonly disk: string
+  readonly process: OsProcess
+  isReady: boolean
+}
+
+/** Whether this process may give each replica a disk of its own. */
+export function canMount(): boolean {
+  return spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0
+}
+
+export class Platform {
+  /** The addresses that nodes can have. A deploy needs one more than there are replicas. */
+  readonly addresses: readonly string[]
+  /** The replicas that should run. */
+  replicas: readonly Replica[] = []
+  /** All replicas that have ever started. */
+  readonly history: Replica[] = []
+  readonly #environment: Readonly<Record<string, string>>
+  readonly #faults: Faults
+  readonly #disks = new Set<string>()
+  /** The address that has been vacant longest comes first. */
+  readonly #vacant: string[]
+
+  private constructor(stage: Stage, addresses: readonly string[], environment: Readonly<Record<string, string>>) {
+    this.addresses = addresses
+    this.#vacant = [...addresses]
+    this.#environment = { ...environment, TROUPE_JOIN: addresses.join() }
+    this.#faults = new Faults(stage)
+    stage.afterwards(() => this.destroy())
+  }
+
+  /** @param environment the settings of all replicas */
+  static async on(stage: Stage, environment: Readonly<Record<string, string>>): Promise<Platform> {
+    const addresses = (await freePorts(MOST_REPLICAS + 1)).map((port) => `127.0.0.1:${port}`)
+    return new Platform(stage, addresses, environment)
+  }
+
+  /** Starts a replica at another address, and waits until it is ready. */
+  async start(disk: string = this.#newDisk()): Promise<void> {
+    const address = required(this.#vacant.shift(), 'a vacant address')
+    const [port = 0] = await freePorts(1)
+    const own = { PORT: `${port}`, TROUPE_LISTEN: address, TROUPE_DATA_DIR: disk }
+    const environment = { ...this.#environment, ...this.#faults.environmentOf(basename(disk)), ...own }
+    const child = new OsProcess(process.execPath, ['examples/shop/server.mjs'], environment)
+    const replica = { address, port, disk, process: child, isReady: false }
+    this.replicas = [...this.replicas, replica]
+    this.history.push(replica)
+    await child.says(' serves ')
+    void probe(replica)
+    await until(() => replica.isReady)
+  }
+
+  /** Starts new replicas at once, until there are so many. */
+  async growTo(count: number): Promise<void> {
+    await Promise.all(Array.from({ length: count - this.replicas.length }, () => this.start()))
+  }
+
+  async stop(replica: Replica, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    expect(replica.process.isRunning, replica.process.stderr).toBe(true)
+    this.replicas = this.replicas.filter((other) => other !== replica)
+    const { code, stderr } = await replica.process.end(signal)
+    this.#vacant.push(replica.address)
+    if (signal === 'SIGTERM') expect(code, stderr).toBe(0)
+  }
+
+  /** Stops a replica, and deletes its disk. */
+  async discard(replica: Replica, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    await this.stop(replica, signal)
+    this.#deleteDisk(replica.disk)
+  }
+
+  /** Takes all free room of a replica's disk, again and again, while the task runs. */
+  async withFullDisk({ disk }: Replica, task: () => Promise<void>): Promise<void> {
+    const filler = setInterval(() => {
+      const { blocks, bfree, bsize } = statfsSync(disk)
+      // This fails if the node has just written more.
+      if (bfree > 0) spawnSync('mount', ['-o', `remount,size=${(blocks - bfree) * bsize}`, disk])
+    }, PROBE_MS)
+    await task().finally(() => clearInterval(filler))
+    execFileSync('mount', ['-o', `remount,${DISK_SIZE}`, disk])
+  }
+
+  setClock({ disk }: Replica, aheadMs: number): void {
+    this.#faults.set(basename(disk), { clockMs: aheadMs })
+  }
+
+  /** Kills all replicas, and deletes all disks. */
+  async destroy(): Promise<void> {
+    await Promise.all(this.history.map((replica) => replica.process.end()))
+    this.#vacant.push(...this.replicas.map(({ address }) => address))
+    this.replicas = []
+    for (const disk of this.#disks) this.#deleteDisk(disk)
+  }
+
+  #newDisk(): string {
+    const disk = mkdtempSync(join(tmpdir(), 'troupe-shop-'))
+    execFileSync('mount', ['-t', 'tmpfs', '-o', `${DISK_SIZE},mode=700`, 'tmpfs', disk])
+    this.#disks.add(disk)
+    return disk
+  }
+
+  #deleteDisk(disk: string): void {
+    execFileSync('umount', ['--lazy', disk])
+    rmSync(disk, { recursive: true })
+    this.#disks.delete(disk)
+  }
+}
+
+async function probe(replica: Replica): Promise<void> {
+  for (; replica.process.isRunning; await sleep(PROBE_MS)) {
+    const answer = await fetch(`http://127.0.0.1:${replica.port}/ready`, { method: 'HEAD' }).catch(() => undefined)
+    replica.isReady = answer?.ok === true
+  }
+}

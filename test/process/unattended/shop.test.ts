@@ -1,0 +1,120 @@
+/** The campaign `unattended`. In the suite, each kind of event happens once. */
+
+import { expect, onTestFailed, test } from 'vitest'
+import { SeededRandom } from '../../../src/base/random.ts'
+import { open } from '../../../src/platform/open.ts'
+import { IS_CAMPAIGN, optionOf, sizeOf } from '../../campaign.ts'
+import { HAS_S3, startS3 } from '../../s3.ts'
+import { until } from '../os-process.ts'
+import { type Stage, staged } from '../stage.ts'
+import { audit, auditPayments, fillShelves } from './audit.ts'
+import { Customers } from './customers.ts'
+import { becomeWhole, FAULTS, FEWEST_REPLICAS, ORDERLY, pick, type World } from './events.ts'
+import { canMount, Platform } from './platform.ts'
+
+const DURATION_MS = sizeOf('unattended', 0) * 60_000
+const CUSTOMERS = IS_CAMPAIGN ? 8 : 3
+const NEEDS = 'the right to mount disks, and the S3 server that `.ci/run` installs'
+const SETTINGS = {
+  SESSION_SECRET: 'a secret that is only for testing the shop',
+  TROUPE_ROLES: 'automatic',
+  ...(!IS_CAMPAIGN && { TROUPE_TAKE_OVER_AFTER_MS: '10000' }),
+}
+
+interface Span {
+  readonly name: string
+  readonly from: number
+  readonly until: number
+}
+
+/** Starts the shop on empty disks, and returns a client. */
+async function launch(stage: Stage, platform: Platform): Promise<World['observer']> {
+  await platform.growTo(FEWEST_REPLICAS)
+  const observer = await open({ connect: platform.addresses })
+  stage.afterwards(() => observer.close())
+  return observer
+}
+
+/** Lets all kinds of events happen in a random order, again and again. Notes when each has happened. */
+async function play(world: World, spans: Span[]): Promise<void> {
+  const events = Object.entries({ ...ORDERLY, ...FAULTS })
+  const end = performance.now() + DURATION_MS
+  for (let due = events; spans.length < events.length || performance.now() < end; ) {
+    const [name, happen] = pick(due, world.random)
+    due = due.length === 1 ? events : due.filter(([other]) => other !== name)
+    if (name in FAULTS) await becomeWhole(world)
+    const from = performance.now()
+    console.log(`${new Date().toISOString()} ${name}, with ${world.platform.replicas.length} replicas`)
+    await happen(world)
+    if (name in FAULTS) await becomeWhole(world)
+    spans.push({ name, from, until: performance.now() })
+  }
+  await becomeWhole(world)
+}
+
+/** Only a request that meets a fault may fail. */
+function checkRequests(stage: Stage, customers: Customers, spans: readonly Span[]): void {
+  const faults = spans.filter(({ name }) => name in FAULTS)
+  const failuresAt = (name: string | undefined) =>
+    customers.failures.filter(
+      (one) => faults.findLast((at) => at.from <= one.until && one.from <= at.until)?.name === name,
+    )
+  for (const name of Object.keys(FAULTS)) stage.measure(`${name}FailedRequests`, failuresAt(name).length)
+  stage.measure('events', spans.length)
+  stage.measure('requests', customers.requests)
+  stage.measure('longestRequestMs', customers.longestMs)
+  stage.measure('orders', customers.purchases.length)
+  expect.soft(failuresAt(undefined)).toEqual([])
+}
+
+/** Sells until a backup has orders that are under way. Returns the time up to which that backup has all writes. */
+async function sellBeyondBackup({ customers, observer }: World): Promise<number> {
+  const next = customers.purchases.length
+  let savedUntil = Number.NEGATIVE_INFINITY
+  await customers.during(CUSTOMERS, () =>
+    until(async () => {
+      const askedAt = performance.now()
+      savedUntil = askedAt - ((await observer.cluster.status()).backup?.last?.ageMs ?? Infinity)
+      return savedUntil > (customers.purchases[next]?.acknowledgedAt ?? Infinity)
+    }),
+  )
+  return savedUntil
+}
+
+test(
+  'the shop loses and doubles no order without an operator, and returns from S3 after the loss of all disks',
+  { timeout: DURATION_MS + 1_800_000 },
+  staged(async (stage) => {
+    const canRun = HAS_S3 && canMount()
+    if (IS_CAMPAIGN && !canRun) throw new Error(`this campaign needs ${NEEDS}`)
+    stage.needs(canRun, NEEDS)
+    const s3 = await startS3()
+    stage.afterwards(() => s3.close())
+    const TROUPE_BACKUP = `${s3.address('shop')}&every=${IS_CAMPAIGN ? 30 : 5}s&keep=3&restore=automatic`
+    const platform = await Platform.on(stage, { ...SETTINGS, ...s3.environment, TROUPE_BACKUP })
+    onTestFailed(() => {
+      for (const { address, process } of platform.history) console.log(`${address}:\n${process.stderr.slice(-4000)}`)
+    })
+    const random = new SeededRandom(Number(optionOf('seed') ?? 1))
+    const customers = new Customers(platform, random.fork())
+    const world = { platform, customers, random, observer: await launch(stage, platform) }
+    await fillShelves(world.observer)
+
+    const spans: Span[] = []
+    await customers.during(CUSTOMERS, () => play(world, spans))
+    checkRequests(stage, customers, spans)
+    await audit(world.observer, customers.purchases)
+    auditPayments(platform.history, customers.purchases)
+
+    const savedUntil = await sellBeyondBackup(world)
+    await world.observer.close()
+    await platform.destroy()
+    const restored = await launch(stage, platform)
+    const later = new Customers(platform, random.fork())
+    await later.during(CUSTOMERS, () => until(() => later.purchases.length > 0))
+    expect(later.failures).toEqual([])
+    // No order of the restored shop may be missing.
+    const ledger = [...customers.purchases, ...later.purchases.map((one) => ({ ...one, acknowledgedAt: savedUntil }))]
+    stage.measure('ordersAfterBackup', await audit(restored, ledger, savedUntil))
+  }),
+)
