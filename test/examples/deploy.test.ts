@@ -50,58 +50,6 @@ test('the health check, the commands and the exposed ports of the image are thos
   expect(IMAGE.TROUPE_CONNECT).toBe(`127.0.0.1:${listen?.port}`)
 })
 
-test('the manifest for Kubernetes runs the image on three machines, with a memory limit and a volume that its user can write', () => {
-  const text = textOf('kubernetes.yaml')
-  const [user, group] = found(dockerfile, /^USER (.+)$/m).split(':')
-  expect(text).toContain(`image: ${found(dockerfile, /--tag (\S+)/)}\n`)
-  expect(text).not.toMatch(/^\s+(command|args):/m)
-  for (const field of [`runAsUser: ${user}`, `fsGroup: ${group}`, `mountPath: ${IMAGE.TROUPE_DATA_DIR} }`])
-    expect(text).toContain(field)
-  expect(text).toMatch(/limits: { memory: \d+[MG]i }/)
-  const apart =
-    /podAntiAffinity:\s+required\w+:\s+- topologyKey: kubernetes.io\/hostname\s+labelSelector:\s+matchLabels: (.+)/
-  expect(found(text, apart)).toBe(found(text, /template:\s+metadata:\s+labels: (.+)/))
-})
-
-test('the commands that the manifest for Kubernetes recommends use the ports of its pods', () => {
-  const text = textOf('kubernetes.yaml')
-  const [node, http] = ['LISTEN', 'HTTP'].map((name) => found(text, new RegExp(`TROUPE_${name}, value: ".+:(\\d+)"`)))
-  const clients = commandsIn(text).filter(({ command }) => 'connect' in command.flags)
-  expect(clients.map(({ command, line }) => [command.name, line.text('connect')])).toEqual([
-    ['status', `127.0.0.1:${node}`],
-    ['leave', `127.0.0.1:${node}`],
-    ['replace', `127.0.0.1:${node}`],
-  ])
-  expect(text).toContain(`port-forward troupe-0 ${http}\n`)
-})
-
-test('in the manifest for Kubernetes all settings are valid, and pods that start at the same time find each other', () => {
-  const text = textOf('kubernetes.yaml')
-  const given = Array.from(
-    text.matchAll(/name: (TROUPE_\w+), value: ['"]?([^'"}]+?)['"]? }/g),
-    ([, name = '', value = '']) => [
-      name,
-      value.replace('$(TROUPE_NODE)', 'troupe-0').replace('$(POD_NAMESPACE)', 'default'),
-    ],
-  )
-  const settings = parseOptions({}, { ...Object.fromEntries(given), ...SECRET })
-  expect(settings).toMatchObject({ founders: 3, dataDir: '/data', join: [{ host: 'troupe', port: 7400 }] })
-  for (const field of ['clusterIP: None', 'publishNotReadyAddresses: true', 'podManagementPolicy: Parallel'])
-    expect(text).toContain(field)
-})
-
-test('the manifest for Kubernetes probes the HTTP port of the node, and lets only one of three pods be evicted at a time', () => {
-  const documents = textOf('kubernetes.yaml').split('\n---\n')
-  const ofKind = (kind: string) => documents.find((document) => document.includes(`\nkind: ${kind}\n`)) ?? ''
-  const [budget, pods] = [ofKind('PodDisruptionBudget'), ofKind('StatefulSet')]
-  expect(pods).toMatch(/livenessProbe:\s+httpGet: { path: \/live, port: http }/)
-  expect(pods).toMatch(/readinessProbe:\s+httpGet: { path: \/ready, port: http }/)
-  expect(pods).toContain(`{ name: http, containerPort: ${found(pods, /TROUPE_HTTP, value: "0\.0\.0\.0:(\d+)"/)} }`)
-  expect(pods).toContain('replicas: 3\n')
-  expect(budget).toContain('maxUnavailable: 1\n')
-  expect(budget).toContain(`matchLabels: ${found(pods, /template:\s+metadata:\s+labels: (.+)/)}`)
-})
-
 test('in the file for Docker Compose all settings are valid, and each node has its own name, address and volume', () => {
   const text = textOf('compose.yaml')
   const shared = Array.from(text.matchAll(/^ {2}(TROUPE_\w+): (.+)$/gm), ([, name, value]) => [name, value])

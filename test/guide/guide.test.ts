@@ -179,6 +179,8 @@ const FOREIGN = [
   'pnpm',
   'yarn',
   'docker',
+  'helm',
+  'kubectl',
   'etcd',
   'rabbitmq-server',
   'redis-server',

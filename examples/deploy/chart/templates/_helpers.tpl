@@ -1,0 +1,57 @@
+{{- define "troupe.labels" -}}
+{ app.kubernetes.io/name: troupe, app.kubernetes.io/instance: {{ quote .Release.Name }} }
+{{- end }}
+
+{{/* The name of all pods. One pod has the name POD.THIS. */}}
+{{- define "troupe.peers" -}}
+{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* The name of the pods that are ready. */}}
+{{- define "troupe.service" -}}
+{{ .Release.Name }}.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* The Secret with the certificate. Empty without TLS. */}}
+{{- define "troupe.tlsSecret" -}}
+{{ if .Values.tls.issuer }}{{ .Release.Name }}-peers-tls{{ else }}{{ .Values.tls.secretName }}{{ end }}
+{{- end }}
+
+{{/* The option `backup`. */}}
+{{- define "troupe.backup" -}}
+{{ .s3 | default "/backups" }}?every={{ .every }}&keep={{ .keep }}&restore={{ .restore }}
+{{- with .endpoint }}&endpoint={{ urlquery . }}{{ end }}
+{{- with .region }}&region={{ urlquery . }}{{ end }}
+{{- if .keySecretName }}&key=/run/troupe/backup/age.key{{ end }}
+{{- end }}
+
+{{/* The variables that make a pod a node. */}}
+{{- define "troupe.env" -}}
+- { name: TROUPE_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+- { name: TROUPE_ADVERTISE, value: "$(TROUPE_NODE).{{ include "troupe.peers" . }}:7400" }
+- { name: TROUPE_JOIN, value: "{{ include "troupe.peers" . }}:7400" }
+- { name: TROUPE_FOUNDERS, value: "3" }
+- { name: TROUPE_ROLES, value: {{ .Values.roles }} }
+- { name: TROUPE_TAKE_OVER_AFTER_MS, value: "{{ int64 .Values.takeOverAfterMs }}" }
+- { name: TROUPE_LISTEN, value: "0.0.0.0:7400" }
+- { name: TROUPE_HTTP, value: "0.0.0.0:7480" }
+- { name: TROUPE_DATA_DIR, value: /data }
+- { name: TROUPE_SECRET_FILE, value: /run/troupe/cluster/secret }
+{{- if eq .Values.roles "manual" }}
+# A pod never starts without its volume, so an empty directory is a new disk.
+- { name: TROUPE_REJOIN, value: automatic }
+{{- end }}
+{{- if eq .Values.spread "zones" }}
+- name: TROUPE_ZONE
+  valueFrom:
+    fieldRef: { fieldPath: "metadata.labels['{{ .Values.zoneLabel | default "topology.kubernetes.io/zone" }}']" }
+{{- end }}
+{{- if include "troupe.tlsSecret" . }}
+- { name: TROUPE_TLS_CERTIFICATE, value: /run/troupe/tls/tls.crt }
+- { name: TROUPE_TLS_KEY, value: /run/troupe/tls/tls.key }
+- { name: TROUPE_TLS_AUTHORITY, value: /run/troupe/tls/ca.crt }
+{{- end }}
+{{- if or .Values.backup.s3 .Values.backup.claimName }}
+- { name: TROUPE_BACKUP, value: {{ include "troupe.backup" .Values.backup | quote }} }
+{{- end }}
+{{- end }}

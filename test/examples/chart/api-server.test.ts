@@ -1,0 +1,86 @@
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { hasEtcd } from '../../adapter/etcd-server.ts'
+import { blocks } from '../../guide/blocks.ts'
+import { endAll, until } from '../../process/os-process.ts'
+import { type ControlPlane, startControlPlane } from './control-plane.ts'
+import { CHART, has, helm } from './helm.ts'
+
+const NAMESPACE = { metadata: { name: 'prod', labels: { 'pod-security.kubernetes.io/enforce': 'restricted' } } }
+/** This takes the place of cert-manager's definition, and accepts all fields. */
+const CERTIFICATES = {
+  metadata: { name: 'certificates.cert-manager.io' },
+  spec: {
+    group: 'cert-manager.io',
+    scope: 'Namespaced',
+    names: { kind: 'Certificate', plural: 'certificates' },
+    versions: [
+      {
+        name: 'v1',
+        served: true,
+        storage: true,
+        schema: { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } },
+      },
+    ],
+  },
+}
+const GUIDE = blocks('docs/guide/operate/kubernetes.md', 'yaml')
+  .flatMap((block) => Object.entries(parse(block)))
+  .map(([name, value]) => `--set-json=${name}=${JSON.stringify(value)}`)
+
+const hasPrograms = hasEtcd && ['helm', 'kube-apiserver', 'kube-controller-manager', 'curl'].every(has)
+
+describe.skipIf(!hasPrograms)('the chart on an API server of Kubernetes', () => {
+  let plane: ControlPlane
+  beforeAll(async () => {
+    plane = await startControlPlane()
+    await plane.call('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', 'POST', CERTIFICATES)
+    await plane.call('/api/v1/namespaces', 'POST', NAMESPACE)
+    await until(() => plane.call('/apis/cert-manager.io/v1').then(Boolean, () => false))
+    return () => plane.end()
+  })
+  afterAll(endAll)
+
+  const install = (release: string, values: readonly string[], words: readonly string[] = []) =>
+    helm(
+      ['upgrade', '--install', release, CHART, '--namespace=prod', `--kubeconfig=${plane.kubeconfig}`, ...words],
+      values,
+    )
+  const setOf = (release: string) => `/apis/apps/v1/namespaces/prod/statefulsets/${release}`
+
+  test.each([
+    ['the defaults', 'plain', [], []],
+    ['the values of the guide', 'guide', ['zoneLabel=zone'], GUIDE],
+    [
+      'the other values, and the longest name',
+      'n'.repeat(52),
+      [
+        'roles=manual,spread=none,tls.secretName=tls,backup.claimName=backups,storage.className=fast',
+        'volumes[0].name=cache,volumeMounts[0].name=cache,volumeMounts[0].mountPath=/cache',
+      ],
+      [],
+    ],
+  ])('with %s, Kubernetes creates three restricted pods under one budget', async (_, release, values, words) => {
+    await install(release, values, words)
+    await expect.poll(() => plane.call(setOf(release))).toMatchObject({ status: { replicas: 3 } })
+    await expect
+      .poll(() => plane.call(`/apis/policy/v1/namespaces/prod/poddisruptionbudgets/${release}`))
+      .toMatchObject({ status: { expectedPods: 3, desiredHealthy: 2 } })
+  })
+
+  test('the server refuses a field that Kubernetes does not know', async () => {
+    await expect(install('wrong', ['securityContext.readOnly=true'])).rejects.toThrow('readOnly')
+  })
+
+  test.each([
+    ['with', 'autoscaling.enabled=true'],
+    ['without', 'replicas=5'],
+  ])('upgrades with an autoscaler keep the pods of a release that began %s one', async (name, first) => {
+    await install(name, [first])
+    await plane.call(`${setOf(name)}/scale`, 'PUT', { metadata: { name }, spec: { replicas: 5 } })
+    for (const image of ['image=shop:2', 'image=shop:3']) {
+      await install(name, ['autoscaling.enabled=true', image])
+      expect(await plane.call(setOf(name))).toMatchObject({ spec: { replicas: 5 } })
+    }
+  })
+})
