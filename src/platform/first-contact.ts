@@ -157,7 +157,7 @@ export class FirstContact {
     await sleep(PAUSE_MS * (0.5 + Math.random()))
   }
 
-  #tell(code: 'NO_QUORUM' | 'UNREACHABLE', reason: string): void {
+  #tell(code: string, reason: string): void {
     if (this.#told.has(reason)) return
     this.#told.add(reason)
     this.#log.add({ level: 'warn', module: 'cluster', code, message: `\`open\` waits for ${reason}` })

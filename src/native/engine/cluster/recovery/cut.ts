@@ -41,7 +41,7 @@ export function* cutsOf(copy: GroupCopy): Steps<readonly Cut[]> {
       emitted: outbox.newest,
       received: Array.from(outbox.received(), ([lane, sender, last]) => ({ shard: sender, name: lane?.name, last })),
       lastTicket: intents.lastTicket,
-      intents: intents.prepared().map((body) => {
+      intents: intents.preparedBodies().map((body) => {
         const { id, home } = readPreparation(new ByteReader(body))
         return { id, home, keys: keysOf({ kind: INTENT_COMMAND.prepare, body: new ByteReader(body) }) }
       }),

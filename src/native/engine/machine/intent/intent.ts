@@ -93,7 +93,7 @@ export class IntentTable implements Table, IntentView {
     return this.#state.lastTicket
   }
 
-  prepared(): readonly Uint8Array[] {
+  preparedBodies(): readonly Uint8Array[] {
     return [...this.#claims.all.values()].filter(({ state }) => state === 'holding').map(({ body }) => body)
   }
 
@@ -108,7 +108,7 @@ export class IntentTable implements Table, IntentView {
 
   orders(): readonly Order[] {
     const orders: Order[] = []
-    for (const body of this.prepared()) {
+    for (const body of this.preparedBodies()) {
       const reader = partsIn(body)
       forEachPart(reader, body.length, (kind) => {
         if (isOrdered(kind)) orders.push(readOrder(kind, reader))

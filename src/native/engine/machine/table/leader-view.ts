@@ -221,7 +221,7 @@ export interface IntentView {
   has(ticket: number): boolean
   readonly lastTicket: number
   /** Returns the body of each intent's `prepare`. */
-  prepared(): readonly Uint8Array[]
+  preparedBodies(): readonly Uint8Array[]
   /** Returns the ids of the reservations that have held their keys for their whole time. */
   lapsed(now: LeaderMicros): readonly number[]
   /** Returns the intents and reservations, also those that wait. */
