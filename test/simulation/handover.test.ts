@@ -68,6 +68,15 @@ test.for(['drains', 'dies'])('a busy entity has one owner if the next owner of i
   expect(await scene.settled(third.entity('slow').names())).toEqual(['old', 'third'])
 })
 
+test('a busy entity of a draining program answers the queries of a program that starts later', async () => {
+  const old = await owner('old')
+  void old.entity('slow').add(9000)
+  await owner('next')
+  void old.troupe.drain()
+  await scene.pass(500)
+  expect(await durationOf((await owner('late')).entity('slow').names())).toBeLessThan(50)
+})
+
 test('a draining program that is suspended loses its busy entity, and cannot commit its handler later', async () => {
   const old = await owner('old')
   old
@@ -134,16 +143,56 @@ test('a draining member gives its idle partitions away at once, and the last one
   expect(read).toEqual(['3000 by old', '4 by next'])
 })
 
-test('a member whose event loop is blocked keeps its partitions while their leader stops in order', async () => {
+test.for(['stops', 'dies'])(
+  'a member with a blocked event loop keeps its partitions if their leader %s',
+  async (end) => {
+    const read: string[] = []
+    const old = await member('old', read)
+    await scene.settled(old.troupe.topic(events).publish(200))
+    await scene.pass(50)
+    void old.replica.computer.block(4000)
+    if (end === 'dies') scene.cluster.crash(scene.leader)
+    else scene.cluster.redeploy(scene.leader, 1000)
+    await member('next', read)
+    await scene.pass(8000)
+    expect(read).toEqual(['200 by old'])
+  },
+)
+
+test('a member that is killed just before its leader stops loses its partitions within 1.5 s', async () => {
   const read: string[] = []
   const old = await member('old', read)
-  await scene.settled(old.troupe.topic(events).publish(200))
-  await scene.pass(50)
-  void old.replica.computer.block(4000)
+  const next = await member('next', read)
+  old.replica.kill()
+  await scene.pass(400)
   scene.cluster.redeploy(scene.leader, 1000)
-  await member('next', read)
-  await scene.pass(8000)
-  expect(read).toEqual(['200 by old'])
+  for (const value of [1, 2, 3, 4]) await scene.settled(next.troupe.topic(events).publish(value))
+  await scene.pass(1000)
+  expect(read).toHaveLength(4)
+})
+
+test('a blocked worker keeps its message through a rolling restart, and a hung one only for its lease', async () => {
+  const jobs = defineQueue<number>('jobs', { lease: 10_000 })
+  const { troupe } = scene.application()
+  const handled: number[] = []
+  for (const duration of [6000, 60_000]) {
+    const busy = new Replica(scene, `busy-${duration}`)
+    busy
+      .open()
+      .queue(jobs)
+      .work(() => busy.sleep(1000))
+    await scene.settled(troupe.queue(jobs).send(duration))
+    await scene.pass(300)
+    void busy.computer.block(duration)
+    const worker = troupe.queue(jobs).work(({ value }) => void handled.push(value))
+    for (const wait of [2500, 20_000]) {
+      scene.cluster.redeploy(scene.leader, 500)
+      await scene.pass(wait)
+    }
+    busy.kill()
+    await scene.settled(worker.close())
+  }
+  expect(handled).toEqual([60_000])
 })
 
 test('the next leader delivers no message again that a blocked worker has, and serves other queues at once', async () => {
@@ -189,7 +238,7 @@ test('an actor beside a leader that is only cut off loses its name before anothe
   expect(name.signal.aborted).toBe(true)
 })
 
-test.for(['a client', 'the hub'])(
+test.for(['a client', 'the hub', 'a guest of a follower'])(
   '%s that dies at any moment of a commit holds its keys for less than 1.5 s',
   async (victim) => {
     scene.close()
@@ -199,18 +248,23 @@ test.for(['a client', 'the hub'])(
     const pauses: number[] = []
     for (let moment = 1; moment <= 10; moment++) {
       const node = scene.leader
-      const replica = new Replica(scene, `old-${moment}`, victim === 'the hub' ? node : undefined)
+      const replica = new Replica(
+        scene,
+        `old-${moment}`,
+        { 'the hub': node, 'a guest of a follower': scene.followers[0] }[victim],
+      )
       const troupe = replica.open()
       await scene.pass(500)
       void troupe.transaction((t) => void keys.map((key) => t.set(accounts, key, moment)))
       await scene.pass(moment)
-      replica.kill()
+      if (victim === 'the hub') replica.kill()
+      else scene.cluster.abandon(replica.computer)
       await scene.pass(20)
       const values = Promise.all(keys.map((key) => map.get(key)))
       pauses.push(await durationOf(values))
       expect(new Set((await values).map((entry) => entry?.value)).size).toBe(1)
       scene.cluster.restart(node)
-      await scene.pass(8000)
+      if (victim === 'the hub') await scene.pass(8000)
     }
     expect(Math.max(...pauses)).toBeGreaterThan(150)
     expect(Math.max(...pauses)).toBeLessThan(1400)

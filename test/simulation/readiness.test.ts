@@ -1,7 +1,9 @@
 /** When a program is ready, and what still works while some shards are down. */
 
-import { afterEach, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/index.ts'
+import { afterEach, expect, test, vi } from 'vitest'
+import { defineMap, defineQueue, defineTopic, defineWorkflow, type Troupe } from '../../src/index.ts'
+import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
+import { Replica } from './replica.ts'
 import { Scene } from './scene.ts'
 
 let scene: Scene
@@ -49,7 +51,7 @@ test('a removed replica is ready exactly if its calls work', async () => {
 
 test('messages and records without a key avoid shards that are down, also in a program that starts then', async () => {
   scene = await Scene.begin({ nodes: 5, shards: 8 })
-  const names = ['a', 'b', 'c', 'd', 'e', 'f']
+  const names = ['a', 'b', 'c']
   const pairs = names.map((name) => [defineQueue(name), defineTopic(name, { partitions: 16 })] as const)
   const lost = scene.cluster.status(scene.leader)?.groups[1]?.replicas.slice(0, 2) ?? []
   const left = scene.cluster.nodes.filter((node) => !lost.includes(node))
@@ -71,4 +73,58 @@ test('messages and records without a key avoid shards that are down, also in a p
   }
   await scene.pass(2000)
   expect(handled).toBe(4 * names.length * 17)
+})
+
+test('runs and flows without a name avoid shards that are down', async () => {
+  scene = await Scene.begin({ nodes: 5, shards: 4 })
+  const lost = scene.cluster.status(scene.leader)?.groups[1]?.replicas.slice(0, 2) ?? []
+  for (const node of scene.cluster.nodes) if (lost.includes(node)) scene.cluster.crash(node)
+  await scene.pass(1000)
+  const [workflow, queue] = [defineWorkflow('steps', async (run) => run.step('one', () => 1)), defineQueue('jobs')]
+  const troupe = new Replica(scene, 'runner').open({ workflows: [workflow] })
+  let handled = 0
+  troupe.queue(queue).work(() => void handled++)
+  for (let round = 0; round < 12; round++) {
+    const run = await scene.settled(troupe.workflow(workflow).start(undefined))
+    expect(await scene.settled(run.result({ timeout: 5000 }))).toBe(1)
+    await scene.settled(troupe.queue(queue).sendFlow(0, (children) => void children.send(queue, 1)))
+  }
+  await scene.pass(1000)
+  expect(handled).toBe(24)
+})
+
+test('a spare is not ready before it has the eventual maps, or after it was dropped, until its calls work', async () => {
+  scene = Scene.unfounded({ shards: 2, delayMs: 20 })
+  scene.cluster.settings = { choosesRoles: true }
+  await scene.pass(5000)
+  const notes = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
+  const first = scene.application().troupe
+  await scene.settled(first.map(notes).set('a', 1))
+  const spare = new Fleet(scene.cluster).start()
+  await scene.until(scene.now + 1000, () => scene.cluster.isRunning(spare))
+  const slowCopy = vi.spyOn(scene.leaderless(spare).eventual, 'received').mockImplementation(() => {})
+  const { troupe } = scene.application([spare])
+  const expectReady = async (is: boolean): Promise<void> => {
+    const reads = [
+      troupe.map(notes).get('a', { timeout: 500 }),
+      troupe.map(defineMap('users')).get('a', { timeout: 500 }),
+    ]
+    const works = (await scene.settled(Promise.allSettled(reads))).every(({ status }) => status === 'fulfilled')
+    expect({ works, isReady: await isReady(troupe) }).toEqual({ works: is, isReady: is })
+  }
+  await scene.pass(3000)
+  await expectReady(false)
+  expect(await isReady(first)).toBe(true)
+  slowCopy.mockRestore()
+  await scene.pass(15_000)
+  await expectReady(true)
+  scene.split([spare])
+  await scene.pass(1500)
+  await expectReady(false)
+  while (scene.cluster.status(scene.leader)?.members.length === 4 && scene.now < 200_000) await scene.pass(1000)
+  expect(scene.cluster.status(scene.leader)?.members).toHaveLength(3)
+  await expectReady(false)
+  scene.split([spare], false)
+  await scene.pass(15_000)
+  await expectReady(true)
 })

@@ -56,6 +56,8 @@ export interface HealthPorts extends TimePorts {
   readonly ping: (options: CallOptions) => Promise<void>
   /** Like `ping`, without the brokers behind an outbox. Undefined if there are none. */
   readonly pingNeeded?: ((options: CallOptions) => Promise<void>) | undefined
+  /** Whether `status` asks such a broker. */
+  readonly hasStatusOfBroker?: boolean | undefined
   readonly migration: Migration | undefined
   readonly problems: WorkerProblems
   /** Lets the health checks of the HTTP server fail. Returns whether somebody uses these checks. */
@@ -72,15 +74,18 @@ export class HealthChecks {
   }
 
   async ask(options: CallOptions): Promise<Health> {
-    const { clock, ending, status, ping, pingNeeded, problems: workerProblems } = this.#ports
+    const { clock, ending, status, ping, pingNeeded, hasStatusOfBroker = false, problems: workerProblems } = this.#ports
     this.#askedAt = clock.now()
     if (this.#isRetired || ending.aborted) {
       return { isReady: false, isWritable: false, reasons: ['CLOSED: this program is about to end.'] }
     }
     const call = { timeout: PATIENCE_MS, ...options }
-    const asked = status(call)
-    const barred = asked.then((known) => barOf(known, this.#ports.migration, call))
-    const pinged = ping(pingNeeded === undefined ? call : { timeout: BROKER_MS, ...options })
+    const brief = { timeout: BROKER_MS, ...options }
+    const asked = status(hasStatusOfBroker ? brief : call)
+    const barred = (hasStatusOfBroker ? Promise.resolve({ members: [] }) : asked).then((known) =>
+      barOf(known, this.#ports.migration, call),
+    )
+    const pinged = ping(pingNeeded === undefined ? call : brief)
     const [cluster, engines, needed, marked] = await Promise.allSettled([
       asked,
       pinged,
@@ -96,7 +101,7 @@ export class HealthChecks {
     )
     const problems = cluster.status === 'fulfilled' ? writeProblems(cluster.value).map(({ message }) => message) : []
     const unwritable = [...problems, ...new Set(failures), ...denied, ...(bar === undefined ? [] : [barReason(bar)])]
-    const isReached = cluster.status === 'fulfilled' && needed.status === 'fulfilled' && !isStalled(cluster.value)
+    const isReached = needed.status === 'fulfilled' && (hasStatusOfBroker || !isStalled(cluster))
     const isReady = isReached && ended.length === 0 && (bar === undefined || bar.state === 'frozen')
     return { isReady, isWritable: unwritable.length === 0, reasons: [...unwritable, ...ended] }
   }
@@ -112,8 +117,8 @@ export class HealthChecks {
 }
 
 /** An engine such as etcd tells only in its status that it has no majority. Troupe's own nodes answer the ping. */
-function isStalled(status: ClusterStatus): boolean {
-  return status.accepts === undefined && shardProblems(status).length > 0
+function isStalled(answer: PromiseSettledResult<ClusterStatus>): boolean {
+  return answer.status === 'rejected' || (answer.value.accepts === undefined && shardProblems(answer.value).length > 0)
 }
 
 /** The state of an engine that `troupe migrate` bars. */

@@ -167,6 +167,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       status: (options) => driver.status(options),
       ping: async (options) => driver.ping?.(options),
       pingNeeded: parts.driver.pingNeeded,
+      hasStatusOfBroker: parts.driver.hasStatusOfBroker,
       migration: driver.migration,
       retire: () => parts.retire?.() ?? false,
     })

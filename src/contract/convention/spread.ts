@@ -22,6 +22,15 @@ function stepsFrom(first: number, places: number, avoids?: (place: number) => bo
   return 0
 }
 
+/** How many further names are tried. All shards may be down. */
+const MOST_NAMES = 64
+
+/** Returns a name that Troupe has made up, with a suffix if its shard is to be avoided. */
+export function nameFrom(name: string, avoids: (name: string) => boolean): string {
+  if (avoids(name)) for (let at = 0; at < MOST_NAMES; at++) if (!avoids(`${name}-${at}`)) return `${name}-${at}`
+  return name
+}
+
 export class Spread {
   readonly #scheduler: Scheduler
   #place = 0

@@ -43,6 +43,8 @@ export type EndOfChild =
 export interface OutgoingFlow extends QueuedMessage {
   /** The name of the flow, unique in its queue. Sending a flow again changes nothing while the first one exists. */
   readonly name: string
+  /** Whether the name is random. Nobody sends such a flow again, so its name need not decide its shard. */
+  readonly isUnnamed?: boolean
   /** The messages that must end before the flow itself is delivered. */
   readonly children: readonly OutgoingChild[]
 }

@@ -80,6 +80,8 @@ export interface Shards {
    * while no leader is known.
    */
   isNear(shard: number): boolean | undefined
+  /** Whether the shard is known to have no majority. Work that may go to any shard avoids it. Default: none is. */
+  isDown?(shard: number): boolean
   /** Whether the answers of `isNear` never change, so that a program asks only once. Default false. */
   readonly isSettled?: boolean
 }

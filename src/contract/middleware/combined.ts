@@ -32,6 +32,8 @@ export type Combination = FacetDriver & {
   readonly outboxes?: Outboxes | undefined
   /** Like `ping`, without the engines that are only behind an outbox. Undefined if there are none. */
   readonly pingNeeded?: ((options: CallOptions) => Promise<void>) | undefined
+  /** Whether `status` asks such an engine, because no other one has a status. */
+  readonly hasStatusOfBroker?: boolean
   /** Describes the engine of a queue; undefined if none is named for it. */
   readonly engineOfQueue?: (queue: string) => QueueEngine | undefined
 }
@@ -72,13 +74,16 @@ export function combineDrivers(drivers: AcceptedDrivers, own?: FacetDriver): Com
   const hasTimers = layout.find(TIMERS) === maps
   if (maps === undefined || locks !== maps || !hasTimers) lacks.add('maps.entities')
   const emulated = [...KINDS.map((kind) => [kind, drivers[kind]] as const), ...layout.moved.map(ofQueues)]
+  const needed = outboxes && distinct([own, maps, locks, outboxes.host])
+  const told = layout.all.find((engine) => engine.status !== undefined)
   return {
     ...connectionOf(layout.all, own),
     ...facetsOf({ ...facets, ...queueFacets(layout) } as Partial<Facets>),
     ...(maps?.migration && { migration: maps.migration }),
     lacks: [...lacks],
     emulates: emulated.flatMap(([kind, driver]) => emulatedIn(kind, driver)),
-    pingNeeded: outboxes && pingOf(distinct([own, maps, locks, outboxes.host]), layout.all),
+    pingNeeded: needed && pingOf(needed, layout.all),
+    hasStatusOfBroker: told !== undefined && needed?.includes(told) === false,
     outboxes,
     engineOfQueue: (queue) => {
       const engine = layout.find(queue)

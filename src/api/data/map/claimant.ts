@@ -20,9 +20,9 @@ interface ClaimantPorts extends TimePorts {
   readonly codec: ValueCodec
 }
 
-/** Only Troupe's own engine ties locks to connections. */
+/** Only Troupe's own engine ties locks to connections. It may be one of several engines. */
 export function claimantOf(ports: ClaimantPorts): Claimant | undefined {
-  return ports.driver.name === 'native' ? new Claimant(ports) : undefined
+  return ports.driver.name.split(' and ').includes('native') ? new Claimant(ports) : undefined
 }
 
 export class Claimant {

@@ -122,6 +122,11 @@ export class OwnedShard implements EntityShard {
     return this.#hold.lost.aborted ? this.#hold : undefined
   }
 
+  /** The stragglers that stay with this program. */
+  get kept(): Iterable<string> {
+    return this.#kept ?? []
+  }
+
   /** Whether an entity of the shard belongs here, and not to an earlier or a later owner. */
   has(id: string): boolean {
     const { awaited } = this.#stragglers
@@ -144,7 +149,7 @@ export class OwnedShard implements EntityShard {
     return (isOpen || (this.#isCalling && request.callers.length > 0)) && this.isHeld
   }
 
-  /** A straggler answers queries. Other calls wait behind its handler, and then move on in their order. */
+  /** A straggler answers queries. Other calls wait behind its handler, and then move on. */
   #staysWithStraggler({ id, handler }: Request): boolean {
     return Object.hasOwn(this.definition.queries, handler) || this.residents.runOf?.(id) !== undefined
   }

@@ -129,6 +129,8 @@ export class Ownership implements OwnerEvents {
   announce(program: OtherProgram): void {
     const { name } = this.#definition
     this.#network.tellNear(program, name, this.#nearShards.all)
+    for (const owned of this.ownedShards)
+      for (const id of owned?.kept ?? []) this.#network.keeps(name, id, true, [program])
     for (const [shard, owned] of this.ownedShards.entries())
       if (owned?.isHeld === true) this.#network.tellOwner(program, name, shard, owned.fence.token)
   }

@@ -185,9 +185,9 @@ export class EntityNetwork implements PeerHandler {
     for (const program of this.#programs.values()) this.tellOwner(program, name, shard, token)
   }
 
-  /** Tells all programs that a straggler stays with this one, or no longer does. */
-  keeps(definition: string, id: string, isKept: boolean): void {
-    for (const program of this.#programs.values()) {
+  /** Tells programs that a straggler stays with this one, or no longer does. */
+  keeps(definition: string, id: string, isKept: boolean, told: Iterable<OtherProgram> = this.programs): void {
+    for (const program of told) {
       beginPlace(program, SIGNAL.keeps, definition, Number(isKept)).text(id)
       program.end()
     }

@@ -146,7 +146,14 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       this.#parts,
       async ([valid, named], left) => {
         checkIfDead(flows, named)
-        return flows.sendFlow(outlined({ name, queue: this.#queue, message: valid, children: named }), left)
+        const flow = {
+          name,
+          isUnnamed: options.name === undefined,
+          queue: this.#queue,
+          message: valid,
+          children: named,
+        }
+        return flows.sendFlow(outlined(flow), left)
       },
     )
   }

@@ -5,8 +5,9 @@ import { type Pauses, pauseLength } from '../../../base/backoff.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
-import type { CallOptions } from '../../../contract/contract.ts'
+import type { CallOptions, Shards } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { nameFrom } from '../../../contract/convention/spread.ts'
 import { writeTraceparent } from '../../../telemetry/span.ts'
 import { traceWork } from '../../../telemetry/trace/traced-work.ts'
 import { AGAIN_MS, endOfCall, isTransient, within } from '../../data/waiting.ts'
@@ -45,6 +46,7 @@ export class Commander {
   readonly #parts: WorkflowParts
   /** Whether this program executes the workflow. */
   readonly #isRunner: boolean
+  #shards: Shards | undefined
 
   constructor(store: RunStore, owners: Owners, parts: WorkflowParts, isRunner: boolean) {
     this.store = store
@@ -69,6 +71,17 @@ export class Commander {
       endOfCall(this.#parts, options),
       this.#parts,
     )
+  }
+
+  /** Returns this random id, or a similar one if its shard is down. Only the first calls wait, to learn the shards. */
+  workingId(id: string, options: CallOptions): string | Promise<string> {
+    const choose = (shards: Shards): string => {
+      this.#shards = shards
+      return nameFrom(id, (each) => shards.isDown?.(shards.shardOf(each)) === true)
+    }
+    return this.#shards
+      ? choose(this.#shards)
+      : this.#parts.driver.transactions.shards(this.store.map, options).then(choose)
   }
 
   /** Starts a run, whose spans belong to the present trace or to a new one. */

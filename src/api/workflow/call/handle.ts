@@ -49,8 +49,7 @@ export class WorkflowHandle implements TroupeWorkflow {
 
   async start(input: unknown, options: StartOptions = NO_OPTIONS): Promise<RunHandle> {
     checkCall('workflow.start', options, START_OPTIONS)
-    const { id = this.newId() } = options
-    return this.#start(id, input, undefined, options)
+    return this.#start(options.id, input, undefined, options)
   }
 
   async startAndSignal(
@@ -60,6 +59,7 @@ export class WorkflowHandle implements TroupeWorkflow {
     ...[value, options = NO_OPTIONS]: [unknown?, RunSignalOptions?]
   ): Promise<RunHandle> {
     checkCall('workflow.startAndSignal', options, SIGNAL_OPTIONS)
+    checkRunId(id)
     return this.#start(id, input, await this.signalOf(name, value, options), options)
   }
 
@@ -88,8 +88,14 @@ export class WorkflowHandle implements TroupeWorkflow {
     }
   }
 
-  async #start(id: string, given: unknown, signal: SentSignal | undefined, options: CallOptions): Promise<RunHandle> {
+  async #start(
+    named: string | undefined,
+    given: unknown,
+    signal: SentSignal | undefined,
+    options: CallOptions,
+  ): Promise<RunHandle> {
     const { commander, definition } = this
+    let id = named === undefined ? this.newId() : named
     checkRunId(id)
     const valid = definition === undefined ? given : validInput(definition, given)
     const input = commander.store.values.encode(
@@ -102,6 +108,8 @@ export class WorkflowHandle implements TroupeWorkflow {
         'TOO_LARGE',
         `an input and its signal must have at most ${RUN_VALUE_LIMIT_BYTES} bytes together, got ${bytes}: send them one by one`,
       )
+    const working = named ?? commander.workingId(id, callOf(options))
+    id = typeof working === 'string' ? working : await working
     await commander.start(
       id,
       { type: 'start', input, signal, trace: this.#trace, ...(definition === undefined && UNCHECKED) },

@@ -4,7 +4,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { encodeGrant, encodeLease, LEASE_COMMAND } from '../../format/command/lease.ts'
+import { encodeGrant, encodeLease, encodeTie, LEASE_COMMAND } from '../../format/command/lease.ts'
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done } from '../route/body.ts'
@@ -15,7 +15,6 @@ import { ShardStream } from '../stream/shard-stream.ts'
 import { KEEP_ALIVE } from './delegation.ts'
 
 const GRANT = commandVerb(LEASE_COMMAND.grant)
-const TIE = commandVerb(LEASE_COMMAND.tie)
 /** A lease may be revoked twice, so the command needs no session and may be sent again. */
 const REVOKE: Verb<Done> = { ...commandVerb(LEASE_COMMAND.revoke), isWrite: false, isRelease: true }
 
@@ -41,7 +40,7 @@ export class SessionLease implements Subscriber {
   #renewals: Renewals | undefined
   #timer: Timer | undefined
   #isEnded = false
-  #tie: 'none' | 'wanted' | 'asked' = 'none'
+  #isTied = false
   /** Shows the leader that the holder of a tied lease is connected. */
   #presence: ShardStream | undefined
   /** Whether the cluster has confirmed that the lease is over. */
@@ -107,19 +106,13 @@ export class SessionLease implements Subscriber {
 
   /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
   tie(): void {
-    const router = this.#router
-    this.#tie = 'wanted'
-    if (this.#isEnded || router.sessions.level < STRICT_LEVEL) return
-    this.#tie = 'asked'
-    this.#presence ??= this.#showPresence()
-    router.submit(new Operation(TIE, { shard: this.shard, value: this.#body() }), {}).catch(() => {
-      this.#tie = 'wanted'
-    })
+    this.#isTied = true
+    if (!this.#isEnded && this.#router.sessions.level >= STRICT_LEVEL) this.#presence ??= this.#showPresence()
   }
 
   #showPresence(): ShardStream {
     const stream = new ShardStream({ operation: OPERATION.presence, shard: this.shard }, this.#router, {
-      encode: (writer) => encodeLease(writer, this.id),
+      encode: (writer) => encodeTie(writer, this.id, !this.#router.options.direct),
       // The leader may have ended the lease while the stream was closed.
       event: () => this.#keep(),
       lost: () => {},
@@ -223,7 +216,7 @@ export class SessionLease implements Subscriber {
       return
     }
     this.#keepFrom(now)
-    if (this.#tie === 'wanted') this.tie()
+    if (this.#isTied) this.tie()
     const asked = new Operation(KEEP_ALIVE, { shard: this.shard, value: this.#body() })
     this.#router.submit(asked, { timeout: this.#renewals === undefined ? this.#validUntil - now : this.ttl }).then(
       (exists) => {

@@ -8,25 +8,16 @@ import { isTroupeError, type TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import type { EventualWatchOptions } from '../../../contract/contract.ts'
 import { ChangeFeed, missedChanges } from '../../../contract/model/eventual/change-feed.ts'
-import { readKeyChange, type WatchedKeys, writeEventualRequest, writeWatchedKeys } from '../../format/wire/eventual.ts'
+import { readKeyChange, type WatchedKeys, writeWatchedKeys } from '../../format/wire/eventual.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
 import { Link } from '../route/link.ts'
-import { Operation, type Verb } from '../route/operation.ts'
+import { Operation } from '../route/operation.ts'
+import { FIND_NODE } from '../route/ping.ts'
 import { ENDLESS, type Router, type Subscriber } from '../route/router.ts'
 
 const CHECK_MS: Millis = 1000
 /** After so many checks in a row that find its link silent, the node counts as lost. */
 const SILENT_CHECKS = 3
-
-/** Waits for a node that serves these maps. Resolves with the link over which it has answered a read. */
-const FIND_NODE: Verb<Operation<unknown>['link']> = {
-  operation: OPERATION.eventual,
-  isWrite: false,
-  isForAnyNode: true,
-  encode: (writer) =>
-    writeEventualRequest(writer, { type: 'read', map: '', key: '', isNewest: true }, { after: [], waitMs: 0 }),
-  decode: (_, { link }) => link,
-}
 
 export class EventualWatch implements Subscriber {
   readonly changes: ChangeFeed

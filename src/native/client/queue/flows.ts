@@ -9,6 +9,7 @@ import { randomId } from '../../../base/random.ts'
 import type { CallOptions, EndOfChild, OutgoingFlow, OutgoingMessage } from '../../../contract/contract.ts'
 import { headerOf } from '../../../contract/convention/flow.ts'
 import { messageId } from '../../../contract/convention/message.ts'
+import { nameFrom } from '../../../contract/convention/spread.ts'
 import { decodeOutcomes, type EncodedOutcome, encodeOutcomesQuery } from '../../format/command/child-loss.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import {
@@ -80,7 +81,8 @@ export class Flows {
     const queue = await this.#ports.rules.current(flow.queue, options)
     const skew = skewOf(router, message)
     if (skew !== undefined) throw skew
-    const shard = router.shardOf(queue.name, queue.rules.single ? '' : message.key === '' ? flow.name : message.key)
+    const key = flow.isUnnamed === true ? this.#working(queue.name, flow.name) : flow.name
+    const shard = router.shardOf(queue.name, queue.rules.single ? '' : message.key === '' ? key : message.key)
     const place = { queue, shard }
     const instance = randomId(router.random)
     // A random part tells this flow's children from those of an earlier flow of this name.
@@ -96,6 +98,12 @@ export class Flows {
     }
   }
 
+  /** Returns this random key, or a similar one if its shard is down. */
+  #working(queue: string, key: string): string {
+    const { router } = this.#ports
+    return nameFrom(key, (each) => router.isDown(router.shardOf(queue, each)))
+  }
+
   async #submit(
     flow: OutgoingFlow,
     { queue, shard }: { readonly queue: RuledQueue; readonly shard: number },
@@ -108,7 +116,8 @@ export class Flows {
     const draft: Draft = { home: shard, parts: [], messages: [] }
     for (const [at, child] of flow.children.entries()) {
       const header = headerOf({ shard, queue: queue.name, flow: name, child: at, ifDead: child.ifDead })
-      const deduplication = child.message.deduplication ?? { id: `${ids}#${at}`, mode: 'drop', window }
+      const id = window === 0 ? this.#working(child.queue.name, `${ids}#${at}`) : `${ids}#${at}`
+      const deduplication = child.message.deduplication ?? { id, mode: 'drop', window }
       const message = { ...child.message, headers: headersOf(child.message, header), deduplication }
       await effects.addSent(draft, { type: 'send', queue: child.queue, message }, at, options)
     }

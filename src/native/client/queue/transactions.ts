@@ -77,11 +77,12 @@ export class NativeTransactions implements Transactions {
 
   async shards(map: string, options: CallOptions): Promise<Shards> {
     const { length } = await this.#router.whenReady(options)
-    return placedShards(
+    const shards = placedShards(
       length,
       (key) => this.#router.shardOf(map, key),
       (shard) => this.#router.isNear(shard),
     )
+    return { ...shards, isDown: (shard) => this.#router.isDown(shard) }
   }
 
   commit(place: Place, effects: readonly TransactionEffect[], options: FencedOptions): Promise<Written> {

@@ -1,14 +1,27 @@
-/** Finds out whether the calls of this driver reach all shards. */
+/** Finds out whether the calls of this driver reach all shards, and the eventually consistent maps. */
 
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeLockQuery } from '../../format/command/lease.ts'
+import { writeEventualRequest } from '../../format/wire/eventual.ts'
+import { OPERATION } from '../../format/wire/request.ts'
 import { ASK } from './body.ts'
 import { askStatus } from './nodes.ts'
+import { Operation, type Verb } from './operation.ts'
 import type { Router } from './router.ts'
 
 /** Long enough for an election, and shorter than the second for which Kubernetes waits by default. */
 const READ_MS: Millis = 800
+
+/** Waits for a node that serves eventually consistent maps. Resolves with the link over which it has answered a read. */
+export const FIND_NODE: Verb<Operation<unknown>['link']> = {
+  operation: OPERATION.eventual,
+  isWrite: false,
+  isForAnyNode: true,
+  encode: (writer) =>
+    writeEventualRequest(writer, { type: 'read', map: '', key: '', isNewest: true }, { after: [], waitMs: 0 }),
+  decode: (_, { link }) => link,
+}
 
 /**
  * Believes a node that says that all is well, so that mere load fails no check. Otherwise a read of each shard decides,
@@ -19,5 +32,6 @@ export async function ping(router: Router, options: CallOptions): Promise<void> 
   if (accepts?.strong === 'all' && accepts.eventual) return
   const call = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
   const shards = [...(await router.whenReady(call)), ...router.routes.rangeShards]
-  await Promise.all(shards.map((shard) => router.ask(ASK, shard, call, (writer) => encodeLockQuery(writer, 'ping'))))
+  const reads = shards.map((shard) => router.ask(ASK, shard, call, (writer) => encodeLockQuery(writer, 'ping')))
+  await Promise.all([...reads, accepts?.eventual === false && router.submit(new Operation(FIND_NODE, {}), call)])
 }

@@ -29,6 +29,7 @@ const ENGINES: ReadonlySet<number> = new Set([
   QUEUE_COMMAND.childLost,
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
+  LEASE_COMMAND.tie,
   BINDING_COMMAND.errandsDone,
   SCHEDULE_COMMAND.schedulePlan,
   INTENT_COMMAND.finish,

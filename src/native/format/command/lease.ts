@@ -26,8 +26,8 @@ import type { Part } from './transaction.ts'
  * - `leaseRemaining` `[(lease u53, leftMs u53)*]`, only from the leader, for leases that it has not heard from lately.
  *   A new leader gives each of them only `leftMs`, and not its full time. When such a lease is heard again, `leftMs` is
  *   its full time again. With a `leftMs` of 0 the lease ends, unless it holds a lock or has keys.
- * - `tie` `[lease u53]`, from level 5 on: leaders may end the lease when its stream of `presence` has closed. `absent`
- *   without such a lease.
+ * - `tie` `[lease u53, isNear u8]`, only from the leader and from level 5 on, says whether the holder of a tied lease runs
+ *   beside the leader. `absent` without such a lease.
  *
  * `revoke`, `letGo`, `fence` and `attach` may be parts of a transaction.
  *
@@ -268,4 +268,9 @@ function decodeClaims(reader: ByteReader): readonly LockClaim[] {
     claims.push({ lease: reader.u53(), number: reader.u53(), permits: reader.u32(), value: reader.blob() })
   }
   return claims
+}
+
+export function encodeTie(writer: ByteWriter, lease: number, isNear: boolean): void {
+  encodeLease(writer, lease)
+  writer.u8(Number(isNear))
 }

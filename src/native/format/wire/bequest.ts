@@ -1,28 +1,36 @@
 /** Encodes what a leader tells the other replicas when it steps down. See decision 100. */
 
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
+import { type ConsumeRequest, readConsumeRequest, writeConsumeRequest } from './delivery.ts'
 
-/** `[term u53, (consumption u53, queue text) …]` */
+/** `[term u53, count u32, (lease u53) …, (holder blob) …]` */
 export interface Bequest {
   /** The term in which the sender has led. Only the leader of the next term may rely on the bequest. */
   readonly term: number
-  /** The queue of each consumption that may still work on messages. */
-  readonly holders: Map<number, string>
+  /** The tied leases whose connections have just closed. */
+  readonly absent: readonly number[]
+  /** The consumers that may still work on messages. Their claims are the messages that they keep if they return late. */
+  readonly holders: readonly ConsumeRequest[]
 }
 
-export function encodeBequest({ term, holders }: Bequest): Uint8Array {
-  const writer = new ByteWriter()
+export function encodeBequest({ term, absent, holders }: Bequest): Uint8Array {
+  const [writer, request] = [new ByteWriter(), new ByteWriter()]
   writer.u53(term)
-  for (const [consumption, queue] of holders) {
-    writer.u53(consumption)
-    writer.text(queue)
+  writer.u32(absent.length)
+  for (const lease of absent) writer.u53(lease)
+  for (const holder of holders) {
+    writeConsumeRequest(request, holder)
+    writer.blob(request.lend())
   }
   return writer.take()
 }
 
 export function decodeBequest(bytes: Uint8Array): Bequest {
   const reader = new ByteReader(bytes)
-  const bequest: Bequest = { term: reader.u53(), holders: new Map() }
-  while (reader.remaining > 0) bequest.holders.set(reader.u53(), reader.text())
-  return bequest
+  const term = reader.u53()
+  const absent: number[] = []
+  const holders: ConsumeRequest[] = []
+  for (let left = reader.u32(); left > 0; left--) absent.push(reader.u53())
+  while (reader.remaining > 0) holders.push(readConsumeRequest(new ByteReader(reader.blob())))
+  return { term, absent, holders }
 }

@@ -78,7 +78,7 @@ function readClaims(reader: ByteReader): readonly Claim[] | undefined {
 
 /**
  * A `credit` request with this amount, sent before a stream ends, gives back all deliveries of the consumer at once.
- * Without such a request, the leader keeps deliveries whose handlers run for 2 s, in case the consumer reconnects.
+ * Without such a request, the leader keeps deliveries whose handlers run for 1 s, in case the consumer reconnects.
  * Version 0.1.0 sets the credit to 0.
  */
 export const RELEASE_ALL: number = -(2 ** 31)

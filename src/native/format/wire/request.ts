@@ -161,10 +161,15 @@ export const OPERATION = {
   eventualWatch: 31,
   /** A write of a map without a leader that needs a valid warrant; see `native/format/wire/warrant.ts`. From level 5 on. */
   warranted: 32,
-  /** Opens a stream that shows that the holder of a tied lease is connected: the lease (u53). It has one empty event. */
+  /**
+   * Opens a stream that shows that the holder of a tied lease is connected: the lease (u53), and whether the holder runs
+   * beside the asked node (u8). It has one empty event.
+   */
   presence: 40,
   /** Tells the other replicas what a leader knew when it stepped down; see `native/format/wire/bequest.ts`. */
   bequest: 41,
+  /** Tells a leader that the program of these intents and reservations has ended: their ids (u53 each). */
+  orphans: 45,
 } as const
 
 /** The statuses of replies, each with the bytes that follow it. */

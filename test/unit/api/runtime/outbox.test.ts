@@ -136,17 +136,22 @@ describe('a commit that sends to another engine', () => {
 })
 
 describe('an outbox whose engine fails', () => {
-  test('a program is ready within a second while its broker is silent, and not while its locks are away', async () => {
-    const pair: EnginePair = new EnginePair({
-      ping: ({ timeout = 0 }) =>
-        pause({ clock: pair.time, scheduler: pair.time }, timeout).then(failing('UNREACHABLE')),
-    })
-    const began = pair.time.now()
-    expect(await pair.during(pair.open().health())).toMatchObject({ isReady: true, isWritable: false })
-    expect(pair.time.now() - began).toBeLessThan(1000)
-    const locks = { ...pair.store, name: 'locks', ping: async () => failing('UNREACHABLE')() }
-    expect((await pair.during(pair.open({}, { queues: pair.broker, locks }).health())).isReady).toBe(false)
-  })
+  test.for(['ping', 'status'])(
+    'a program is ready within a second while its broker answers no %s, and not while its locks are away',
+    async (question) => {
+      const pair: EnginePair = new EnginePair({
+        [question]: ({ timeout = 0 }) =>
+          pause({ clock: pair.time, scheduler: pair.time }, timeout).then(failing('UNREACHABLE')),
+      })
+      // PostgreSQL has no status, so the driver has that of Kafka.
+      Reflect.deleteProperty(pair.store, 'status')
+      const began = pair.time.now()
+      expect(await pair.during(pair.open().health())).toMatchObject({ isReady: true, isWritable: false })
+      expect(pair.time.now() - began).toBeLessThan(1000)
+      const locks = { ...pair.store, name: 'locks', ping: async () => failing('UNREACHABLE')() }
+      expect((await pair.during(pair.open({}, { queues: pair.broker, locks }).health())).isReady).toBe(false)
+    },
+  )
 
   test.each(['UNREACHABLE', 'OUTCOME_UNKNOWN', 'FORBIDDEN', 'FULL'] as const)(
     'after minutes of %s, which health reports, each message arrives in the order of its key',

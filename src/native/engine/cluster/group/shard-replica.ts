@@ -8,7 +8,6 @@ import { type LeaderMicros, nameShard, withDate } from '../../../format/command/
 import { commandsOfBundle } from '../../../format/command/bundle.ts'
 import { CHANGED_KEYS_QUERY } from '../../../format/command/changed-keys.ts'
 import { anonymousCommand, COMMAND, STATUS } from '../../../format/command/command.ts'
-import { INTENT_COMMAND } from '../../../format/command/intent.ts'
 import { type Level, LOSSLESS_LEVEL } from '../../../format/command/level.ts'
 import { encodePieceName, QUEUE_QUERY } from '../../../format/command/queue.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
@@ -22,6 +21,7 @@ import { isDamagedBlock } from '../../records/cold-store.ts'
 import { DueTimer, LeaderTime } from '../leader/leader-time.ts'
 import { readLeases } from '../leader/leases.ts'
 import type { MajorityClock } from '../leader/majority-clock.ts'
+import { preparedId } from '../leader/orphans.ts'
 import type { ShardSender } from '../leader/outbox-relay.ts'
 import { LeaderTasks } from '../leader/tasks.ts'
 import { Invalidations } from '../stream/invalidations.ts'
@@ -155,7 +155,8 @@ export class ShardReplica {
   command(source: Source, request: Request): void {
     const { id, operation, bytes } = request
     this.traffic?.command(bytes)
-    if (bytes[0] === INTENT_COMMAND.prepare) this.tasks.intents.preparing(source, bytes)
+    const prepared = preparedId(bytes)
+    if (prepared !== undefined) this.tasks.intents.preparing(source, prepared)
     if (this.machine.isClosed && bytes[0] !== COMMAND.restore) source.reply(id, REPLY.refused, CLOSED_SHARD)
     else if (bytes[0] === COMMAND.bundle && this.#ports.level() < LOSSLESS_LEVEL) this.#addApart(source, request)
     else if (operation === OPERATION.command) this.add(source, id, bytes)

@@ -33,7 +33,7 @@ import { REPLY } from '../../../format/wire/request.ts'
 import type { QueueView } from '../../machine/table/leader-view.ts'
 import type { Allowance } from '../stream/allowance.ts'
 import { barRefusal, leaderHint } from '../stream/refusal.ts'
-import type { Source } from '../stream/source.ts'
+import { Source } from '../stream/source.ts'
 import { Consumer, type Lease, Settlement } from './consumer.ts'
 import { Claims, DeliveryLeases } from './delivery-leases.ts'
 import { DueTimer, type LeaderPorts, type TimerPorts } from './leader-time.ts'
@@ -71,7 +71,7 @@ export class Deliveries {
   #ledSince: LeaderMicros | undefined
   #ledTerm = 0
   /** The consumers that had messages of the last leader, and have not returned; undefined without its bequest. */
-  #awaited: Bequest['holders'] | undefined
+  #awaited: Map<number, ConsumeRequest> | undefined
   #pausedUntil: Millis = 0
   #pauseTimer: Timer | undefined
 
@@ -193,10 +193,17 @@ export class Deliveries {
       source.reply(id, REPLY.notLeader, leaderHint(undefined))
       return
     }
-    const consumer = new Consumer(source, { id, request, now: this.#ports.clock.now() }, () => {})
-    consumer.close()
+    const consumer = this.#standIn(request)
     const ends = Array.from(request.claims ?? [], (claim) => (this.#isLossCounted(consumer, claim) ? 1 : 0))
     source.reply(id, REPLY.answered, Uint8Array.from(ends))
+  }
+
+  /** Makes a consumer for a worker that is not connected. */
+  #standIn(request: ConsumeRequest): Consumer {
+    const source = new Source(false, () => true, [])
+    const consumer = new Consumer(source, { id: 0, request, now: this.#ports.clock.now() }, () => {})
+    consumer.close()
+    return consumer
   }
 
   /** Proposes to count a failed attempt. True if it is counted, or if the message is settled or delivered again. */
@@ -237,12 +244,10 @@ export class Deliveries {
   }
 
   /** Lists the consumers that may claim messages from the next leader; undefined if this replica does not know all. */
-  bequest(): Bequest | undefined {
-    const awaited = this.#claims.areOpen ? this.#awaited : []
-    if (this.#ledSince === undefined || awaited === undefined) return undefined
-    const holders = new Map(awaited)
-    for (const { consumer } of this.#leases.all()) holders.set(consumer.consumption, consumer.queue)
-    return { term: this.#ledTerm, holders }
+  bequest(): Omit<Bequest, 'absent'> | undefined {
+    if (this.#ledSince === undefined || (this.#claims.areOpen && this.#awaited === undefined)) return undefined
+    const holders = holdersOf(this.#leases.all(), this.#ports.clock.now())
+    return { term: this.#ledTerm, holders: [...(this.#awaited?.values() ?? []), ...holders] }
   }
 
   /** Called when a bequest has arrived. It usually comes before the election has ended. */
@@ -253,8 +258,19 @@ export class Deliveries {
   }
 
   #awaitHolders(): void {
-    this.#awaited = this.#ports.inherited()?.holders
+    const holders = this.#ports.inherited()?.holders
+    this.#awaited = holders && new Map(holders.map((holder) => [holder.consumption, holder]))
     this.#returned(this.#consumers)
+  }
+
+  /** Leaves their messages to the holders that have not returned in time, because their event loops may be blocked. */
+  #keepForAwaited(): void {
+    if (this.#awaited === undefined || this.#claims.areOpen) return
+    for (const holder of this.#awaited.values()) {
+      const consumer = this.#standIn(holder)
+      for (const claim of holder.claims ?? []) this.#adopt(consumer, claim)
+    }
+    this.#awaited = undefined
   }
 
   #returned(consumers: Iterable<Consumer>): void {
@@ -339,6 +355,7 @@ export class Deliveries {
   }
 
   #serveAll(): void {
+    this.#keepForAwaited()
     for (const rotation of this.#rotations.values()) this.#serve(rotation)
     this.#offerRoom()
     this.#ports.touch()
@@ -402,6 +419,7 @@ export class Deliveries {
     const since = this.#ports.clock.now()
     if (!this.#leads() || since < this.#pausedUntil || (this.#claims.areOpen && this.#mayBeHeld(rotation))) return
     if (this.#ports.barOf(rotation.queue) !== undefined) return
+    this.#keepForAwaited()
     const view = this.#ports.queues()
     const now = this.#ports.time.now()
     let consumer = rotation.next()
@@ -421,7 +439,8 @@ export class Deliveries {
 
   /** Whether a consumer may still claim a message of this queue that an earlier leader has delivered. */
   #mayBeHeld({ queue }: Rotation): boolean {
-    if (this.#awaited !== undefined && ![...this.#awaited.values()].includes(queue)) return false
+    if (this.#awaited !== undefined && ![...this.#awaited.values()].some((holder) => holder.queue === queue))
+      return false
     return this.#ports.queues().oldestAt(queue) < (this.#ledSince ?? 0)
   }
 
@@ -589,6 +608,19 @@ function refuse(command: Uint8Array): Uint8Array {
   const refused = command.slice(0, COMMAND_HEAD_BYTES)
   refused[0] = COMMAND.refuse
   return refused
+}
+
+/** Lists the workers that have leases. One whose connection has closed has only a moment left, and keeps nothing. */
+function holdersOf(leases: Iterable<Lease>, now: Millis): Iterable<ConsumeRequest> {
+  const holders = new Map<number, ConsumeRequest & { readonly claims: Claim[] }>()
+  for (const { consumer, token, message: id, attempt, isBegun, begunAt = now, deadline, settlement } of leases) {
+    const { queue, name, consumption } = consumer
+    const holder = holders.get(consumption) ?? { queue, consumer: name, consumption, credit: 0, claims: [] }
+    holders.set(consumption, holder)
+    if (isBegun === true && settlement === undefined && deadline > now + RETURN_MS + 1)
+      holder.claims.push({ token, id, attempt, begunMs: Math.round(now - begunAt) })
+  }
+  return holders.values()
 }
 
 function statusReply(isDone: boolean): Uint8Array {

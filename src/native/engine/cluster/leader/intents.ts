@@ -7,9 +7,9 @@ import { abortCommand, giveUpCommand } from '../../../format/command/intent.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Machine } from '../../machine/machine.ts'
 import { leaderHint, refusal } from '../stream/refusal.ts'
-import type { ReplyTarget, Source } from '../stream/source.ts'
+import type { ReplyTarget } from '../stream/source.ts'
 import type { LeaderPorts } from './leader-time.ts'
-import { Orphans } from './orphans.ts'
+import { type Connection, Orphans } from './orphans.ts'
 import type { ShardSender } from './outbox-relay.ts'
 
 /** The pause between two searches for stalled transactions and lapsed reservations. */
@@ -96,9 +96,9 @@ export class IntentKeeper {
   }
 
   /** Notes the connection from which a `prepare` has come. */
-  preparing(source: Source, command: Uint8Array): void {
+  preparing(connection: Connection, id: number): void {
     if (this.#timer === undefined) this.#watch()
-    this.#orphans?.note(source, command)
+    this.#orphans?.note(connection, id)
   }
 
   advance(): void {

@@ -1,6 +1,6 @@
 /** The tasks of a group's leader besides the log: deliveries, subscriptions, leases, cron schedules, intents, the outbox. */
 
-import { ByteReader } from '../../../../base/binary/bytes.ts'
+import { ByteReader, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
@@ -95,7 +95,11 @@ export class LeaderTasks {
         this.#subscriptions.open(source, id, readSubscribeRequest(reader))
         break
       case OPERATION.presence:
-        this.#ties.open(source, id, reader.u53())
+        this.#ties.open(source, id, reader.u53(), reader.u8() === 1 && !source.isPeer)
+        break
+      case OPERATION.orphans:
+        while (reader.remaining > 0) this.intents.preparing({ isClosed: true }, reader.u53())
+        source.reply(id, REPLY.answered, NO_BYTES)
         break
       case OPERATION.consumers:
         this.deliveries.tellConsumers(source, id, readConsumersRequest(reader))
@@ -148,9 +152,10 @@ export class LeaderTasks {
   /** Ends the work of a leader for the rest of its term, and tells the other replicas who still has messages. */
   resign(): void {
     const bequest = this.#ports.level() >= STRICT_LEVEL ? this.deliveries.bequest() : undefined
+    const { absent } = this.#ties
     this.stepDown()
     if (bequest !== undefined)
-      for (const peer of this.#ports.peers()) this.#ports.bequeath(peer, encodeBequest(bequest))
+      for (const peer of this.#ports.peers()) this.#ports.bequeath(peer, encodeBequest({ ...bequest, absent }))
   }
 
   stepDown(): void {

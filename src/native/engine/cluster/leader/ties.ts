@@ -4,7 +4,7 @@ import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
-import { encodeLease, LEASE_COMMAND } from '../../../format/command/lease.ts'
+import { encodeLease, encodeTie, LEASE_COMMAND } from '../../../format/command/lease.ts'
 import type { Bequest } from '../../../format/wire/bequest.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Source } from '../stream/source.ts'
@@ -32,13 +32,20 @@ export class Ties {
   /** The open streams of each lease. A holder has two while it changes its connection. */
   readonly #present = new Map<number, Set<Presence>>()
   readonly #absent = new Map<number, Timer>()
+  /** Whether each holder that has just connected runs beside this node. The log must say so. */
+  readonly #places = new Map<number, boolean>()
   #isLeading = false
 
   constructor(ports: TiePorts) {
     this.#ports = ports
   }
 
-  open(source: Source, id: number, lease: number): void {
+  get absent(): readonly number[] {
+    return [...this.#absent.keys()]
+  }
+
+  /** @param isNear whether the holder runs beside this node, and so may die with it */
+  open(source: Source, id: number, lease: number, isNear: boolean): void {
     this.#absent.get(lease)?.cancel()
     this.#absent.delete(lease)
     if (this.#present.size >= STREAMS_LIMIT) {
@@ -49,14 +56,26 @@ export class Ties {
     source.open(id, { credit() {}, resume() {}, close: () => this.#close(lease, presence) })
     this.#present.set(lease, (this.#present.get(lease) ?? new Set()).add(presence))
     source.reply(id, REPLY.event, NO_BYTES)
+    this.#places.set(lease, isNear)
+    this.advance()
   }
 
-  /** A new leader awaits all holders, because some may have died with the last one. None has if that one has resigned. */
   advance(): void {
-    if (this.#isLeading || !this.#ports.isActive()) return
+    if ((this.#isLeading && this.#places.size === 0) || !this.#ports.isActive()) return
+    if (!this.#isLeading) this.#takeOver()
+    for (const [lease, isNear] of this.#places) {
+      this.#places.delete(lease)
+      if (isNear !== this.#ports.leases().tied.has(lease))
+        this.#propose(anonymousCommand(LEASE_COMMAND.tie, (writer) => encodeTie(writer, lease, isNear)))
+    }
+  }
+
+  /** Awaits the holders that may have died with the last leader, or just before it. Others may only be blocked. */
+  #takeOver(): void {
     this.#isLeading = true
-    if (this.#ports.inherited() !== undefined) return
-    for (const lease of this.#ports.leases().tied) if (!this.#present.has(lease)) this.#await(lease, CLAIM_MS)
+    const absent = this.#ports.inherited()?.absent
+    for (const lease of absent ?? this.#ports.leases().tied)
+      if (!this.#present.has(lease)) this.#await(lease, absent === undefined ? CLAIM_MS : RETURN_MS)
   }
 
   stepDown(): void {
@@ -68,6 +87,7 @@ export class Ties {
       source.reply(id, REPLY.ended, NO_BYTES)
     }
     this.#present.clear()
+    this.#places.clear()
   }
 
   #close(lease: number, presence: Presence): void {
@@ -87,11 +107,15 @@ export class Ties {
     )
   }
 
-  /** Ignores the reply: if the command is lost, the lease ends after its ttl. */
   #expire(lease: number): void {
     this.#absent.delete(lease)
-    if (!this.#ports.isActive() || !this.#ports.leases().tied.has(lease) || this.#isAnyPeerSilent()) return
-    const command = anonymousCommand(LEASE_COMMAND.leaseExpire, (writer) => encodeLease(writer, lease))
+    if (!this.#ports.isActive()) this.#await(lease, RETURN_MS)
+    else if (this.#ports.leases().has(lease) && !this.#isAnyPeerSilent())
+      this.#propose(anonymousCommand(LEASE_COMMAND.leaseExpire, (writer) => encodeLease(writer, lease)))
+  }
+
+  /** Ignores the reply: if the command is lost, the lease ends after its ttl. */
+  #propose(command: Uint8Array): void {
     this.#ports.propose({ reply(): void {} }, 0, command)
   }
 

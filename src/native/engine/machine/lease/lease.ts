@@ -263,8 +263,10 @@ export class LeaseTable implements Table, LeaseView {
 
   #tie({ reader, end, outcome }: Task): void {
     const id = readLease(reader)
+    const isNear = reader.u8() === 1
     expectEnd(reader, end)
-    if (this.has(id)) this.tied.add(id)
+    if (isNear && this.has(id)) this.tied.add(id)
+    else this.tied.delete(id)
     settle(outcome, this.has(id) ? STATUS.ok : STATUS.absent, 0)
   }
 

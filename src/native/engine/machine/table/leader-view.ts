@@ -101,7 +101,7 @@ export interface LeaseView {
   /** `leftMs`: how long a lease lasts under a new leader. Less than `ttlMs` if its client has been silent. */
   leases(): Iterable<{ readonly id: number; readonly ttlMs: number; readonly leftMs: number }>
   has(lease: number): boolean
-  /** The leases that end when the connection of their holder closes. */
+  /** The tied leases whose holders run beside the leader, and so may die with it. */
   readonly tied: ReadonlySet<number>
   /** Whether the lease holds a lock, or waits for one. */
   hasClaims(lease: number): boolean

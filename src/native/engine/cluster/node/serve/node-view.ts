@@ -93,7 +93,7 @@ export function acceptanceOf(view: NodeView): Acceptance {
     strong: extentOf(owners, isLed),
     stale: extentOf(owners, isReadable),
     ...(staleMs === undefined ? {} : { staleMs }),
-    eventual: isMember,
+    eventual: isMember && view.leaderless.servesEventual,
     // The leader of the meta group chooses the first acceptors when a program uses a register.
     paxos: isMember && (acceptors === undefined ? isLed(META_GROUP) : hasQuorum(view, registers)),
   }

@@ -32,6 +32,7 @@ import type { Gathering } from '../contact/gathering.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import { holdBack } from './first-start.ts'
+import { ForwardedIntents } from './forwarded-intents.ts'
 import type { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
 import { downShardsOf, localQueryOf, type NodeView } from './node-view.ts'
@@ -59,6 +60,7 @@ export class NodeRouter implements NodePart {
   readonly #ports: PartPorts
   readonly #parts: RouterParts
   readonly #forwards: Forwards
+  readonly #intents = new ForwardedIntents()
   readonly #programs: ProgramRelay
   readonly #collectors = new Collectors(() => this.#sendTopology())
   readonly #dirty: Source[]
@@ -135,9 +137,12 @@ export class NodeRouter implements NodePart {
 
   /** Sends a command of this node to the leader of a shard. */
   sendToLeader(shard: number, command: Uint8Array, target: ReplyTarget, id: number): void {
+    this.#askLeader({ operation: OPERATION.command, shard, bytes: command }, target, id)
+  }
+
+  #askLeader({ operation, shard, bytes }: Omit<Request, 'id'>, target: ReplyTarget, id: number): void {
     const { requests } = this.#parts
-    const request = { id: requests.await(target, id), operation: OPERATION.command, shard, bytes: command }
-    this.#toLeader(requests.source, request)
+    this.#toLeader(requests.source, { id: requests.await(target, id), operation, shard, bytes })
     this.#ports.schedule()
   }
 
@@ -307,6 +312,7 @@ export class NodeRouter implements NodePart {
       case OPERATION.subscribe:
       case OPERATION.keepAlive:
       case OPERATION.presence:
+      case OPERATION.orphans:
       case OPERATION.consumers:
       case OPERATION.lost:
       case OPERATION.trace:
@@ -448,6 +454,7 @@ export class NodeRouter implements NodePart {
       source.reply(request.id, REPLY.refused, refusal(code, own.isDamaged ? message : why))
       return
     }
+    this.#intents.note(source, request)
     const node = source.isPeer ? this.#parts.leaders.relayFor(group) : this.#parts.leaders.nodeFor(group)
     if (node !== undefined) this.#forwards.forward(source, request, node, this.#parts.leaders.leaderOf(group))
     else if (this.#isLoadingAlone(group)) source.reply(request.id, REPLY.refused, LOADING)
@@ -472,6 +479,7 @@ export class NodeRouter implements NodePart {
   #close(source: Source): void {
     source.close()
     this.#congested.delete(source)
+    for (const notice of this.#intents.noticesOf(source)) this.#askLeader(notice, { reply(): void {} }, 0)
   }
 
   #drop(channel: Channel, source: Source): void {

@@ -137,6 +137,11 @@ export class Leaderless implements NodePart {
     return this.#detour.isBehind
   }
 
+  /** Whether this member answers calls of eventually consistent maps, itself or through another one. */
+  get servesEventual(): boolean {
+    return !this.#isStranded && (!this.eventual.isLacking || this.isBehind)
+  }
+
   /** Whether this node has all data that it should have. */
   get isWhole(): boolean {
     return this.registers.isWhole
