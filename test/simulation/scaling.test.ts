@@ -12,13 +12,13 @@ const NOTES = defineMap<string>('notes', { consistency: 'eventual', merge: 'last
 const KEYS = Array.from({ length: 40 }, (_, at) => `user-${at}`)
 const [N1, N2, N3, N4, N5] = ['n1', 'n2', 'n3', 'n4', 'n5'] as [NodeId, NodeId, NodeId, NodeId, NodeId]
 
-/** Starts three nodes, writes keys, and grows to `count` nodes. */
-async function begin(roles: string, count: number) {
+/** Starts three nodes or one, writes keys, and grows to `count` nodes. */
+async function begin(roles: string, count: number, copies = 3) {
   const value = 'first'
-  const scene = Scene.unfounded({ shards: 6 })
+  const scene = Scene.unfounded({ shards: 6, nodes: count < 3 ? 1 : 3 })
   onTestFinished(() => scene.close())
   const { cluster } = scene
-  cluster.settings = { choosesRoles: roles === 'automatic' }
+  cluster.settings = { choosesRoles: roles === 'automatic', copies }
   const fleet = new Fleet(cluster)
   const status = () => cluster.status(cluster.nodes[0] ?? N1)
   const helpers = {
@@ -36,6 +36,18 @@ async function begin(roles: string, count: number) {
       for (const node of nodes) fleet.stop(node)
       await scene.until(begun + 30_000, () => !nodes.some((node) => cluster.isRunning(node)))
       return scene.now - begun
+    },
+    async start(parked?: NodeId) {
+      const node = fleet.start(parked)
+      await scene.pass(100)
+      const { troupe } = scene.application([node])
+      for (const end = scene.now + 300_000; !(await scene.settled(troupe.health())).isReady; await scene.pass(200))
+        expect(scene.now).toBeLessThan(end)
+      await scene.settled(troupe.close())
+    },
+    async slowCopies() {
+      for (const key of KEYS) await scene.settled(troupe.map(USERS).set(`large-${key}`, 'x'.repeat(120_000)))
+      await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 65_536 }))
     },
     async expectServing() {
       for (const node of cluster.nodes) {
@@ -205,4 +217,70 @@ test('a spare that reaches all members but the leader stays a member, and serves
   expect(members()).toContain('n4 spare')
   const { troupe } = scene.application([N4])
   expect(await scene.settled(troupe.map(USERS).get('user-1'))).toMatchObject({ value: 'first' })
+})
+
+test.each(['new', 'the same'])(
+  'a deploy that discards each disk waits for a slow copy, with %s names',
+  async (names) => {
+    const { cluster, start, stop, slowCopies, expectServing } = await begin('automatic', 3)
+    await slowCopies()
+    for (const node of [N3, N2, N1]) {
+      if (names === 'new') await start()
+      await stop(node)
+      cluster.wipe(node)
+      if (names !== 'new') await start(node)
+    }
+    await expectServing()
+  },
+)
+
+test('each node says in its receipts that a write has one copy, until the others have the data', async () => {
+  const { scene, cluster, stop, rest, slowCopies } = await begin('automatic', 6)
+  await slowCopies()
+  await stop(N1)
+  await stop(N2)
+  const maps = cluster.nodes.map((node) => scene.application([node]).troupe.map(USERS))
+  const fewest = async (map: (typeof maps)[number]) =>
+    Math.min(...(await Promise.all(KEYS.map((key) => map.set(key, '')))).map(({ receipt }) => receipt.copies))
+  expect(await scene.settled(Promise.all(maps.map(fewest)))).toEqual([1, 1, 1, 1])
+  await rest(300_000)
+  expect(await scene.settled(Promise.all(maps.map(fewest)))).toEqual([2, 2, 2, 2])
+})
+
+test('two replicas restart one right after the other', async () => {
+  const { start, stop, expectServing } = await begin('automatic', 2)
+  await stop(N1)
+  await start(N1)
+  await stop(N2)
+  await expectServing()
+})
+
+test('the second of two replicas may lose its disk', async () => {
+  const { scene, cluster, start, expectServing } = await begin('automatic', 2)
+  await scene.pass(10_000)
+  cluster.wipe(N2)
+  await start(N2)
+  await expectServing()
+})
+
+test('an operator can remove a node that the cluster has dropped, which then stays out', async () => {
+  const { scene, fleet, troupe, stop, rest, members } = await begin('manual', 4)
+  await stop(N4)
+  await rest(360_000)
+  await scene.settled(troupe.cluster.removeNode(N4))
+  fleet.start(N4)
+  await scene.pass(15_000)
+  expect(members()).toEqual([N1, N2, N3])
+})
+
+test('a shard that begins while most nodes have stopped does not count on them', async () => {
+  const { scene, fleet, stop } = await begin('automatic', 5, 5)
+  const events = defineMap<string>('events', { sharding: 'range' })
+  for (const node of [N1, N2, N3]) await stop(node)
+  fleet.stop(N4)
+  await scene.pass(200)
+  const map = scene.application([N5]).troupe.map(events)
+  await scene.settled(map.set('a', 'first'))
+  await scene.pass(30_000)
+  expect(await scene.settled(map.get('a'))).toMatchObject({ value: 'first' })
 })

@@ -169,7 +169,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       pingNeeded: parts.driver.pingNeeded,
       hasStatusOfBroker: parts.driver.hasStatusOfBroker,
       migration: driver.migration,
-      retire: () => parts.retire?.() ?? false,
+      retire: () => {
+        // A platform starts the next replica during the notice. That one must not count on this node.
+        parts.announceStop?.(Number.POSITIVE_INFINITY)
+        return parts.retire?.() ?? false
+      },
     })
     this.#createActors = () => createActorParts(parts, this.#parts)
     this.cluster = clusterCalls(this.#parts, () => this.#actorsOf().survey)

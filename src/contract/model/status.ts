@@ -39,6 +39,8 @@ export interface ClusterStatus {
    * without nodes, and from nodes of earlier versions.
    */
   readonly accepts?: Acceptance
+  /** Whether the answering node is new, and a shard still lacks its second copy. Undefined means no. */
+  readonly awaitsCopy?: boolean
   /** The zones whose loss would stop a part of the cluster. Undefined if no node has a zone. */
   readonly criticalZones?: readonly CriticalZone[]
   /** The backups that the cluster makes by itself. Undefined if the answering node lacks the option `backup`. */

@@ -19,7 +19,7 @@ import type { NoteFile, SharedNotes } from './queue/notes.ts'
 import { NativeQueues } from './queue/queue.ts'
 import { askMeasures, askStatus, NativeNodes } from './route/nodes.ts'
 import { askOutcome } from './route/outcome.ts'
-import { ping } from './route/ping.ts'
+import { pingOf } from './route/ping.ts'
 import { Router, type RouterOptions } from './route/router.ts'
 import { NativeSpans } from './spans.ts'
 import { NativeTopics } from './topic/topic.ts'
@@ -104,7 +104,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
     status: (call: CallOptions): Promise<ClusterStatus> => askStatus(router, call),
-    ping: (call: CallOptions): Promise<void> => ping(router, call),
+    ping: pingOf(router, !options.direct),
     // A client has no node of its own, so it reports no measures: each node reports its own.
     ...(options.direct ? {} : { measures }),
     settled: (): Promise<void> => router.settled(),

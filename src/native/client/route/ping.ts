@@ -1,5 +1,6 @@
 /** Finds out whether the calls of this driver reach all shards, and the eventually consistent maps. */
 
+import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { encodeLockQuery } from '../../format/command/lease.ts'
@@ -12,6 +13,8 @@ import type { Router } from './router.ts'
 
 /** Long enough for an election, and shorter than the second for which Kubernetes waits by default. */
 const READ_MS: Millis = 800
+const COPYING =
+  'this new replica is ready when each shard has a second copy: `troupe plan` lists the moves that are left'
 
 /** Waits for a node that serves eventually consistent maps. Resolves with the link over which it has answered a read. */
 export const FIND_NODE: Verb<Operation<unknown>['link']> = {
@@ -26,10 +29,24 @@ export const FIND_NODE: Verb<Operation<unknown>['link']> = {
 /**
  * Believes a node that says that all is well, so that mere load fails no check. Otherwise a read of each shard decides,
  * because an election may be about to end, or another node may know a way.
+ *
+ * @param hasNode whether the program runs the node. Its first success then waits until all data has a second copy,
+ * because a platform takes that success as the signal to discard the next replica.
  */
-export async function ping(router: Router, options: CallOptions): Promise<void> {
-  const { accepts } = await askStatus(router, options)
-  if (accepts?.strong === 'all' && accepts.eventual) return
+export function pingOf(router: Router, hasNode: boolean): (options: CallOptions) => Promise<void> {
+  let isStarting = hasNode
+  return async (options) => {
+    let status = await askStatus(router, options)
+    if (status.accepts?.strong !== 'all' || !status.accepts.eventual) {
+      await readShards(router, options)
+      if (isStarting) status = await askStatus(router, options)
+    }
+    if (isStarting && status.awaitsCopy === true) throw new TroupeError('OVERLOADED', COPYING)
+    isStarting = false
+  }
+}
+
+async function readShards(router: Router, options: CallOptions): Promise<void> {
   const call = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
   const shards = [...(await router.whenReady(call)), ...router.routes.rangeShards]
   const reads = shards.map((shard) => router.ask(ASK, shard, call, (writer) => encodeLockQuery(writer, 'ping')))

@@ -46,8 +46,8 @@ export interface MemberList {
   readonly members: readonly ListedMember[]
   /** The names of the last nodes that an operator has removed: they do not join again by themselves. */
   readonly removed: readonly string[]
-  /** The data directories of the last nodes that the cluster has dropped by itself. They may return. Default: none. */
-  readonly dismissed?: readonly string[] | undefined
+  /** The last nodes that the cluster has dropped by itself. They may return. Default: none. */
+  readonly dismissed?: readonly Omit<Member, 'address'>[] | undefined
   /** How many replicas each group should have, if there are as many members. */
   readonly copies: number
 }
@@ -145,7 +145,10 @@ export function writeDetails(writer: ByteWriter, list: MemberList): void {
     writer.u53(stoppedIn)
   }
   writer.u32(dismissed.length)
-  for (const directory of dismissed) writer.text(directory)
+  for (const { node, directory } of dismissed) {
+    writer.text(node)
+    writer.text(directory)
+  }
 }
 
 /** Adds to a list what `writeDetails` has written. */
@@ -158,7 +161,8 @@ export function readDetails(reader: ByteReader, list: MemberList): MemberList {
     const has = (flag: number): true | undefined => (flags & flag) !== 0 || undefined
     return { ...member, isSpare: has(IS_SPARE), isMuted: has(IS_MUTED), stoppedIn: reader.u53() || undefined }
   })
-  return { ...list, members, dismissed: readUpTo(reader, 'dismissed nodes', () => reader.text(64)) }
+  const dismissed = readUpTo(reader, 'dismissed nodes', () => ({ node: reader.text(64), directory: reader.text(64) }))
+  return { ...list, members, dismissed }
 }
 
 export function writeZone(writer: ByteWriter, zone: string | undefined): void {

@@ -221,6 +221,12 @@ export class Groups {
     return this.#placed.get(id)
   }
 
+  /** Returns the members of a group; undefined unless this node has a replica that has caught up once. */
+  configurationOf(id: GroupId): Raft['configuration'] | undefined {
+    const core = this.#all.get(id)?.core
+    return core?.isNew === false ? core.configuration : undefined
+  }
+
   /** Whether a replica of this node is new to its group, and has not caught up yet. */
   get hasNew(): boolean {
     return [...this.#all.values()].some(({ core }) => core.isNew)

@@ -19,6 +19,15 @@ export function isListed({ members }: MemberList, node: Member): boolean {
   return members.some((member) => sameMember(member, node))
 }
 
+/** Whether the cluster remembers a former member of this name. */
+export function wasMember(list: MemberList, node: string): boolean {
+  return list.removed.includes(node) || isDismissed(list, node)
+}
+
+function isDismissed({ dismissed = [] }: MemberList, name: string): boolean {
+  return dismissed.some(({ node }) => node === name)
+}
+
 /** Why a node without a cluster may not join this one; undefined if it may. */
 export function refusalOfCandidate(list: MemberList, candidate: Member): string | undefined {
   const { node } = candidate
@@ -48,7 +57,7 @@ export function withMember(list: MemberList, member: Omit<ListedMember, 'departu
   const { node, directory, address, zone, isSpare } = member
   if (list.members.some((other) => other.node === node) || list.members.length >= MEMBERS_LIMIT) return
   const members = [...list.members, { node, directory, address, zone, isSpare, departure: undefined }]
-  const dismissed = list.dismissed?.filter((other) => other !== directory)
+  const dismissed = list.dismissed?.filter((other) => other.directory !== directory)
   return changed(list, { members: members.sort((one, other) => (one.node < other.node ? -1 : 1)), dismissed })
 }
 
@@ -63,6 +72,10 @@ export function withDeparture(
 ): MemberList | undefined {
   const member = list.members.find((other) => other.node === node)
   if (member === undefined) {
+    if (isDismissed(list, node)) {
+      const dismissed = list.dismissed?.filter((other) => other.node !== node)
+      return { ...withoutMember(list, { node, departure }), dismissed }
+    }
     if (departure === 'removed' || !list.removed.includes(node)) return
     return changed(list, { removed: list.removed.filter((other) => other !== node) })
   }
@@ -73,10 +86,13 @@ export function withDeparture(
 /** Lets several nodes leave in one change, so that no replica moves to a node that leaves next. */
 export function withRemovals(list: MemberList, nodes: readonly string[]): MemberList | undefined {
   const next = nodes.reduce((last, node) => withDeparture(last, node, 'removed') ?? last, list)
-  return next === list ? undefined : changed(list, { members: next.members })
+  return next === list ? undefined : changed(list, next)
 }
 
-export function withoutMember(list: MemberList, { node, departure }: ListedMember): MemberList {
+export function withoutMember(
+  list: MemberList,
+  { node, departure }: Pick<ListedMember, 'node' | 'departure'>,
+): MemberList {
   const removed = list.removed.filter((other) => other !== node)
   return changed(list, {
     members: list.members.filter((member) => member.node !== node),
@@ -88,7 +104,7 @@ export function withoutMember(list: MemberList, { node, departure }: ListedMembe
 export function withDismissal(list: MemberList, member: ListedMember): MemberList {
   return {
     ...withoutMember(list, member),
-    dismissed: [...(list.dismissed ?? []), member.directory].slice(-MEMBERS_LIMIT),
+    dismissed: [...(list.dismissed ?? []), { node: member.node, directory: member.directory }].slice(-MEMBERS_LIMIT),
   }
 }
 

@@ -17,7 +17,7 @@ import { appliedAcceptors, appliedReplicas, proposeMembers, proposeReplicas, pro
 import { Absences } from './absences.ts'
 import { Bridge, type BridgePorts } from './bridge.ts'
 import { GroupChanges, type GroupChangesPorts } from './group-changes.ts'
-import { isListed, sameMember, withCopies, withDeparture, withMembers, withRemovals } from './list.ts'
+import { isListed, sameMember, wasMember, withCopies, withDeparture, withMembers, withRemovals } from './list.ts'
 import { changeMoves, planOf, refusePaused } from './moves.ts'
 import { type ClusterState, countReplicas, listWithoutEmptied, nextList, nextShardMap, staying } from './plan.ts'
 import { RangeChanges, type RangeChangesPorts } from './range-changes.ts'
@@ -84,6 +84,10 @@ export class Members {
 
   candidate(candidate: ZonedMember): void {
     this.#candidates.set(candidate.node as NodeId, candidate)
+  }
+
+  get hasCandidates(): boolean {
+    return this.#candidates.size > 0
   }
 
   disconnected(node: NodeId): void {
@@ -272,7 +276,7 @@ export class Members {
     const { memberList: list } = groups
     const { node } = request
     const member = list.members.find((other) => other.node === node)
-    if (member === undefined && !list.removed.includes(node)) {
+    if (member === undefined && !wasMember(list, node)) {
       if (request.type === 'remove') throw unknownNode(node, groups.members)
       // The name is free, perhaps since an earlier request: any new node may join under it.
       return { isDone: true, replicas: 0 }
@@ -282,7 +286,7 @@ export class Members {
     const others = request.type === 'remove' ? (request.others ?? []) : []
     // Check the names only at first: the caller takes a later `NOT_FOUND` to mean that `node` has left.
     const unchecked = request.directory === undefined ? others : []
-    for (const other of unchecked) if (!list.removed.includes(other)) this.#checkMember(other)
+    for (const other of unchecked) if (!wasMember(list, other)) this.#checkMember(other)
     const next =
       request.type === 'remove' ? withRemovals(list, [node, ...others]) : withDeparture(list, node, 'replaced')
     const state = this.#stateOf(meta, shardMap)
@@ -290,7 +294,8 @@ export class Members {
     if (member?.departure !== undefined) checkHeirs(state, node)
     if (leaving.length > 0) this.#checkDeparture(request, leaving, { ...state, list: next ?? list })
     if (next !== undefined) proposeMembers(meta, next)
-    if (member === undefined) return { isDone: next === undefined || request.type === 'remove', replicas: 0 }
+    if (member === undefined)
+      return { isDone: next === undefined || (request.type === 'remove' && list.removed.includes(node)), replicas: 0 }
     return { isDone: false, directory: member.directory, replicas: countReplicas(state, member) }
   }
 

@@ -209,7 +209,9 @@ export class RangeChanges {
     const staying = members.filter(isKeeper)
     const present = staying.filter(({ node, stoppedIn }) => stoppedIn === undefined && isAlive(node as NodeId))
     const voters = staying.filter(({ isMuted }) => !isMuted)
-    const nodes = present.length >= Math.min(copies, voters.length || 1) ? present : staying
+    // A shard that began without a majority could never change its members.
+    const isShort = present.length < copies && (present.length === 0 || present.length * 2 > voters.length)
+    const nodes = isShort ? staying.filter(({ isMuted }) => !isMuted || voters.length === 0) : present
     const zones = zonesOf(groups.memberList)
     return { copies, zones, nodes: nodes.map(({ node, directory }) => ({ node: node as NodeId, directory })) }
   }

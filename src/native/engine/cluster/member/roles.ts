@@ -115,12 +115,14 @@ function patienceWith({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfter
 /** Returns the list without a spare that is gone, and that nothing depends on any more; undefined if there is none. */
 export function withoutGone(state: ClusterState, attendance: Attendance): MemberList | undefined {
   const { list, isAway, acceptors = [] } = state
-  const { choosesRoles, isEmptied, isRelayed, silentMs } = attendance
+  const { choosesRoles, isAble, isEmptied, isRelayed, silentMs } = attendance
   const gone = list.members.find((member) => {
     const node = member.node as NodeId
     const hasStopped = member.stoppedIn !== undefined && isAway(node) && silentMs(node) > 0
     const isGone = isEmptied(node) || (!isRelayed(node) && (hasStopped || (choosesRoles && isLate(member, attendance))))
-    const isIdle = member.isSpare && member.departure === undefined && !acceptors.includes(node)
+    // Each of two acceptors has all registers, so the other one can go on alone.
+    const hasTwin = acceptors.length === 2 && acceptors.some(isAble)
+    const isIdle = member.isSpare && member.departure === undefined && (hasTwin || !acceptors.includes(node))
     return isGone && isIdle && countReplicas(state, member) === 0
   })
   return gone && withDismissal(list, gone)

@@ -187,6 +187,7 @@ export class ClusterNode {
     if (this.#parts.members.hasNextStep(group)) this.#context.reviewAfter(0)
     if (group.id !== META_GROUP) return
     this.#parts.groups.reviewMeta()
+    this.#context.isTopologyStale = true
     this.#parts.leaderless.acceptors.review()
   }
 

@@ -102,8 +102,7 @@ export class Replica {
   async #run(): Promise<void> {
     const { troupe } = this
     const random = this.#cluster.fork()
-    while (!(await troupe.health()).isWritable || (await troupe.cluster.status()).groups.length < 2)
-      await this.#sleep(PAUSE_MS / 4)
+    while (!(await troupe.health()).isReady) await this.#sleep(PAUSE_MS / 4)
     troupe.queue(JOBS).work(async ({ value: key }, changes) => {
       changes.set(COUNTS, key, ((await troupe.map(COUNTS).get(key))?.value ?? 0) + 1)
     })

@@ -1,7 +1,7 @@
 /**
  * The `unattended` workload: a platform runs the replicas of an application, and no operator helps. It scales and deploys
  * them at any time. Whenever the cluster is at rest, a replica may also be killed, lose its disk, fill it, or get a wrong
- * clock. Each acknowledged request must take effect once, and only these accidents may fail a request.
+ * clock. Each acknowledged request must take effect once, and only the death of a replica may fail a request.
  */
 
 import { required } from '../../../../base/assert.ts'
@@ -24,7 +24,7 @@ const DAY_MS: Millis = 86_400_000
 /** Lets three nodes begin on a sound network. The workload causes all faults itself, and needs time for them. */
 export function withPlatform({ limits: _, ...scenario }: Scenario): Scenario {
   const network = { ...QUIET, delayMs: scenario.network.delayMs }
-  const virtualSeconds = 6 * scenario.virtualSeconds
+  const virtualSeconds = 4 * scenario.virtualSeconds
   return { ...scenario, nodes: 3, founders: 3, faults: [], network, virtualSeconds, diskBytes: 8 * 2 ** 20 }
 }
 
@@ -139,8 +139,8 @@ class Platform {
       if (kind === 'wipe') cluster.wipe(node)
       await sleep(duration)
       await this.#start(kind === 'lose' ? undefined : node)
+      this.#accidents.push({ from, until: now() })
     }
-    this.#accidents.push({ from, until: now() })
   }
 
   async #start(parked?: NodeId): Promise<void> {

@@ -79,7 +79,9 @@ export class Leaders {
   /** Returns the leader of a group, as far as this node knows. */
   leaderOf(id: GroupId): NodeId | undefined {
     const group = this.#groups.get(id)
-    return group === undefined || group.failure !== undefined ? this.#hints.get(id) : group.leader
+    if (group === undefined || group.failure !== undefined) return this.#hints.get(id)
+    // A new replica hears nothing from its leader until it is its turn to copy.
+    return group.leader ?? (group.core.isNew ? this.#hints.get(id) : undefined)
   }
 
   /** Returns the leader of the group that owns a shard, as far as this node knows. */

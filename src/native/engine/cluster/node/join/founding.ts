@@ -143,7 +143,8 @@ export class Founding {
 
   /** Whether a former member may join again with its data directory. */
   mayReturn({ node, directory }: Member, list: MemberList = this.members): boolean {
-    const isDismissed = this.#settings.choosesRoles === true || list.dismissed?.includes(directory) === true
+    const isDismissed =
+      this.#settings.choosesRoles === true || list.dismissed?.some((one) => one.directory === directory) === true
     return isDismissed && removalOf(list, node) === undefined
   }
 

@@ -117,7 +117,15 @@ export class OrderlyStop {
   }
 
   get #hasHeirs(): boolean {
-    return this.#isSteered && (this.#context.settings.choosesRoles ? this.#heirs.length > 0 : this.#areHeirsMany)
+    return this.#isSteered && (this.#context.settings.choosesRoles ? this.#expectsHeir : this.#areHeirsMany)
+  }
+
+  /** Whether another node stays. The list of members may not know of its start yet. */
+  get #expectsHeir(): boolean {
+    const { groups, members, transport } = this.#parts
+    const isBack = ({ node, stoppedIn = Infinity }: ListedMember): boolean =>
+      transport.isUp(node as NodeId) && (transport.generations.get(node) ?? 0) > stoppedIn
+    return this.#heirs.length > 0 || members.hasCandidates || groups.memberList.members.some(isBack)
   }
 
   /** Whether the heirs can be a majority of all copies. */

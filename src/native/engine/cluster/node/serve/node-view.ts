@@ -9,6 +9,7 @@ import { ONLY_WHEN_CUT_OFF } from '../../../../format/wire/request.ts'
 import { unmuted } from '../../../wire/member.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
+import { isFit } from '../../member/roles.ts'
 import type { Leaders } from '../contact/leaders.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
@@ -59,6 +60,18 @@ export function downShardsOf(view: NodeView): readonly number[] {
   return (shardMap?.shards ?? []).flatMap((id, shard) => (hasQuorums(view, [id]) ? [] : shard))
 }
 
+/** Whether this node is new, and lacks a shard that has no second copy on the members that stay. */
+export function awaitsCopy(view: NodeView): boolean {
+  const { settings, groups } = view
+  if (!settings.choosesRoles || settings.generation > 1 || groups.pace.rules.isPaused) return false
+  const { members, copies } = groups.memberList
+  const isAble = (node: NodeId): boolean => memberState(view, node) === 'up' && !view.disk.isFullAt(node)
+  const staying = members.filter((member) => isFit(member, isAble))
+  const isScarce = (id: GroupId): boolean =>
+    staying.filter(({ node }) => groups.holders(id).includes(node as NodeId)).length < Math.min(2, copies)
+  return servingGroups(groups.shardMap).some((id) => groups.configurationOf(id) === undefined && isScarce(id))
+}
+
 /**
  * Reads a request for a local read. Undefined if only a node that is cut off from its group may answer it, and this one
  * is not.
@@ -107,7 +120,7 @@ function extentOf(owners: readonly GroupId[], isSo: (id: GroupId) => boolean): A
 
 function votersOf(view: NodeView, id: GroupId): Voters {
   return (
-    view.groups.get(id)?.core.configuration ?? {
+    view.groups.configurationOf(id) ?? {
       incoming: unmuted(view.groups.memberList, replicasOf(view, id)),
       outgoing: [],
     }

@@ -14,7 +14,7 @@ import { unmuted } from '../../../wire/member.ts'
 import type { Groups } from '../../group/groups.ts'
 import { type Electorate, exposureOf } from '../../member/exposure.ts'
 import { isSettled } from '../../member/replica-change.ts'
-import { acceptanceOf, downShardsOf, hasQuorums, memberState, type NodeView } from './node-view.ts'
+import { acceptanceOf, awaitsCopy, downShardsOf, hasQuorums, memberState, type NodeView } from './node-view.ts'
 
 export function statusOf(view: NodeView): ClusterStatus {
   const { settings, groups } = view
@@ -40,6 +40,7 @@ export function statusOf(view: NodeView): ClusterStatus {
     membersVersion: groups.memberList.version,
     groups: groupIds(groups).flatMap((id) => groupStatus(view, id)),
     accepts: acceptanceOf(view),
+    ...(awaitsCopy(view) && { awaitsCopy: true }),
     ...migrationOf(groups),
     ...(zones.size === 0 ? {} : { criticalZones: exposureOf(electoratesOf(view), zones) }),
   }
@@ -117,9 +118,21 @@ function groupIds(groups: Groups): readonly GroupId[] {
 function ownerOf({ groups, leaders }: NodeView, id: GroupId): ShardOwner {
   const core = groups.get(id)?.core
   const replicas = groups.placed(id)?.replicas ?? []
-  const { incoming, outgoing } = core?.configuration ?? { incoming: unmuted(groups.memberList, replicas), outgoing: [] }
-  const copies = Math.max(majorityOf(incoming.length), outgoing.length === 0 ? 0 : majorityOf(outgoing.length))
-  return { group: id, replicas, leader: leaders.leaderOf(id) ?? '', term: core?.term ?? 0, copies }
+  return {
+    group: id,
+    replicas,
+    leader: leaders.leaderOf(id) ?? '',
+    term: core?.term ?? 0,
+    copies: copiesOf(groups, id),
+  }
+}
+
+/** How many nodes have each acknowledged write of a group. A node that does not know the voters assumes the fewest. */
+function copiesOf(groups: Groups, id: GroupId): number {
+  const { incoming, outgoing = [] } = groups.configurationOf(id) ?? {}
+  if (incoming !== undefined) return majorityOf(Math.max(incoming.length, outgoing.length))
+  const lists = [groups.holders(id), groups.placed(id)?.replicas ?? []]
+  return Math.ceil(Math.min(...lists.map((nodes) => unmuted(groups.memberList, nodes).length)) / 2)
 }
 
 /** Returns the status of the group for each of its shards. */

@@ -91,14 +91,14 @@ test('members lose their votes for a stop only if another member stays', () => {
 test('a spare that is gone stays a member while it has a shard, a vote or registers', () => {
   const cluster = { a: UP, b: UP, c: UP, d: { ...SPARE, away: 60 } }
   const gone = ['d'] as NodeId[]
-  expect(withoutGone(...view(cluster, AUTOMATIC))?.dismissed).toEqual(['of-d'])
+  expect(withoutGone(...view(cluster, AUTOMATIC))?.dismissed).toEqual([{ node: 'd', directory: 'of-d' }])
   for (const duty of [{ replicas: () => gone }, { metaVoters: gone }, { acceptors: gone }])
     expect(withoutGone(...view(cluster, AUTOMATIC, duty))).toBeUndefined()
 })
 
 test('a list of members keeps its roles when it is written and read', () => {
   const [state] = view({ a: { zone: 'x' }, b: { isMuted: true, stoppedIn: 7 }, c: SPARE })
-  const list = { ...state.list, dismissed: ['of-d'] }
+  const list = { ...state.list, dismissed: [{ node: 'd', directory: 'of-d' }] }
   const writer = new ByteWriter()
   writeMemberList(writer, list)
   writeDetails(writer, list)
