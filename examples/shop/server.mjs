@@ -13,7 +13,7 @@ import { fulfilment } from './order.mjs'
 import { nightlyReport } from './report.mjs'
 import { routes } from './routes.mjs'
 
-const { PORT = '3000', SESSION_SECRET = '', TROUPE_NODE = 'the shop' } = process.env
+const { HOST = '127.0.0.1', PORT = '3000', SESSION_SECRET = '', TROUPE_NODE = 'the shop' } = process.env
 
 const troupe = await open({ entities: [cart], workflows: [fulfilment], waitForClusterMs: 60_000 })
 handleSignals(troupe)
@@ -31,5 +31,5 @@ await app.register(session, {
 await app.register(routes)
 await app.register(nightlyReport)
 
-const address = await app.listen({ host: '127.0.0.1', port: Number(PORT) })
+const address = await app.listen({ host: HOST, port: Number(PORT) })
 console.log(`${TROUPE_NODE} serves ${address} as pid ${process.pid}`)

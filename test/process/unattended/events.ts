@@ -6,7 +6,7 @@ import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { required } from '../../../src/base/assert.ts'
 import type { SeededRandom } from '../../../src/base/random.ts'
 import { IS_CAMPAIGN } from '../../campaign.ts'
-import { until } from '../os-process.ts'
+import { troupe, until } from '../os-process.ts'
 import type { Customers } from './customers.ts'
 import { MOST_REPLICAS, type Platform, type Replica } from './platform.ts'
 
@@ -15,7 +15,7 @@ const COPIES = 3
 const HOUR_MS = 3_600_000
 /** In the campaign, some faults outlast the 30 s after which a spare takes over. */
 const LONGEST_FAULT_MS = IS_CAMPAIGN ? 45_000 : 3000
-const PURCHASES_IN_FAULT = 20
+const PURCHASES_IN_FAULT = IS_CAMPAIGN ? 20 : 6
 
 export interface World {
   readonly platform: Platform
@@ -30,9 +30,8 @@ type Event = (world: World) => Promise<void>
 /** These events may follow each other at once, and may fail no request. */
 export const ORDERLY: Readonly<Record<string, Event>> = {
   async scale({ platform, random }) {
-    const most = IS_CAMPAIGN ? MOST_REPLICAS : 5
-    await platform.growTo(most - random.below(most - platform.replicas.length))
-    const count = FEWEST_REPLICAS + random.below(platform.replicas.length - FEWEST_REPLICAS)
+    await platform.growTo(IS_CAMPAIGN ? MOST_REPLICAS : 5)
+    const count = FEWEST_REPLICAS + (IS_CAMPAIGN ? pick([0, 0, 0, 1, 2, 3], random) : 0)
     while (platform.replicas.length > count) await platform.discard(pick(platform.replicas, random), 'SIGTERM')
   },
 
@@ -77,6 +76,8 @@ export const FAULTS: Readonly<Record<string, Event>> = {
   async clock(world) {
     const replica = await victimOf(world)
     world.platform.setClock(replica, pick([-HOUR_MS, HOUR_MS, 24 * HOUR_MS], world.random))
+    const findings = async () => (await troupe(['doctor', '--connect', replica.address])).stdout
+    await expect.poll(findings).toContain('CLOCK_SKEW')
     await goOnSelling(world)
     world.platform.setClock(replica, 0)
   },

@@ -10,10 +10,14 @@ import { required } from '../../../src/base/assert.ts'
 import { Faults } from '../fault/faults.ts'
 import { freePorts, OsProcess, until } from '../os-process.ts'
 import type { Stage } from '../stage.ts'
+import { Journal } from './journal.ts'
 
 export const MOST_REPLICAS = 7
 const DISK_SIZE = 'size=512m'
 const PROBE_MS = 500
+/** As in Kubernetes, so many probes in a row must fail. */
+const FAILED_PROBES = 3
+const NODE_OPTIONS = `--import ${new URL('wrong-clock.mjs', import.meta.url)}`
 
 export interface Replica {
   /** The address of its node. */
@@ -22,6 +26,7 @@ export interface Replica {
   readonly port: number
   readonly disk: string
   readonly process: OsProcess
+  /** What the probes say. The load balancer knows nothing else, not even of a signal. */
   isReady: boolean
 }
 
@@ -37,6 +42,7 @@ export class Platform {
   replicas: readonly Replica[] = []
   /** All replicas that have ever started. */
   readonly history: Replica[] = []
+  readonly journal: Journal = new Journal()
   readonly #environment: Readonly<Record<string, string>>
   readonly #faults: Faults
   readonly #disks = new Set<string>()
@@ -62,13 +68,15 @@ export class Platform {
     const address = required(this.#vacant.shift(), 'a vacant address')
     const [port = 0] = await freePorts(1)
     const own = { PORT: `${port}`, TROUPE_LISTEN: address, TROUPE_DATA_DIR: disk }
-    const environment = { ...this.#environment, ...this.#faults.environmentOf(basename(disk)), ...own }
+    const environment = { ...this.#environment, ...this.#faults.environmentOf(basename(disk)), NODE_OPTIONS, ...own }
     const child = new OsProcess(process.execPath, ['examples/shop/server.mjs'], environment)
     const replica = { address, port, disk, process: child, isReady: false }
     this.replicas = [...this.replicas, replica]
     this.history.push(replica)
+    this.journal.note(`${address} starts on ${disk}`)
+    void this.journal.follow(address, child)
     await child.says(' serves ')
-    void probe(replica)
+    void this.#probe(replica)
     await until(() => replica.isReady)
   }
 
@@ -80,6 +88,7 @@ export class Platform {
   async stop(replica: Replica, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     expect(replica.process.isRunning, replica.process.stderr).toBe(true)
     this.replicas = this.replicas.filter((other) => other !== replica)
+    this.journal.note(`${replica.address} gets ${signal}`)
     const { code, stderr } = await replica.process.end(signal)
     this.#vacant.push(replica.address)
     if (signal === 'SIGTERM') expect(code, stderr).toBe(0)
@@ -92,7 +101,8 @@ export class Platform {
   }
 
   /** Takes all free room of a replica's disk, again and again, while the task runs. */
-  async withFullDisk({ disk }: Replica, task: () => Promise<void>): Promise<void> {
+  async withFullDisk({ address, disk }: Replica, task: () => Promise<void>): Promise<void> {
+    this.journal.note(`${address} gets a full disk`)
     const filler = setInterval(() => {
       const { blocks, bfree, bsize } = statfsSync(disk)
       // This fails if the node has just written more.
@@ -100,9 +110,11 @@ export class Platform {
     }, PROBE_MS)
     await task().finally(() => clearInterval(filler))
     execFileSync('mount', ['-o', `remount,${DISK_SIZE}`, disk])
+    this.journal.note(`${address} gets room`)
   }
 
-  setClock({ disk }: Replica, aheadMs: number): void {
+  setClock({ address, disk }: Replica, aheadMs: number): void {
+    this.journal.note(`${address} gets a clock that is ${aheadMs} ms ahead`)
     this.#faults.set(basename(disk), { clockMs: aheadMs })
   }
 
@@ -112,6 +124,19 @@ export class Platform {
     this.#vacant.push(...this.replicas.map(({ address }) => address))
     this.replicas = []
     for (const disk of this.#disks) this.#deleteDisk(disk)
+  }
+
+  async #probe(replica: Replica): Promise<void> {
+    for (let failed = FAILED_PROBES; replica.process.isRunning; await sleep(PROBE_MS)) {
+      const [isReady, answer] = await fetch(`http://127.0.0.1:${replica.port}/ready`)
+        .then(async (response) => [response.ok, await response.text()] as const)
+        .catch((error) => [false, String(error)] as const)
+      if (isReady !== (failed === 0) && replica.process.isRunning)
+        this.journal.note(`${replica.address} /ready: ${answer}`)
+      failed = isReady ? 0 : failed + 1
+      replica.isReady = failed < FAILED_PROBES
+    }
+    replica.isReady = false
   }
 
   #newDisk(): string {
@@ -125,12 +150,5 @@ export class Platform {
     execFileSync('umount', ['--lazy', disk])
     rmSync(disk, { recursive: true })
     this.#disks.delete(disk)
-  }
-}
-
-async function probe(replica: Replica): Promise<void> {
-  for (; replica.process.isRunning; await sleep(PROBE_MS)) {
-    const answer = await fetch(`http://127.0.0.1:${replica.port}/ready`, { method: 'HEAD' }).catch(() => undefined)
-    replica.isReady = answer?.ok === true
   }
 }

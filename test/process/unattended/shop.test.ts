@@ -1,10 +1,11 @@
 /** The campaign `unattended`. In the suite, each kind of event happens once. */
 
-import { expect, onTestFailed, test } from 'vitest'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { open } from '../../../src/platform/open.ts'
 import { IS_CAMPAIGN, optionOf, sizeOf } from '../../campaign.ts'
-import { HAS_S3, startS3 } from '../../s3.ts'
+import { HAS_S3, type S3Server, startS3 } from '../../s3.ts'
 import { until } from '../os-process.ts'
 import { type Stage, staged } from '../stage.ts'
 import { audit, auditPayments, fillShelves } from './audit.ts'
@@ -14,11 +15,12 @@ import { canMount, Platform } from './platform.ts'
 
 const DURATION_MS = sizeOf('unattended', 0) * 60_000
 const CUSTOMERS = IS_CAMPAIGN ? 8 : 3
+const BACKUP_EVERY_MS = IS_CAMPAIGN ? 30_000 : 10_000
 const NEEDS = 'the right to mount disks, and the S3 server that `.ci/run` installs'
 const SETTINGS = {
   SESSION_SECRET: 'a secret that is only for testing the shop',
   TROUPE_ROLES: 'automatic',
-  ...(!IS_CAMPAIGN && { TROUPE_TAKE_OVER_AFTER_MS: '10000' }),
+  ...(!IS_CAMPAIGN && { TROUPE_TAKE_OVER_AFTER_MS: '10000', TROUPE_SHARDS: '4' }),
 }
 
 interface Span {
@@ -44,7 +46,7 @@ async function play(world: World, spans: Span[]): Promise<void> {
     due = due.length === 1 ? events : due.filter(([other]) => other !== name)
     if (name in FAULTS) await becomeWhole(world)
     const from = performance.now()
-    console.log(`${new Date().toISOString()} ${name}, with ${world.platform.replicas.length} replicas`)
+    world.platform.journal.announce(`${name}, with ${world.platform.replicas.length} replicas`)
     await happen(world)
     if (name in FAULTS) await becomeWhole(world)
     spans.push({ name, from, until: performance.now() })
@@ -67,15 +69,30 @@ function checkRequests(stage: Stage, customers: Customers, spans: readonly Span[
   expect.soft(failuresAt(undefined)).toEqual([])
 }
 
+/** Whatever happens, no backup may be late by the rule of the alert. */
+function watchBackups(stage: Stage, s3: S3Server, { journal }: Platform): void {
+  let newest = { name: '', seenAt: performance.now() }
+  const timer = setInterval(() => {
+    const name = s3.names('shop').at(-1) ?? ''
+    if (name <= newest.name) return
+    journal.note(`S3 has ${name}`)
+    stage.measure('longestBackupGapMs', performance.now() - newest.seenAt, 2 * BACKUP_EVERY_MS + 60_000)
+    newest = { name, seenAt: performance.now() }
+  }, 1000)
+  stage.afterwards(() => clearInterval(timer))
+}
+
 /** Sells until a backup has orders that are under way. Returns the time up to which that backup has all writes. */
 async function sellBeyondBackup({ customers, observer }: World): Promise<number> {
   const next = customers.purchases.length
   let savedUntil = Number.NEGATIVE_INFINITY
   await customers.during(CUSTOMERS, () =>
     until(async () => {
-      const askedAt = performance.now()
-      savedUntil = askedAt - ((await observer.cluster.status()).backup?.last?.ageMs ?? Infinity)
-      return savedUntil > (customers.purchases[next]?.acknowledgedAt ?? Infinity)
+      await sleep(500)
+      const name = (await observer.cluster.status()).backup?.last?.name ?? ''
+      savedUntil = Date.parse(name.replace(/.*-(\d{4})(..)(..T..)(..)(..Z)-.*/, '$1-$2-$3:$4:$5'))
+      // A node with a wrong clock may have named an earlier backup.
+      return savedUntil < Date.now() && savedUntil > (customers.purchases[next]?.acknowledgedAt ?? Infinity)
     }),
   )
   return savedUntil
@@ -90,24 +107,24 @@ test(
     stage.needs(canRun, NEEDS)
     const s3 = await startS3()
     stage.afterwards(() => s3.close())
-    const TROUPE_BACKUP = `${s3.address('shop')}&every=${IS_CAMPAIGN ? 30 : 5}s&keep=3&restore=automatic`
+    const TROUPE_BACKUP = `${s3.address('shop')}&every=${BACKUP_EVERY_MS / 1000}s&keep=3&restore=automatic`
     const platform = await Platform.on(stage, { ...SETTINGS, ...s3.environment, TROUPE_BACKUP })
-    onTestFailed(() => {
-      for (const { address, process } of platform.history) console.log(`${address}:\n${process.stderr.slice(-4000)}`)
-    })
     const random = new SeededRandom(Number(optionOf('seed') ?? 1))
     const customers = new Customers(platform, random.fork())
     const world = { platform, customers, random, observer: await launch(stage, platform) }
     await fillShelves(world.observer)
+    watchBackups(stage, s3, platform)
 
     const spans: Span[] = []
     await customers.during(CUSTOMERS, () => play(world, spans))
     checkRequests(stage, customers, spans)
+    platform.journal.announce('audit')
     await audit(world.observer, customers.purchases)
     auditPayments(platform.history, customers.purchases)
 
     const savedUntil = await sellBeyondBackup(world)
     await world.observer.close()
+    platform.journal.announce(`all disks are lost; the last backup is of ${new Date(savedUntil).toISOString()}`)
     await platform.destroy()
     const restored = await launch(stage, platform)
     const later = new Customers(platform, random.fork())
