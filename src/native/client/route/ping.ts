@@ -38,7 +38,7 @@ export function pingOf(router: Router, hasNode: boolean): (options: CallOptions)
   return async (options) => {
     let status = await askStatus(router, options)
     if (status.accepts?.strong !== 'all' || !status.accepts.eventual) {
-      await readShards(router, options)
+      await readShards(router, status.accepts?.eventual === false, options)
       if (isStarting) status = await askStatus(router, options)
     }
     if (isStarting && status.awaitsCopy === true) throw new TroupeError('OVERLOADED', COPYING)
@@ -46,9 +46,9 @@ export function pingOf(router: Router, hasNode: boolean): (options: CallOptions)
   }
 }
 
-async function readShards(router: Router, options: CallOptions): Promise<void> {
+async function readShards(router: Router, lacksEventual: boolean, options: CallOptions): Promise<void> {
   const call = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
   const shards = [...(await router.whenReady(call)), ...router.routes.rangeShards]
   const reads = shards.map((shard) => router.ask(ASK, shard, call, (writer) => encodeLockQuery(writer, 'ping')))
-  await Promise.all([...reads, accepts?.eventual === false && router.submit(new Operation(FIND_NODE, {}), call)])
+  await Promise.all([...reads, lacksEventual && router.submit(new Operation(FIND_NODE, {}), call)])
 }
