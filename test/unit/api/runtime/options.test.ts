@@ -178,6 +178,7 @@ describe('parseOptions', () => {
       shards: 4,
       copies: 5,
       takeOverAfterMs: 600_000,
+      roles: 'automatic',
       backup: expect.objectContaining({ target: '/backups' }),
       waitForClusterMs: 90_000,
       rejoin: 'automatic',
