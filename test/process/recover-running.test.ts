@@ -31,13 +31,27 @@ test('`troupe recover` brings back all keys after two of five nodes were killed,
   expect((await recover()).stdout).toContain('troupe recover --without n4,n5')
   expect(await recover('--without', 'n4')).toMatchObject({ code: 1, stderr: expect.stringContaining('n4,n5, got n4') })
   const done = await recover('--without', 'n4,n5')
-  expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining('All shards serve without n4, n5') })
+  expect(done).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining('All shards serve without the old disks of n4, n5'),
+  })
   expect(await values(client)).toEqual(new Set([1]))
   await fill(client, 2)
   await Promise.all(['n4', 'n5'].map((name) => cluster.startNode(name)))
   await until(() => cluster.logOf('n1').join().includes('and gave up n4, n5'))
   await until(() => ['n4', 'n5'].every((name) => cluster.logOf(name).join().includes('REMOVED')))
   expect(await values(await cluster.client(cluster.addresses.toReversed()))).toEqual(new Set([2]))
+})
+
+test('`troupe recover DIRECTORY` gives up the shards that only other nodes have when `--lose` names them', async () => {
+  cluster = await ProcessCluster.start({ size: 4 })
+  await Promise.all(cluster.names.map((name) => cluster.process(name).end()))
+  const words = ['recover', cluster.directoryOf('n1'), '--without', 'n2,n3,n4']
+  const refused = await troupe(words)
+  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('no whole copy') })
+  const [, shards = ''] = /--lose\s([\d,]+)/.exec(refused.stderr) ?? []
+  expect(await troupe([...words, '--lose', '99'])).toMatchObject({ code: 2 })
+  expect(await troupe([...words, '--lose', shards])).toMatchObject({ code: 0 })
 })
 
 test('two nodes that have restarted with empty disks join the third, once `troupe recover` has given up their old ones', async () => {

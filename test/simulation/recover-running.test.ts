@@ -23,14 +23,16 @@ let scene: Scene
 
 afterEach(() => scene.close())
 
-/** Connects a tool to all nodes. It calls `before` with each step of its recovery. */
-function tool(before: (step: RecoveryStep) => void = () => {}): { nodes: Nodes; recovery: ClusterRecovery } {
+type Hook = (step: RecoveryStep, node: string) => void
+
+/** Connects a tool to these nodes. It calls `before` with each step of its recovery. */
+function tool(before: Hook = () => {}, to = scene.cluster.nodes): { nodes: Nodes; recovery: ClusterRecovery } {
   const { cluster } = scene
   const computer = new Computer(cluster.queue, `tool-${scene.random.next()}`)
-  const nodes = required(cluster.connect(computer, cluster.nodes).nodes, 'nodes')
+  const nodes = required(cluster.connect(computer, to).nodes, 'nodes')
   const ask: Nodes['ask'] = (node, question, options) => {
     const { step } = question as unknown as { readonly step: RecoveryStep }
-    before(step)
+    before(step, node)
     if (step.type === 'take-over') cluster.forgetHistory(step.group)
     return nodes.ask(node, question, options)
   }
@@ -38,13 +40,23 @@ function tool(before: (step: RecoveryStep) => void = () => {}): { nodes: Nodes; 
   return { nodes, recovery: new ClusterRecovery(ports) }
 }
 
-function recover(without: readonly string[], before?: (step: RecoveryStep) => void): Promise<ClusterPlan> {
-  const run = async (): Promise<ClusterPlan> => {
-    let told: ClusterPlan | undefined
-    for await (const plan of tool(before).recovery.run({ without, user: 'ann', host: 'desk' })) told = plan
-    return required(told, 'a plan')
-  }
-  return scene.settled(run())
+async function run(recovery: ClusterRecovery, without: readonly string[]): Promise<ClusterPlan> {
+  let told: ClusterPlan | undefined
+  for await (const plan of recovery.run({ without, user: 'ann', host: 'desk' })) told = plan
+  return required(told, 'a plan')
+}
+
+function recover(without: readonly string[], before?: Hook): Promise<ClusterPlan> {
+  return scene.settled(run(tool(before).recovery, without))
+}
+
+/** Starts a cluster that chooses roles: n1 to n3 keep the data, and n4 and n5 are spares. */
+async function beginWithSpares(seed = 5): Promise<void> {
+  scene = Scene.unfounded({ shards: 4, seed })
+  scene.cluster.settings = { choosesRoles: true }
+  await scene.pass(5000)
+  for (const _ of seeds(2)) scene.cluster.restart(scene.cluster.roster.create().id)
+  await scene.pass(10_000)
 }
 
 async function lose(...nodes: readonly NodeId[]): Promise<void> {
@@ -183,11 +195,7 @@ test.each([
 )
 
 test('in a cluster that chooses roles, spares replace two lost members, which later join again without their data', async () => {
-  scene = Scene.unfounded({ shards: 4 })
-  scene.cluster.settings = { choosesRoles: true }
-  await scene.pass(5000)
-  for (const _ of seeds(2)) scene.cluster.restart(scene.cluster.roster.create().id)
-  await scene.pass(10_000)
+  await beginWithSpares()
   const { troupe } = scene.application()
   await scene.settled(troupe.map(flags).set('a', 1))
   await fill(troupe, 1)
@@ -203,6 +211,30 @@ test('in a cluster that chooses roles, spares replace two lost members, which la
   const returned = scene.application([N2]).troupe
   expect(await values(returned)).toEqual(KEYS.map(() => 2))
   expect((await scene.settled(returned.map(flags).get('a')))?.value).toBe(2)
+})
+
+test('two spares go on with empty shards and growing revisions after the loss of all keepers', async () => {
+  await beginWithSpares()
+  const { troupe } = scene.application([N4])
+  const before = await scene.settled(troupe.map(flags).set('a', 1))
+  await lose(N1, N2, N3)
+  let records = 0
+  await recover([N1, N2, N3], ({ type }) => type === 'record' && expect(++records).toBeLessThan(5))
+  expect((await scene.settled(troupe.map(flags).set('a', 2))).revision).toBeGreaterThan(before.revision)
+  await fill(troupe, 2)
+})
+
+test('`recover` takes no older copy while the replica with the newest one has failed', async () => {
+  scene = await Scene.begin()
+  const { troupe } = scene.application()
+  await lose(N1)
+  await fill(troupe, 1)
+  scene.cluster.breakReplica(N2)
+  await lose(N3)
+  await scene.restart(N1, 0)
+  await expect(recover([N3])).rejects.toThrow('n2 has the newest copy')
+  await scene.restart(N2, 0)
+  expect(await values(troupe)).toEqual(KEYS.map(() => 1))
 })
 
 test('`recover` ends a removal of lost nodes that waits for their shards', async () => {
@@ -248,13 +280,13 @@ test('workers, subscribers and lifetimes go on after a recovery that has lost wh
   expect(await scene.settled(troupe.map(map).get('a'))).toBeUndefined()
 })
 
-test('revisions, tokens and offsets keep growing, although their last writes are lost', async () => {
+test('revisions, tokens and offsets keep growing, although their last writes are lost and the last clock is behind', async () => {
   scene = await Scene.begin()
   const { troupe } = scene.application()
   const numbers = async (): Promise<readonly bigint[]> => {
     const lock = await troupe.lock('l')
     await lock.release()
-    const written = [await troupe.map(map).set('a', 1), await troupe.map(flags).set('a', 1)]
+    const written = await Promise.all([map, ranged, flags].map((each) => troupe.map(each).set('a', 1)))
     return [
       ...written.map(({ revision }) => revision),
       lock.token,
@@ -263,13 +295,15 @@ test('revisions, tokens and offsets keep growing, although their last writes are
   }
   await scene.settled(numbers())
   await lose(N1)
+  await scene.pass(10_000)
   for (const _ of seeds(3)) await scene.settled(numbers())
   const last = await scene.settled(numbers())
   await lose(N2, N3)
   await scene.restart(N1, 0)
+  scene.cluster.stepClock(N1, -20_000)
   expect(await recover([N2, N3])).toMatchObject({ mayLoseRegisters: true })
   const next = await scene.settled(numbers())
-  expect(next.map((number, at) => number > (last[at] ?? number))).toEqual([true, true, true, true])
+  expect(next.map((number, at) => number > (last[at] ?? number))).toEqual(last.map(() => true))
 })
 
 test('`recover` changes nothing unless it gets exactly the members that are down', async () => {
@@ -303,6 +337,61 @@ test.each(seeds(8))(
     expect(await values(troupe)).toEqual(KEYS.map(() => 1))
   },
 )
+
+test('two operators who recover at once through different nodes give each shard to the same node', async () => {
+  scene = await Scene.begin({ nodes: 5, shards: 6 })
+  await fill(scene.application().troupe, 1)
+  await lose(N3, N4, N5)
+  const heirs = new Map<number, Set<string>>()
+  const note: Hook = (step, node) => {
+    if (step.type === 'take-over') heirs.set(step.group, (heirs.get(step.group) ?? new Set<string>()).add(node))
+  }
+  const runs = [N1, N2].map((node) => run(tool(note, [node]).recovery, [N3, N4, N5]))
+  await scene.settled(Promise.allSettled(runs))
+  expect(new Set(Array.from(heirs.values(), ({ size }) => size))).toEqual(new Set([1]))
+  await Promise.all(runs)
+  await fill(scene.application([N1]).troupe, 2)
+  expect(await values(scene.application([N2]).troupe)).toEqual(KEYS.map(() => 2))
+})
+
+test.each(seeds(4))('a recovery goes on if a power cut undoes the take-over of a shard (seed %i)', async (seed) => {
+  scene = await Scene.begin({ seed, syncMs: [50, 50] })
+  const { troupe } = scene.application()
+  await fill(troupe, 1)
+  await lose(N2, N3)
+  let steps = 0
+  await recover([N2, N3], (step) => {
+    if (steps > 0 || (step.type === 'take-over' && step.group > 0)) steps++
+    if (steps !== 2) return
+    scene.cluster.crash(N1)
+    scene.cluster.restart(N1)
+  })
+  expect(await values(troupe)).toEqual(KEYS.map(() => 1))
+})
+
+test('the same command succeeds again after new disks have joined under the names of the lost ones', async () => {
+  await beginWithSpares()
+  const { troupe } = scene.application()
+  await fill(troupe, 1)
+  for (const node of [N2, N3]) scene.cluster.wipe(node)
+  for (const node of [N2, N3]) await scene.restart(node, 1000)
+  await recover([N2, N3])
+  await scene.pass(10_000)
+  expect(await recover([N2, N3])).toMatchObject({ shards: [] })
+  expect(members()).toHaveLength(5)
+  expect(await values(scene.application([N2]).troupe)).toEqual(KEYS.map(() => 1))
+})
+
+test.each(['emptied', 'dropped'])('`recover` asks for a member if it reaches only a node that was %s', async (fate) => {
+  await beginWithSpares()
+  await lose(N5)
+  await scene.pass(45_000)
+  if (fate === 'emptied') scene.cluster.wipe(N5)
+  await lose(N2, N3)
+  await scene.restart(N5, 1000)
+  await expect(scene.settled(tool(undefined, [N5]).recovery.plan())).rejects.toThrow('--connect')
+  expect(await scene.settled(tool(undefined, [N5, N1]).recovery.plan())).toMatchObject({ without: [N2, N3] })
+})
 
 /** Runs transactions that each write three new keys and send a message, until `stop` is called. */
 function transact(troupe: Troupe): { readonly names: readonly string[]; stop(): Promise<unknown> } {

@@ -100,7 +100,8 @@ function wantedAcceptors(view: AcceptorView): Choice {
   )
   return {
     wanted: chosen.map((node) => ({ node, life: lifeOf(node) })),
-    isComplete: chosen.length === best.length && chosen.length >= counts.least,
+    // After the loss of all keepers, no member is to vote for a while.
+    isComplete: chosen.length === best.length && chosen.length >= Math.max(1, counts.least),
     isSpread: concentration(chosen, zones) <= concentration(best, zones),
   }
 }

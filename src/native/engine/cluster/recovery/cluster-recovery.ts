@@ -3,7 +3,7 @@
  * Each phase begins with a survey of all nodes, so a second run continues an interrupted one.
  */
 
-import { TroupeError } from '../../../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { pause } from '../../../../call/pause.ts'
@@ -72,24 +72,22 @@ export class ClusterRecovery {
   }
 
   /** Yields the plan before any shard goes on, because its findings cannot be made again afterwards. */
-  async *run({ without, user, host }: ClusterOrder): AsyncGenerator<ClusterPlan> {
+  async *run({ without: named, user, host }: ClusterOrder): AsyncGenerator<ClusterPlan> {
     const before = await this.#survey()
-    checkLoss(before, without)
+    checkLoss(before, named)
+    const without = before.lost
     await this.#exclude(without)
     const { meta } = await this.#survey()
     await this.#recoverMeta({ user, host, at: Math.floor(this.#ports.clock.wallTime()) })
-    const situation = await this.#until('the other shards to elect their leaders', ({ groups, surveys, newest }) => {
-      return groups.every(({ state }) => state !== 'electing') && surveys.every(({ epoch }) => epoch === newest.epoch)
-    })
-    await this.#giveUpTickets(situation)
-    const found = await this.#audit(situation)
-    yield { ...planOf({ ...situation, meta }, found), without, mayLoseRegisters: mayLoseRegisters(before) }
-    for (const stuck of situation.groups.filter(isStuck)) {
-      const missed = found.missed.filter(({ target }) => stuck.shards.includes(target))
-      const tickets = isRanged(situation, stuck) ? [] : ticketsOf(situation, situation.groups, found.cuts)
-      if (!(await this.#takeOver(situation, stuck, { missed, tickets }))) throw changed(stuck.node)
+    for (;;) {
+      const situation = await this.#until('the other shards to elect their leaders', ({ groups, surveys, newest }) => {
+        return groups.every(({ state }) => state !== 'electing') && surveys.every(({ epoch }) => epoch === newest.epoch)
+      })
+      await this.#giveUpTickets(situation)
+      const found = await this.#audit(situation)
+      yield { ...planOf({ ...situation, meta }, found), without, mayLoseRegisters: mayLoseRegisters(before) }
+      if (await this.#resume(situation, found)) break
     }
-    await this.#until('all shards to load their data', ({ groups }) => groups.every(({ state }) => state === 'serving'))
     await this.#assignRanges()
     await this.#until(describeCopying, ({ lost, surveys }) => {
       return (
@@ -157,6 +155,21 @@ export class ClusterRecovery {
     })
   }
 
+  /** Lets the stuck groups go on. Returns false if the best copy of one is not the one that the audit has read. */
+  async #resume(audited: Situation, found: Audit): Promise<boolean> {
+    const known = new Set(audited.groups.filter(isStuck).map(copyName))
+    const { groups: last } = await this.#until('all shards to load their data', async ({ groups }) => {
+      if (groups.some((one) => isStuck(one) && !known.has(copyName(one)))) return true
+      for (const stuck of groups.filter(isStuck)) {
+        const missed = found.missed.filter(({ target }) => stuck.shards.includes(target))
+        const tickets = isRanged(audited, stuck) ? [] : ticketsOf(audited, audited.groups, found.cuts)
+        await this.#takeOver(audited, stuck, { missed, tickets })
+      }
+      return groups.every(({ state }) => state === 'serving')
+    })
+    return !last.some(isStuck)
+  }
+
   #takeOver(
     { term, now }: Situation,
     stuck: GroupSituation,
@@ -208,10 +221,15 @@ export class ClusterRecovery {
 
   async #survey(): Promise<Situation> {
     const survey = (node: string) => this.#ask(node, { type: 'survey' }) as Promise<Survey | undefined>
-    const first = await survey('')
+    const first = await survey('').catch((error: unknown) => {
+      throw isTroupeError(error, 'NO_QUORUM') ? noMember(error) : error
+    })
     if (first === undefined) throw tooOld()
     const others = await Promise.all(first.peers.map(survey))
-    const surveys = [first, ...others.filter((other) => other !== undefined)]
+    // Of equal copies, each operator must choose the same one, or a group would get two leaders.
+    const surveys = [first, ...others.filter((other) => other !== undefined)].sort((one, other) =>
+      one.node < other.node ? -1 : 1,
+    )
     const members = new Set(surveys.flatMap(({ list }) => list.members.map(({ node }) => node)))
     for (const { node } of surveys) members.delete(node)
     return situationOf(surveys, [...members].sort())
@@ -241,6 +259,10 @@ export class ClusterRecovery {
 
 function isStuck({ state }: GroupSituation): boolean {
   return state === 'stuck'
+}
+
+function copyName({ group, node, last }: GroupSituation): string {
+  return `${group} ${node} ${last.term} ${last.index}`
 }
 
 function isRanged({ newest }: Situation, { group }: GroupSituation): boolean {
@@ -294,18 +316,18 @@ function describeCopying({ newest }: Situation): string {
 }
 
 /** Throws unless the operator has named exactly the members that no node reaches. */
-function checkLoss({ surveys, lost, newest }: Situation, without: readonly string[]): void {
+function checkLoss({ surveys, lost, newest }: Situation, named: readonly string[]): void {
   if (newest.level < LOSSLESS_LEVEL) throw tooOld()
+  // The nodes that an interrupted recovery has given up may have left since, and new ones may have their names.
+  const without = named.filter((node) => lost.includes(node) || !surveys.some(({ givenUp }) => givenUp.includes(node)))
   const alive = without.find((name) => surveys.some(({ node, peers }) => [node, ...peers].some((one) => one === name)))
   if (alive !== undefined)
     throw new TroupeError('CONFLICT', `${alive} is up, so it is not lost: to remove it, run \`troupe leave ${alive}\``)
+  if (named.length > 0 && [...new Set(without)].sort().join() === lost.join()) return
   if (lost.length === 0) throw new TroupeError('CONFLICT', 'all members answer, so there is nothing to recover')
-  // An interrupted recovery may have removed some of the named nodes.
-  const isBegun = lost.some((node) => isGivenUp(newest.list, node))
-  if (lost.every((node) => without.includes(node)) && (isBegun || without.every((node) => lost.includes(node)))) return
   throw new TroupeError(
     'CONFLICT',
-    `--without must name exactly the members that do not answer, ${lost.join(',')}, got ${without.join(',')}: first start each node that still has its disk, with version 0.4.0 or later`,
+    `--without must name exactly the members that do not answer, ${lost.join(',')}, got ${named.join(',')}: first start each node that still has its disk, with version 0.4.0 or later`,
   )
 }
 
@@ -316,6 +338,10 @@ function tooOld(): TroupeError {
   )
 }
 
-function changed(node: string): TroupeError {
-  return new TroupeError('CONFLICT', `${node} has stopped or changed during the recovery: run the same command again`)
+function noMember(cause: unknown): TroupeError {
+  return new TroupeError(
+    'NO_QUORUM',
+    'only nodes that are no members answer: give --connect the address of a node that still has its data',
+    { cause },
+  )
 }

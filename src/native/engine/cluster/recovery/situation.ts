@@ -33,7 +33,7 @@ export interface Situation {
   readonly now: WallMillis
 }
 
-/** Throws `DATA_DAMAGED` if a group that has lost its majority has only a failed copy. */
+/** Throws `DATA_DAMAGED` if the newest copy of a group that has lost its majority has failed. */
 export function situationOf(surveys: readonly Survey[], lost: readonly string[]): Situation {
   const newest = required(surveys.toSorted((one, other) => other.epoch - one.epoch)[0], 'a survey')
   const all = surveys.flatMap(({ replicas }) => replicas)
@@ -42,9 +42,10 @@ export function situationOf(surveys: readonly Survey[], lost: readonly string[])
     const leader = replicas.find((replica) => replica.isServing && hasMajority(replica, replicas))
     const best = leader ?? replicas.toSorted(newestFirst)[0]
     const last = best?.last ?? ORIGIN
-    const failed = all.find((replica) => replica.group === group && replica.state === 'failed')
-    if (failed !== undefined && last.index === 0) throw onlyFailed(failed.node, shards)
     const state = leader ? 'serving' : replicas.some((replica) => canWin(replica, replicas)) ? 'electing' : 'stuck'
+    const [failed] = all.filter((replica) => replica.group === group && replica.state === 'failed').sort(newestFirst)
+    if (state === 'stuck' && failed !== undefined && (best === undefined || newestFirst(failed, best) < 0))
+      throw newestFailed(failed.node, shards)
     return { group, shards, state, best, node: best?.node ?? newest.node, last }
   }
   return {
@@ -74,9 +75,9 @@ function hasMajority({ configuration }: SurveyedReplica, replicas: readonly Surv
   return countVotes(configuration, (voter) => replicas.some(({ node }) => node === voter)) === 'won'
 }
 
-function onlyFailed(node: NodeId, [shard]: readonly number[]): TroupeError {
+function newestFailed(node: NodeId, [shard]: readonly number[]): TroupeError {
   return new TroupeError(
     'DATA_DAMAGED',
-    `${node} has the last copy of shard ${shard ?? 'meta'}, and cannot read it: stop ${node}, run \`troupe repair\` on its directory, and start it again`,
+    `${node} has the newest copy of shard ${shard ?? 'meta'}, and cannot read it: stop ${node}, run \`troupe repair\` on its directory, and start it again. If that does not help, stop it, and name it in --without`,
   )
 }

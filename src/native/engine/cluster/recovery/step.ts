@@ -74,6 +74,8 @@ export interface Survey {
   readonly now: WallMillis
   readonly level: Level
   readonly list: MemberList
+  /** The members that the last recovery has given up. */
+  readonly givenUp: readonly string[]
   /** The other members that answer this node. */
   readonly peers: readonly NodeId[]
   /** The epoch of the shard map, its groups with their shards, and its ranges. */

@@ -30,6 +30,7 @@ const UNBARRED: ReadonlySet<number> = new Set([
   COMMAND.relay,
   COMMAND.carry,
   COMMAND.relayed,
+  COMMAND.skip,
   INTENT_COMMAND.abort,
   INTENT_COMMAND.giveUp,
   INTENT_COMMAND.drain,

@@ -555,6 +555,7 @@ export class Shard implements Machine {
   #admits(kind: number, { reader, end }: Pick<BatchReader, 'reader' | 'end'>): boolean {
     if (tableOf(kind) === TABLE.interval || kind === MARK_COMMAND.mark) return true
     if (kind === MIGRATION_COMMAND.mark || kind === MIGRATION_COMMAND.load) return true
+    if (kind === COMMAND.skip && this.#task.level >= STRICT_LEVEL) return true
     if (ENDING_INTENTS.has(kind) && this.#task.level >= LOSSLESS_LEVEL) return true
     this.#fail(this.#tables.intervals.admission(kind, reader, end))
     return this.#outcome.status === STATUS.ok

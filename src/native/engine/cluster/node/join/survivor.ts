@@ -12,7 +12,14 @@ import { ORIGIN } from '../../../protocol/core.ts'
 import { LOST_DIRECTORY, lostOf } from '../../../wire/member.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
-import { appliedAcceptors, appliedMembers, type RecoveryRecord, recoveryCommands } from '../../group/meta.ts'
+import {
+  appliedAcceptors,
+  appliedMembers,
+  appliedRecovery,
+  type RecoveryRecord,
+  recoveryCommands,
+} from '../../group/meta.ts'
+import { isListed } from '../../member/list.ts'
 import type { PaxosRegisters } from '../../paxos/registers.ts'
 import { examine } from '../../recovery/audit.ts'
 import { assignments, fitsRanges } from '../../recovery/intervals.ts'
@@ -54,9 +61,9 @@ export class Survivor {
     this.#parts = parts
   }
 
-  /** Whether this node is a member. A new node may run at the address of a lost one. */
+  /** Whether this node is a member. One that waits to join would report all members as lost. */
   get isMember(): boolean {
-    return this.#parts.introductions.isFounded && !this.#parts.groups.hasLeft
+    return this.#parts.introductions.isFounded && isListed(this.#parts.groups.memberList, this.#context.settings)
   }
 
   /** Any client can send a step. A malformed one throws before it changes anything. */
@@ -81,12 +88,13 @@ export class Survivor {
   #survey(): Survey {
     const { self, clock } = this.#context.ports
     const { groups, transport, leaderless } = this.#parts
-    const { shardMap } = groups
+    const { shardMap, meta } = groups
     return {
       node: self,
       now: clock.wallTime(),
       level: groups.level,
       list: groups.memberList,
+      givenUp: (meta && appliedRecovery(meta)?.lost) ?? [],
       peers: groups.members.filter((node) => transport.isUp(node)),
       epoch: shardMap?.epoch ?? 0,
       groups: shardMap === undefined ? [] : [...shardsByGroup(shardMap)],
