@@ -5,6 +5,7 @@ import { defineMap, defineQueue } from '../../src/index.ts'
 import { EventualMaps } from '../../src/native/engine/cluster/eventual/eventual-maps.ts'
 import { Transport } from '../../src/native/engine/cluster/node/contact/transport.ts'
 import { RESERVE_NAME } from '../../src/native/engine/host/reserve.ts'
+import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { findProblems } from '../../src/tool/server/diagnosis/problems.ts'
 import { Scene, type SceneOptions, SPREAD } from './scene.ts'
 
@@ -17,14 +18,19 @@ const eventual = defineMap<string>('eventual', { consistency: 'eventual', merge:
 const mapsOf = (troupe: Troupe) => [troupe.map(files), troupe.map(paxos), troupe.map(eventual)]
 
 /** Starts three nodes with reserves of 512 KiB, and a program that uses only the leader. That node's disk will fill. */
-async function begin(options: SceneOptions = {}) {
-  const scene = await Scene.begin({ diskBytes: 4096 * KB, shards: 3, ...options })
+async function begin(options: SceneOptions & { readonly spares?: number } = {}) {
+  const scene = Scene.unfounded({ diskBytes: 4096 * KB, shards: 3, ...options })
   onTestFinished(() => scene.close())
+  scene.cluster.settings = { choosesRoles: options.spares !== undefined }
+  await scene.pass(5000)
   const { leader: full, followers } = scene
   const [second = full, third = full] = followers
   const { troupe } = scene.application([full])
   await write(scene, troupe, 1, 'first')
-  return { scene, troupe, full, second, third, disk: scene.cluster.storageOf(full) }
+  const fleet = new Fleet(scene.cluster)
+  const spares = Array.from({ length: options.spares ?? 0 }, () => fleet.start())
+  if (spares.length > 0) await scene.pass(5000)
+  return { scene, troupe, fleet, spares, full, second, third, disk: scene.cluster.storageOf(full) }
 }
 
 /** Writes so many keys of each kind of map. */
@@ -240,4 +246,52 @@ test('a node that stands aside stops in order without waiting for room', async (
   const start = scene.now
   await scene.settled(new Promise<void>((stopped) => scene.cluster.shutDown(full, 25_000, stopped)))
   expect(scene.now - start).toBeLessThan(3000)
+})
+
+test('a spare takes the place of a node that stays full, so that the cluster outlasts a further failure', async () => {
+  const { scene, troupe, fleet, full, second, disk } = await begin({ spares: 1 })
+  disk.crowd()
+  await write(scene, troupe, 20)
+  await scene.pass(20_000)
+  expect(memberOf(scene, full)?.role).toBeUndefined()
+  await scene.pass(20_000)
+  expect(memberOf(scene, full)?.role).toBe('spare')
+  fleet.kill(second)
+  await scene.pass(3000)
+  await write(scene, troupe, 5)
+})
+
+test('no replica is ready while a dead node and a full one leave a shard without reads', async () => {
+  const { scene, troupe, fleet, disk } = await begin({ spares: 2, shards: 1 })
+  disk.crowd()
+  await write(scene, troupe, 40)
+  fleet.kill(scene.leader)
+  // After the second pause, the cluster has chosen a spare, which cannot get its vote.
+  for (const pause of [3000, 35_000]) {
+    await scene.pass(pause)
+    await expect(scene.settled(troupe.map(files).get('0', { timeout: 1000 }))).rejects.toThrow()
+    for (const node of scene.cluster.nodes)
+      expect(await scene.settled(scene.application([node]).troupe.health())).toMatchObject({ isReady: false })
+  }
+  disk.repair()
+  await scene.pass(15_000)
+  expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: true })
+})
+
+test('full spares refuse no write', async () => {
+  const { scene, troupe, spares } = await begin({ spares: 3 })
+  for (const node of spares) scene.cluster.storageOf(node).crowd()
+  await scene.pass(2000)
+  await write(scene, troupe, 1)
+  await write(scene, scene.application(spares.slice(-1)).troupe, 1)
+})
+
+test('with automatic roles, the cluster stays writable while one node is full and another stops in order', async () => {
+  const { scene, troupe, fleet, second, disk } = await begin({ spares: 0 })
+  disk.crowd()
+  await write(scene, troupe, 20)
+  fleet.stop(second)
+  await scene.pass(5000)
+  await write(scene, troupe, 5)
+  expect(await scene.settled(troupe.health())).toEqual({ isReady: true, isWritable: true, reasons: [] })
 })

@@ -152,9 +152,14 @@ export function writeProblems(status: ClusterStatus): readonly WriteProblem[] {
 function diskProblems({ members, groups }: ClusterStatus): readonly WriteProblem[] {
   const full = members.filter(({ isDiskFull }) => isDiskFull === true).map(({ node }) => node)
   const roomy = members.filter((member) => isServing(member) && member.isDiskFull !== true).map(({ node }) => node)
-  const isRefusing = ({ replicas }: GroupStatus): boolean =>
-    replicas.some((node) => full.includes(node)) &&
-    replicas.filter((node) => roomy.includes(node)).length * 2 <= replicas.length
+  const standby = members.filter(({ role }) => role === 'standby').map(({ node }) => node)
+  const isRefusing = ({ replicas }: GroupStatus): boolean => {
+    const voters = replicas.filter((node) => !standby.includes(node))
+    return (
+      voters.some((node) => full.includes(node)) &&
+      voters.filter((node) => roomy.includes(node)).length * 2 <= voters.length
+    )
+  }
   const message = `DISK_FULL node ${namesOf(full)}: writes that add data are refused. Delete data, or make room on the disk.`
   return groups.some(isRefusing) ? [{ code: 'DISK_FULL', message }] : []
 }

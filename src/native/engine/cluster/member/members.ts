@@ -39,6 +39,7 @@ export interface MembersPorts
   readonly readiness: BridgePorts['readiness'] & {
     keepsData(node: NodeId): boolean
     standsAside(peer?: NodeId): boolean
+    isCrowdedOut(peer: NodeId): boolean
   }
   readonly gathering: { readonly hub: NodeId | undefined; preferred(group: GroupId): NodeId | undefined }
   readonly leaders: RangeChangesPorts['leaders'] & {
@@ -66,6 +67,8 @@ export class Members {
   readonly #rangeChanges: RangeChanges
   readonly #bridge: Bridge
   readonly #absences = new Absences()
+  /** Here, a member counts as silent while its full disk makes it miss writes. */
+  readonly #crowded = new Absences()
   /** The connected nodes that have no cluster and want to join this one. */
   readonly #candidates = new Map<NodeId, ZonedMember>()
   #planned: Planned | undefined
@@ -318,8 +321,10 @@ export class Members {
     if (!meta.isLeader) {
       this.#planned = undefined
       this.#absences.clear()
+      this.#crowded.clear()
       return false
     }
+    this.#crowded.review(groups.members, (node) => !this.#ports.readiness.isCrowdedOut(node), clock.now())
     if (this.#absences.review(groups.members, isAlive, clock.now())) this.#planned = undefined
     const isLeaving = list.members.some(({ departure }) => departure !== undefined)
     const isPlanned = this.#planned?.list === list && this.#planned.shardMap === shardMap
@@ -357,6 +362,7 @@ export class Members {
       isEmptied: (node) => this.#isOutside(node),
       isRelayed: (node) => this.#absences.isRelayed(node, clock.now()),
       silentMs: (node) => this.#absences.silentMs(node, clock.now()),
+      crowdedMs: (node) => this.#crowded.silentMs(node, clock.now()),
     }
   }
 

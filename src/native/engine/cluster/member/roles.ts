@@ -27,6 +27,8 @@ export interface Attendance extends RoleSettings {
   /** Whether a member that does not answer still reaches others, through which it serves its calls. */
   readonly isRelayed: (node: NodeId) => boolean
   readonly silentMs: (node: NodeId) => Millis
+  /** How long a member has lacked writes for which its disk has no room. Default: 0. */
+  readonly crowdedMs?: (node: NodeId) => Millis
   /** Whether the members run different versions, so that one that is away is probably being upgraded. */
   readonly isUpgrading: boolean
   /** What the others must take over before a member can stop. Default: nothing. */
@@ -91,7 +93,12 @@ function isLost({ node, stoppedIn }: ListedMember, attendance: Attendance): bool
  */
 function overdue(missing: readonly ListedMember[], state: ClusterState, attendance: Attendance): ListedMember[] {
   const { list, shardMap, isAway, replicas } = state
-  const late = missing.filter((member) => isLate(member, attendance))
+  // If several disks are full, the data is probably too large for a spare as well.
+  const isCrowded = (member: ListedMember): boolean =>
+    attendance.choosesRoles === true &&
+    missing.length === 1 &&
+    (attendance.crowdedMs?.(member.node as NodeId) ?? 0) >= patienceWith(member, attendance)
+  const late = missing.filter((member) => isLate(member, attendance) || isCrowded(member))
   if (attendance.choosesRoles || late.length === 0) return late
   const present = list.members.filter(({ node }) => !isAway(node as NodeId))
   const isChanging =

@@ -89,6 +89,12 @@ export class Readiness implements NodePart {
     return ((peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)) & (DISK_FULL | BEHIND)) !== 0
   }
 
+  /** Like `standsAside`, if the node has missed writes and still has no room for them. */
+  isCrowdedOut(peer?: NodeId): boolean {
+    const report = peer === undefined ? this.#report : (this.#peers.get(peer) ?? 0)
+    return (report & DISK_FULL) !== 0 && (report & BEHIND) !== 0
+  }
+
   /** Whether a connected peer lacks writes for which its disk had no room. */
   isBehind(peer: NodeId): boolean {
     return ((this.#peers.get(peer) ?? 0) & BEHIND) !== 0

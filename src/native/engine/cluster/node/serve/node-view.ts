@@ -94,6 +94,7 @@ export function acceptanceOf(view: NodeView): Acceptance {
   const owners = [...new Set(servingGroups(groups.shardMap))]
   const isLed = (id: GroupId): boolean => {
     const leader = leaders.leaderOf(id)
+    if (waitsForRoom(view, id)) return false
     return leader !== undefined && memberState(view, leader) === 'up' && hasQuorum(view, votersOf(view, id))
   }
   const isReadable = (id: GroupId): boolean =>
@@ -110,6 +111,16 @@ export function acceptanceOf(view: NodeView): Acceptance {
     // The leader of the meta group chooses the first acceptors when a program uses a register.
     paxos: isMember && (acceptors === undefined ? isLed(META_GROUP) : hasQuorum(view, registers)),
   }
+}
+
+/** Whether a group has no majority without a full node that is behind. That node votes, but confirms no new entry. */
+function waitsForRoom(view: NodeView, id: GroupId): boolean {
+  const { groups, readiness, settings } = view
+  const isOut = (node: NodeId): boolean => readiness.isCrowdedOut(node === settings.node ? undefined : node)
+  if (id === META_GROUP || !groups.members.some(isOut)) return false
+  const voters = groups.get(id)?.core.configuration.incoming ?? unmuted(groups.memberList, groups.holders(id))
+  const well = voters.filter((node) => !isOut(node) && memberState(view, node) === 'up')
+  return voters.some(isOut) && 2 * well.length <= voters.length
 }
 
 function extentOf(owners: readonly GroupId[], isSo: (id: GroupId) => boolean): Acceptance['strong'] {

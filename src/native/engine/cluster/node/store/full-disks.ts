@@ -93,14 +93,14 @@ export class FullDisks {
     return readiness.full.length === 0 ? undefined : this.#refusal(acceptors())
   }
 
-  /** Returns the refusal of a value for an eventually consistent map. Members that are down do not matter for it. */
+  /** Returns the refusal of a value for an eventually consistent map. Spares and members that are down do not matter. */
   refusalOfEventual(bytes: number): Uint8Array | undefined {
     const { budget, readiness, groups } = this.#parts
     if (!budget.admits(bytes)) return diskRefusal({ full: [this.#context.ports.self], down: [] })
     if (readiness.full.length === 0) return
-    const { members } = groups
-    const full = members.filter((node) => this.isFullAt(node))
-    return 2 * full.length < members.length ? undefined : diskRefusal({ full, down: [] })
+    const { electorate } = groups
+    const full = electorate.filter((node) => this.isFullAt(node))
+    return full.length === 0 || 2 * full.length < electorate.length ? undefined : diskRefusal({ full, down: [] })
   }
 
   /** Says how much this node stores of so many bytes for registers or eventually consistent maps, and counts them. */

@@ -82,7 +82,7 @@ export class Leaderless implements NodePart {
     const { charter, transport, groups, requests, storage } = parts
     this.#ports = ports
     this.#parts = parts
-    const members = (): Voters => ({ incoming: groups.members, outgoing: [] })
+    const members = (): Voters => ({ incoming: groups.electorate, outgoing: [] })
     const acceptors = (): Voters => this.registers.voters ?? members()
     const shared = {
       ...ports,
