@@ -2,11 +2,13 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { required } from '../../src/base/assert.ts'
 import type { GroupId, NodeId } from '../../src/base/identity.ts'
+import { lostValue } from '../../src/base/value/lost-value.ts'
 import {
   defineEntity,
   defineMap,
   defineQueue,
   defineTopic,
+  defineWorkflow,
   fixedDelay,
   type MapDefinition,
   type Troupe,
@@ -16,7 +18,7 @@ import type { Group } from '../../src/native/engine/cluster/group/group.ts'
 import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
 import type { VirtualDisk } from '../../src/testing/simulation/world/disk.ts'
 import { backUp, operator, reading } from './backup-scene.ts'
-import { Scene } from './scene.ts'
+import { Scene, type SceneOptions } from './scene.ts'
 
 const NODE = 'n1' as NodeId
 const texts = defineMap<string>('texts')
@@ -47,8 +49,8 @@ async function snapshot(map: MapDefinition<string> = defineMap('hot')): Promise<
   await scene.pass(3000)
 }
 
-async function begin(seed = 5): Promise<void> {
-  scene = await Scene.begin({ nodes: 1, logBytes: 64 * 1024, seed })
+async function begin(seed = 5, options: SceneOptions = {}): Promise<void> {
+  scene = await Scene.begin({ nodes: 1, logBytes: 64 * 1024, seed, ...options })
   // This tells the checks of the simulation that damage is no bug.
   scene.cluster.roster.site(NODE).isRestored = true
   troupe = scene.application().troupe
@@ -318,6 +320,63 @@ test('an entity that writes only its changes learns that its stored state is los
   await read()
   await expect(read()).rejects.toMatchObject({ code: 'CONFLICT' })
   await expect(read()).rejects.toMatchObject(failure("the key 'one'"))
+})
+
+test('a shard of level 4 does not guess what a lost rate limit has answered', async () => {
+  await begin(5, { level: 4 })
+  const take = (): Promise<unknown> => scene.settled(troupe.rateLimit('api', { limit: 1, per: 600_000 }).take('caller'))
+  await take()
+  await cool()
+  await take()
+  await whileStopped(flip('blocks-', 'caller'))
+  await expect(take()).rejects.toMatchObject(failure('troupe repair'))
+})
+
+test('a lost part of a run fails by name, and a list of runs shows the loss', async () => {
+  const order = defineWorkflow('order', async (run) => {
+    await run.step('long', () => 'x'.repeat(10_000))
+    await run.signal('paid')
+  })
+  await begin()
+  const { driver, computer } = operator(scene)
+  troupe = createTroupe({
+    driver,
+    clock: computer,
+    scheduler: computer,
+    random: scene.cluster.fork(),
+    workflows: [order],
+  })
+  const run = await scene.settled(troupe.workflow(order).start(undefined, { id: 'one' }))
+  await scene.pass(3000)
+  const lose = async (part: string): Promise<void> => {
+    const map = `troupe/workflow/${part}@troupe/workflow`
+    for await (const { key } of driver.maps.scan(map, { from: '', until: '' }, { reverse: false, limit: 1 }))
+      await driver.maps.set(map, key, lostValue(`the ${part}`), {})
+  }
+  await scene.settled(lose('index'))
+  const { value: listed } = await scene.settled(troupe.workflows.list()[Symbol.asyncIterator]().next())
+  expect.soft(listed).toMatchObject({ id: 'one', changedAt: listed.startedAt, error: failure('the index') })
+  for (const part of ['page', 'run/order']) {
+    await scene.settled(lose(part))
+    await expect.soft(scene.settled(run.history())).rejects.toMatchObject(failure(`the ${part}`))
+  }
+})
+
+test('the list of maps outlasts a lost entry of the catalogue', async () => {
+  await begin()
+  await scene.settled(operator(scene).driver.maps.set('troupe/catalogue', 'defined texts', lostValue('an entry'), {}))
+  expect((await scene.settled(troupe.cluster.maps())).map(({ name }) => name)).toEqual(['texts'])
+})
+
+test('a single node replaces a damaged charter by its copy, which it keeps only while it is alone', async () => {
+  await begin()
+  for (const file of ['charter', 'charter.copy', 'charter']) {
+    await whileStopped((disk) => numbers(40).map((at) => disk.flip(file, at)))
+    expect(await failingKeys()).toEqual([])
+  }
+  scene.cluster.roster.add()
+  await scene.pass(5000)
+  expect(scene.cluster.storageOf(NODE).files).not.toContain('charter.copy')
 })
 
 test('`repair` gives up only the keys of a missing cold file, and keeps later writes and payloads', async () => {

@@ -154,7 +154,7 @@ async function diskStorage(
   if (damaged !== undefined) {
     const remedy = 'The node gets its content from the other members, and has no vote until then. Check the disk.'
     settings.notice?.(`the file \`charter\` is damaged. ${remedy}`, 'DATA_DAMAGED')
-  }
+  } else charter.read(report)
   const scheduler = { defer: (task: () => void) => void setImmediate(task) }
   const cold = new ColdFiles(disk, { clock: new RealClock(), scheduler })
   const directory = await directoryName(small, found !== undefined, report)

@@ -3,7 +3,7 @@
  * and placement of each map with keys. See docs/decisions/0065-the-data-is-the-catalogue.md.
  */
 
-import type { ErrorCode } from '../../../base/error.ts'
+import { type ErrorCode, isTroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { placeOf } from '../name.ts'
@@ -52,7 +52,7 @@ export function entryKey(topic: Topic, name: string): string {
   return `${topic} ${shortName(name)}`
 }
 
-/** Reads all entries of a topic, by the short names of their maps. */
+/** Reads all entries of a topic, by the short names of their maps. Leaves out those that a disk has damaged. */
 export async function readTopic<Value = readonly KnownMap[]>(
   opener: MapOpener,
   topic: Topic,
@@ -60,8 +60,13 @@ export async function readTopic<Value = readonly KnownMap[]>(
 ): Promise<ReadonlyMap<string, Value>> {
   const prefix = entryKey(topic, '')
   const found = new Map<string, Value>()
-  for await (const { key, value } of catalogueOf<Value>(opener).scan({ ...options, prefix }))
-    found.set(key.slice(prefix.length), value)
+  for await (const entry of catalogueOf<Value>(opener).scan({ ...options, prefix })) {
+    try {
+      found.set(entry.key.slice(prefix.length), entry.value)
+    } catch (error) {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+    }
+  }
   return found
 }
 

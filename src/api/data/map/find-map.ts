@@ -103,8 +103,8 @@ export async function withLifetime(
     const known = await definedMaps(opener, map.name, needsTtl ? options : impatient(options, patience))
     return known.find((one) => isSameMap(one, map)) ?? map
   } catch (error) {
+    if (!needsTtl && isTroupeError(error, 'NO_QUORUM', 'TIMEOUT', 'DATA_DAMAGED')) return map
     if (!isTroupeError(error, 'NO_QUORUM', 'TIMEOUT')) throw error
-    if (!needsTtl) return map
     const remedy = "try again, or give each write a `ttl`, which may be 'never'"
     const message = `cannot read the \`ttl\` of the map '${map.name}', because the shard that stores it does not answer: ${remedy}`
     throw new TroupeError(error.code, message, { details: error.details, cause: error })

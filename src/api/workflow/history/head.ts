@@ -3,6 +3,7 @@
 import { ByteReader, type ByteWriter, malformed, viewOf } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { lossOf } from '../../../base/value/lost-value.ts'
 import type { RunState } from '../definition/handle.ts'
 
 /** The position in this list is the stored number of a state. The states of ended runs come last. */
@@ -118,7 +119,7 @@ export function tailOf(bytes: Uint8Array, length: number): Uint8Array {
 }
 
 export function decodeHead(bytes: Uint8Array): Head {
-  if (bytes.length < 6 || bytes[0] !== PLAIN_BYTES) throw malformed('a value is not the head of a run')
+  if (bytes.length < 6 || bytes[0] !== PLAIN_BYTES) throw lossOf(bytes) ?? malformed('a value is not the head of a run')
   if (bytes[1] !== FORMAT)
     throw new TroupeError('VERSION_SKEW', `a newer Troupe has stored a run in format ${bytes[1]}: upgrade this program`)
   const end = viewOf(bytes).getUint32(bytes.length - 4, true)

@@ -6,8 +6,9 @@
 import { LATEST_MS } from '../../../base/argument.ts'
 import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import type { WallMillis } from '../../../base/time.ts'
+import { lossOf } from '../../../base/value/lost-value.ts'
 import type { Shards } from '../../../contract/contract.ts'
-import { decodeFailure } from '../../message/failure-record.ts'
+import { decodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState, RunSummary } from '../definition/handle.ts'
 import type { Head } from './head.ts'
 import { PLACEMENT } from './mail.ts'
@@ -49,12 +50,14 @@ export function indexValue({ changedAt, error }: Head, writer: ByteWriter): Uint
 export function summaryOf({ key, value }: { readonly key: string; readonly value: Uint8Array }): RunSummary {
   const [workflow = '', state, time = '', ...id] = key.slice(0, key.lastIndexOf('\0')).split(' ')
   const reader = new ByteReader(value, 1)
+  const startedAt = Number.parseInt(time, 36)
+  const loss = lossOf(value)
   return {
     workflow,
     id: id.join(' '),
     state: state as RunState,
-    startedAt: Number.parseInt(time, 36),
-    changedAt: reader.f64(),
-    error: decodeFailure(reader.raw(reader.remaining)),
+    startedAt,
+    changedAt: loss === undefined ? reader.f64() : startedAt,
+    error: loss === undefined ? decodeFailure(reader.raw(reader.remaining)) : failureRecord(loss),
   }
 }

@@ -4,6 +4,7 @@ import { ByteWriter, equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { lossOf } from '../../../base/value/lost-value.ts'
 import { Once } from '../../../call/once.ts'
 import type { CallOptions, Revision, Shards, TransactionEffect } from '../../../contract/contract.ts'
 import type { EngineClock } from '../../data/engine-clock.ts'
@@ -111,6 +112,8 @@ export class RunStore {
           'DATA_DAMAGED',
           `${this.nameOf(id)} lacks page ${number} of its history: restore a backup`,
         )
+      const loss = lossOf(value)
+      if (loss !== undefined) throw loss
       pages[number] = value.subarray(1)
     })
     return [...pages, head.tail].flatMap(readRecords)

@@ -2,18 +2,20 @@
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { AtomicFile, type AtomicFileKind } from './atomic-file.ts'
-import { REMEDY } from './disk-error.ts'
+import { catchDiskError, REMEDY } from './disk-error.ts'
 import type { Disk, Done } from './port.ts'
 
 /** Called when the copy of a file has to be used. */
 export type ReportRepair = (file: string) => void
 
 export class DoubledFile {
+  readonly #disk: Disk
   readonly #name: string
   readonly #file: AtomicFile
   readonly #copy: AtomicFile
 
   constructor(disk: Disk, kind: AtomicFileKind) {
+    this.#disk = disk
     this.#name = kind.name
     this.#file = new AtomicFile(disk, kind)
     this.#copy = new AtomicFile(disk, { ...kind, name: `${kind.name}.copy` })
@@ -44,6 +46,18 @@ export class DoubledFile {
       if (error === undefined) this.#file.replace(content, done)
       else done(error)
     })
+  }
+
+  /** Like `replace`, but deletes the copy. */
+  replaceAlone(content: Uint8Array, done: Done): void {
+    const copy = `${this.#name}.copy`
+    const error = catchDiskError(() => {
+      if (!this.#disk.list().includes(copy)) return
+      this.#disk.remove(copy)
+      this.#disk.syncDirectory()
+    })
+    if (error === undefined) this.#file.replace(content, done)
+    else done(error)
   }
 }
 

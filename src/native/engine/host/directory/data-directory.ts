@@ -6,7 +6,6 @@
 import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../../base/error.ts'
 import { isNodeId, type NodeId } from '../../../../base/identity.ts'
-import { AtomicFile } from '../atomic-file.ts'
 import { REMEDY } from '../disk-error.ts'
 import { DoubledFile, missing, type ReportRepair } from '../doubled-file.ts'
 import { beginHead, hasHead } from '../log/head.ts'
@@ -118,20 +117,24 @@ const CHARTER_REMEDY =
 
 /** Writes charters, one at a time. Of the charters that arrive meanwhile, only the newest is written. */
 export class CharterFile {
-  readonly #file: AtomicFile
+  readonly #file: DoubledFile
   #isWriting = false
-  #waiting: { readonly bytes: Uint8Array; readonly done: Done[] } | undefined
+  #waiting: { readonly bytes: Uint8Array; readonly done: Done[]; readonly hasCopy: boolean } | undefined
 
   constructor(disk: Disk) {
-    this.#file = new AtomicFile(disk, { name: 'charter', format: 1, remedy: CHARTER_REMEDY })
+    this.#file = new DoubledFile(disk, { name: 'charter', format: 1, remedy: CHARTER_REMEDY })
   }
 
-  read(): Uint8Array | undefined {
-    return this.#file.read()
+  get hasCopy(): boolean {
+    return this.#file.isWhole
   }
 
-  replace(bytes: Uint8Array, done: Done): void {
-    this.#waiting = { bytes, done: [...(this.#waiting?.done ?? []), done] }
+  read(report?: ReportRepair): Uint8Array | undefined {
+    return this.#file.read(false, report)
+  }
+
+  replace(bytes: Uint8Array, done: Done, hasCopy = false): void {
+    this.#waiting = { bytes, hasCopy, done: [...(this.#waiting?.done ?? []), done] }
     if (!this.#isWriting) this.#next()
   }
 
@@ -140,9 +143,11 @@ export class CharterFile {
     this.#waiting = undefined
     this.#isWriting = next !== undefined
     if (next === undefined) return
-    this.#file.replace(next.bytes, (error) => {
+    const written: Done = (error) => {
       for (const done of next.done) done(error)
       this.#next()
-    })
+    }
+    if (next.hasCopy) this.#file.replace(next.bytes, written)
+    else this.#file.replaceAlone(next.bytes, written)
   }
 }

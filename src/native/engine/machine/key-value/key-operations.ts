@@ -96,7 +96,8 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
 
 function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess): void {
   const { intervalMicros, burst, cost } = checked(readDemand(operandsOf(value)), time)
-  const fullAt = level >= STRICT_LEVEL ? fullAtOf(key.read()) : countOf(key) || 0
+  const stored = readLimit(key)
+  const fullAt = level >= STRICT_LEVEL ? fullAtOf(stored) : countOf(key) || 0
   const debt = Math.min(Math.max(0, fullAt - time) + cost * intervalMicros, Number.MAX_SAFE_INTEGER)
   if (debt <= burst * intervalMicros) key.write(time + debt, counterBytes(time + debt))
   outcome.revision = debt
@@ -104,15 +105,19 @@ function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess)
 
 function take({ value, time, outcome }: KeyOperation, key: KeyAccess): void {
   const demand = checked(readTake(operandsOf(value, 4)), time)
-  const stored = key.read()
-  if (stored !== undefined && isLost(stored)) key.policy?.guess?.()
-  const { used, next } = spend(stored, time, demand, key.end || undefined)
+  const { used, next } = spend(readLimit(key), time, demand, key.end || undefined)
   if (next !== undefined) key.write(next.fullAt, next.value)
   else key.skip()
   const extra = new ByteWriter(8)
   extra.u53(used.part)
   outcome.extra = extra.bytes
   outcome.revision = used.whole
+}
+
+function readLimit(key: KeyAccess): Uint8Array | undefined {
+  const stored = key.read()
+  if (stored !== undefined && isLost(stored)) key.policy?.guess?.()
+  return stored
 }
 
 function checked(demand: Demand, time: LeaderMicros): Demand {

@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, equalBytes } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../../../base/error.ts'
 import type { GroupId } from '../../../../../base/identity.ts'
-import { FIRST_LEVEL, type Level } from '../../../../format/command/level.ts'
+import { FIRST_LEVEL, type Level, STRICT_LEVEL } from '../../../../format/command/level.ts'
 import {
   decodeShardMap,
   encodeShardMap,
@@ -76,6 +76,12 @@ export class StoredCharter {
   constructor(ports: PartPorts) {
     this.#ports = ports
     this.facts = readCharter(ports.charter, ports.log.recovered)
+    if (this.#needsCopy && ports.charter.hasCopy === false) this.remember({}, () => {})
+  }
+
+  /** A single node has nobody to ask for its charter. Below this level, an earlier version could let the copy get old. */
+  get #needsCopy(): boolean {
+    return this.facts.level >= STRICT_LEVEL && this.facts.members.members.length === 1
   }
 
   /** Whether the disk has damaged the log of a group, and the other nodes have not repaired it yet. */
@@ -86,10 +92,11 @@ export class StoredCharter {
   /** Changes the facts, and calls `then` once the change is on disk. */
   remember(change: Partial<Charter>, then: () => void): void {
     this.facts = { ...this.facts, ...change }
-    this.#ports.charter.replace(encodeCharter(this.facts), (error) => {
+    const written = (error: Error | undefined): void => {
       if (error !== undefined) this.#ports.fatal(error)
       else this.#ports.guard(then)
-    })
+    }
+    this.#ports.charter.replace(encodeCharter(this.facts), written, this.#needsCopy)
   }
 }
 

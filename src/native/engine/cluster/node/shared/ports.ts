@@ -65,8 +65,10 @@ export interface BackupPort {
 
 /** Stores the bytes of the file `charter`. `replace` is atomic. */
 export interface CharterStore {
+  /** Whether the disk has the charter twice, and both are intact. Undefined without a disk. */
+  readonly hasCopy?: boolean
   read(): Uint8Array | undefined
-  replace(bytes: Uint8Array, done: (error: Error | undefined) => void): void
+  replace(bytes: Uint8Array, done: (error: Error | undefined) => void, hasCopy?: boolean): void
 }
 
 /**
