@@ -4,6 +4,7 @@ import type { Lifetime } from '../../../../api/data/map/expiry.ts'
 import type { MapChange } from '../../../../api/data/map/map.ts'
 import { hasCrdtValue } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { KIND_FLAG } from '../../client/dataset.ts'
 import {
@@ -207,12 +208,26 @@ async function* scanMap(map: AnyMap, line: CommandLine, _: Terminal, emptyNote: 
     ...defined({ prefix: line.text('prefix'), from: line.text('from'), until: line.text('until') }),
     ...defined({ limit: line.count('limit'), read: line.readLevel('read'), reverse: line.has('reverse') || undefined }),
   })
-  let isEmpty = true
+  let [keys, lost] = [0, 0]
   for await (const entry of entries) {
-    isEmpty = false
-    yield entryResult(entry)
+    const loss = lossIn(entry)
+    keys++
+    if (loss !== undefined) lost++
+    yield loss === undefined ? entryResult(entry) : { note: `troupe: ${loss}` }
   }
-  if (isEmpty) yield { note: await emptyNote() }
+  if (keys === 0) yield { note: await emptyNote() }
+  if (lost > 0)
+    throw new TroupeError('DATA_DAMAGED', `the scan lacks ${lost} of ${keys} keys: set them again, or delete them`)
+}
+
+/** Returns the message of the error if a disk has damaged the value. */
+function lossIn(entry: { readonly value: unknown }): string | undefined {
+  try {
+    void entry.value
+  } catch (error) {
+    if (isTroupeError(error) && error.details.lost !== undefined) return error.message
+  }
+  return undefined
 }
 
 async function* watchMap(

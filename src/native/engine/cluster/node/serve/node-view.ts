@@ -118,7 +118,7 @@ function waitsForRoom(view: NodeView, id: GroupId): boolean {
   const { groups, readiness, settings } = view
   const isOut = (node: NodeId): boolean => readiness.isCrowdedOut(node === settings.node ? undefined : node)
   if (id === META_GROUP || !groups.members.some(isOut)) return false
-  const voters = groups.get(id)?.core.configuration.incoming ?? unmuted(groups.memberList, groups.holders(id))
+  const voters = groups.configurationOf(id)?.incoming ?? unmuted(groups.memberList, groups.holders(id))
   const well = voters.filter((node) => !isOut(node) && memberState(view, node) === 'up')
   return voters.some(isOut) && 2 * well.length <= voters.length
 }

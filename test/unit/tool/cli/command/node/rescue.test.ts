@@ -82,3 +82,14 @@ test('an export prints the keys after a lost one, names that one, and succeeds o
   expect(terminal.errors.join('\n')).toMatch(/left out the key 'ann'.*lacks 1 of 2/s)
   expect(await terminal.run('export map texts --skip')).toBe(0)
 })
+
+test('a scan prints the keys after a lost one, names that one, and fails until it is deleted', async () => {
+  const terminal = new FakeTerminal()
+  await terminal.troupe.map(texts).set('bob', 'whole')
+  await (await terminal.openDriver([])).maps.set('texts', 'ann', lostValue("the key 'ann'"), {})
+  expect(await terminal.run('map scan texts')).not.toBe(0)
+  expect(terminal.out.join('\n')).toMatch(/^bob.*whole/)
+  expect(terminal.errors.join('\n')).toMatch(/the key 'ann'.*lacks 1 of 2/s)
+  expect(await terminal.run('map delete texts ann')).toBe(0)
+  expect(await terminal.run('map scan texts')).toBe(0)
+})
