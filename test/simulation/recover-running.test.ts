@@ -504,6 +504,28 @@ test.each(LOSSES.flatMap((loss) => seeds(4).map((seed) => ({ ...loss, seed }))))
   },
 )
 
+test.each([-3_600_000, 3_600_000])(
+  'no waiting transaction commits in part, and new ones commit, if the last clock is wrong by %i ms',
+  async (by) => {
+    scene = await Scene.begin({ shards: 4, seed: 2 })
+    const { troupe } = scene.application()
+    await scene.settled(troupe.map(ranged).set('first', 1))
+    const [last = N1] = scene.followers
+    const lost = scene.cluster.nodes.filter((node) => node !== last)
+    scene.cluster.stepClock(last, by)
+    const load = transact(troupe)
+    await scene.pass(100)
+    scene.split([last])
+    await scene.pass(20)
+    const stopped = load.stop()
+    await lose(...lost)
+    const listed = (await recover(lost)).transactions.flatMap(({ keys }) => keys.map(({ key }) => key))
+    await scene.settled(troupe.transaction(async (t) => KEYS.map((key) => t.set(map, key, 1)), { timeout: 1000 }))
+    await scene.settled(stopped)
+    expect((await tornKeys(troupe, load.names)).filter((key) => !listed.includes(key))).toEqual([])
+  },
+)
+
 test.each(LOSSES.slice(0, 3).flatMap((loss) => seeds(4).map((seed) => ({ ...loss, seed }))))(
   'each key of a range map is kept or listed after $nodes nodes have lost $lost during splits and merges (seed $seed)',
   async ({ nodes, lost, seed }) => {

@@ -176,7 +176,11 @@ export function shardProblems({ members, groups }: ClusterStatus): readonly Writ
   const leaderless = groups.filter((group) => hasQuorum(group) && group.leader === undefined)
   const failed = groups.filter(({ failure }) => failure !== undefined)
   return [
-    ...problem(lost, 'NO_QUORUM', `a majority of the replicas is out of reach: start ${namesOf([...down])}`),
+    ...problem(
+      lost,
+      'NO_QUORUM',
+      `a majority of the replicas is out of reach: start ${namesOf([...down])}. If disks are lost, run \`troupe recover\``,
+    ),
     ...problem(leaderless, 'NO_LEADER', 'a new leader is being elected. If this lasts, look at the logs of the nodes'),
     ...problem(failed, 'SHARD_FAILED', 'the replica on this node has stopped. Report its `failure` in the status'),
   ]

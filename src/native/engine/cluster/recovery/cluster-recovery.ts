@@ -80,9 +80,14 @@ export class ClusterRecovery {
     const { meta } = await this.#survey()
     await this.#recoverMeta({ user, host, at: Math.floor(this.#ports.clock.wallTime()) })
     for (;;) {
-      const situation = await this.#until('the other shards to elect their leaders', ({ groups, surveys, newest }) => {
-        return groups.every(({ state }) => state !== 'electing') && surveys.every(({ epoch }) => epoch === newest.epoch)
-      })
+      const situation = await this.#until(
+        'the other shards to elect their leaders: if this lasts, see `troupe doctor`',
+        ({ groups, surveys, newest }) => {
+          return (
+            groups.every(({ state }) => state !== 'electing') && surveys.every(({ epoch }) => epoch === newest.epoch)
+          )
+        },
+      )
       await this.#giveUpTickets(situation)
       const found = await this.#audit(situation)
       yield { ...planOf({ ...situation, meta }, found), without, mayLoseRegisters: mayLoseRegisters(before) }
@@ -290,8 +295,9 @@ function mayLoseRegisters({ surveys, lost }: Situation): boolean {
 function ticketsOf(situation: Situation, groups: readonly GroupSituation[], cuts: readonly Cut[]): readonly Ticket[] {
   return groups.flatMap((one) =>
     one.shards.map((shard, at) => {
-      const lead = cuts.find((cut) => cut.shard === shard)?.lead ?? one.best?.leads[at] ?? 0
-      return { shard, isRanged: isRanged(situation, one), number: Math.floor(situation.now * 1000) + lead }
+      const calendar = one.best?.calendars[at] ?? { date: Math.floor(situation.now * 1000), lead: 0 }
+      const { lead } = cuts.find((cut) => cut.shard === shard) ?? calendar
+      return { shard, isRanged: isRanged(situation, one), number: calendar.date + lead }
     }),
   )
 }

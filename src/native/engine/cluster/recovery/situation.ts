@@ -29,7 +29,7 @@ export interface Situation {
   readonly meta: GroupSituation
   readonly groups: readonly GroupSituation[]
   readonly term: Term
-  /** The time that all clocks have reached. */
+  /** The time that most clocks have reached. */
   readonly now: WallMillis
 }
 
@@ -55,7 +55,7 @@ export function situationOf(surveys: readonly Survey[], lost: readonly string[])
     meta: judge(META_GROUP, []),
     groups: newest.groups.map(([group, shards]) => judge(group, shards)),
     term: all.reduce((latest, { term }) => Math.max(latest, term), 0),
-    now: Math.min(...surveys.map(({ now }) => now)),
+    now: required(surveys.toSorted((one, other) => other.now - one.now)[surveys.length >> 1], 'a survey').now,
   }
 }
 

@@ -3,6 +3,7 @@
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import type { WallMillis } from '../../../../base/time.ts'
+import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { Ticket } from '../../../format/command/intent.ts'
 import type { Level } from '../../../format/command/level.ts'
 import type { Ranges } from '../../../format/sharding/ranges.ts'
@@ -62,8 +63,8 @@ export interface SurveyedReplica {
   readonly state: 'whole' | 'partial' | 'failed'
   /** Whether it leads, and has executed everything that was committed before. */
   readonly isServing: boolean
-  /** How far the time of each of its shards is ahead of the calendar. */
-  readonly leads: readonly number[]
+  /** The present date of each of its shards, which need not follow the node's clock, and the lead of their time. */
+  readonly calendars: readonly { readonly date: LeaderMicros; readonly lead: LeaderMicros }[]
   /** The keys of a range shard, and whether they fit the shard map. */
   readonly owned: readonly KeyInterval[]
   readonly fits: boolean

@@ -113,9 +113,10 @@ async function reachable({ members }: ClusterStatus, dial: Dial, timeout: number
 function answers(dial: Dial, address: string, timeout: number): Promise<boolean> {
   const asked = async (): Promise<boolean> => {
     const client = await dial(address)
-    await client.cluster.status({ timeout })
+    const { groups } = await client.cluster.status({ timeout })
     await client.close()
-    return true
+    // A node without groups has a new disk, and waits to join.
+    return groups.length > 0
   }
   return Promise.race([asked().catch(() => false), sleep(timeout, false)])
 }

@@ -117,7 +117,10 @@ export class Survivor {
       configuration,
       state: group.failure !== undefined || group.isStopped ? 'failed' : isNew || isRecovering ? 'partial' : 'whole',
       isServing: group.isLeader && group.applied.term === term,
-      leads: shards.map(([, { calendar }]) => calendar.lead),
+      calendars: shards.map(([shard, { calendar, time }]) => ({
+        date: (group.shard(shard)?.time.estimate() ?? time) - calendar.lead,
+        lead: calendar.lead,
+      })),
       owned: shards.flatMap(([, { view }]) => view.intervals.owned),
       fits: shards.every(([shard, { view }]) => fitsRanges(ranges, shard, view.intervals)),
     }
