@@ -108,7 +108,7 @@ function Backup({ answer: { backup } }: { readonly answer: ClusterAnswer }): VNo
     {
       title: 'Last good backup',
       width: 160,
-      cell: () => (last === undefined ? 'none' : `${duration(Math.max(1_000, last.ageMs))} old`),
+      cell: () => (last === undefined ? 'none known' : `${duration(Math.max(1_000, last.ageMs))} old`),
     },
     { title: 'Size', width: 120, cell: () => last && bytes(last.bytes) },
     { title: 'Interval', width: 120, cell: () => duration(everyMs) },

@@ -119,7 +119,8 @@ export class FirstContact {
       if (backup?.isRestoring !== true) return
       if (backup.failure !== undefined && !this.#isWaiting)
         throw new TroupeError(backup.failure.code, restoringReason(backup))
-      await this.#pause(async () => restoringReason(backup), 'RESTORING')
+      if (this.#waited > NOTICE_MS) this.#tell('RESTORING', `its data: ${restoringReason(backup)}`)
+      await sleep(PAUSE_MS)
     }
   }
 
@@ -148,11 +149,11 @@ export class FirstContact {
     return this.#waited < this.#settings.waitForClusterMs
   }
 
-  async #pause(reason: () => Promise<string>, code = 'NO_QUORUM'): Promise<void> {
+  async #pause(reason: () => Promise<string>): Promise<void> {
     if (this.#waited > this.#noticeAt) {
       this.#noticeAt = this.#waited + NOTICE_MS
       const end = `\`waitForClusterMs\` ends the wait after ${this.#settings.waitForClusterMs} ms`
-      this.#tell(code, `the cluster: ${await reason()}. Otherwise ${end}.`)
+      this.#tell('NO_QUORUM', `the cluster: ${await reason()}. Otherwise ${end}.`)
     }
     await sleep(PAUSE_MS * (0.5 + Math.random()))
   }

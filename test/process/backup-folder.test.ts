@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
 import { defineMap, defineQueue, open } from '../../src/index.ts'
@@ -48,6 +48,23 @@ test('doctor and the metrics tell the age of the last good backup', async () => 
   expect(await metrics()).toMatch(/^troupe_backup_interval_seconds\S* 3600$/m)
 })
 
+test('the age in the metrics grows after the target has lost all backups', async () => {
+  const folder = scratch()
+  const { client, connect, http } = await startNode(`${folder}?every=1s`)
+  const headers = { authorization: `Bearer ${(await troupe(['token'], connect)).stdout.trim()}` }
+  const age = async (): Promise<number> =>
+    Number(/^troupe_backup_age_seconds\S* (.+)/m.exec(await (await fetch(`${http}/metrics`, { headers })).text())?.[1])
+  await until(async () => (await age()) > 0)
+  const stranger = '00000001-20270101T000000Z-00000000.backup'
+  writeFileSync(join(folder, stranger), '')
+  await until(async () => {
+    for (const name of readdirSync(folder)) if (name !== stranger) rmSync(join(folder, name), { force: true })
+    return (await backupOf(client)).last === undefined
+  })
+  const before = await age()
+  await until(async () => (await age()) > before + 1)
+})
+
 test.skipIf(!HAS_AGE)(
   'age opens an encrypted backup, and troupe restore opens one that age has encrypted',
   async () => {
@@ -85,7 +102,12 @@ test('with a wrong key, a new cluster serves no kind of data and changes no back
     client.queue(defineQueue('jobs')).send('job', soon),
   ])
   expect(calls.filter(({ status }) => status === 'fulfilled')).toEqual([])
-  expect((await fetch(`${http}/ready`)).status).toBe(503)
+  const ready = await fetch(`${http}/ready`)
+  expect([ready.status, await ready.json()]).toMatchObject([
+    503,
+    { state: 'unavailable', reason: expect.stringContaining('RESTORING') },
+  ])
+  expect((await client.cluster.status()).accepts).toMatchObject({ strong: 'none', eventual: false })
   expect((await client.health()).isReady).toBe(false)
   expect((await troupe(['doctor'], connect)).stdout).toMatch(/ERROR RESTORING.*another\s+key/s)
   expect(readdirSync(folder)).toEqual(before)
@@ -157,6 +179,7 @@ test('early calls of all kinds wait for the restoration, and a later start needs
   const early = await open(own)
   const reads = [early.map(eventual), early.map(registers), early.map(ranged)].map((map) => map.get('key', PATIENT))
   const handled = new Promise((resolve) => early.queue(jobs).work(resolve))
+  await expect.poll(async () => (await early.health()).reasons[0]).toMatch(/^NO_QUORUM.*start the other nodes/)
   const rest = await Promise.all(others.map((options) => open(options)))
   expect((await Promise.all(reads)).map((entry) => entry?.value)).toEqual(['old', 'old', 'old'])
   await handled

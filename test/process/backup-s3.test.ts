@@ -42,6 +42,7 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
     const faults: readonly (readonly [string, RegExp, (response: ServerResponse) => unknown])[] = [
       ['FULL', /^PUT/, (response) => refuse(response, 507, 'XMinioStorageFull')],
       ['FORBIDDEN', /^PUT/, (response) => refuse(response, 403, 'AccessDenied')],
+      ['FORBIDDEN', /list-type/, (response) => refuse(response, 400, 'AccessDenied')],
       ['UNREACHABLE', /./, (response) => response.destroy()],
       ['TIMEOUT', /^PUT/, () => {}],
       ['DATA_DAMAGED', /^PUT/, (response) => response.end()],

@@ -2,13 +2,18 @@ import { expect, onTestFinished, test } from 'vitest'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
+import { lostValue } from '../../src/base/value/lost-value.ts'
+import { CATALOGUE } from '../../src/contract/convention/catalogue.ts'
 import { FirstStart } from '../../src/native/client/keeper/first-start.ts'
 import { BackupKeeper } from '../../src/native/client/keeper/keeper.ts'
 import type { Archive, BackupPorts, BackupState } from '../../src/native/client/keeper/ports.ts'
+import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
-import { Scene } from './scene.ts'
+import { Scene, type SceneOptions } from './scene.ts'
 
 const things = defineMap<string>('things')
+const notes = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
+const flags = defineMap<string>('flags', { consensus: 'paxos' })
 const EVERY_MS = 60_000
 const YEAR_MS = 365 * 86_400_000
 
@@ -18,6 +23,8 @@ class MemoryArchive implements Archive {
   writes = 0
   /** Runs before a file gets its name. */
   beforeEnd = async (): Promise<void> => {}
+  /** Runs after the content of a file was read. */
+  afterReading = async (): Promise<void> => {}
 
   get names(): readonly string[] {
     return [...this.files.keys()].sort()
@@ -29,6 +36,7 @@ class MemoryArchive implements Archive {
 
   async *read({ name }: { readonly name: string }): AsyncGenerator<Uint8Array> {
     yield this.files.get(name) ?? new Uint8Array()
+    await this.afterReading()
   }
 
   async write(name: string, chunks: AsyncIterable<Uint8Array>) {
@@ -44,12 +52,18 @@ class MemoryArchive implements Archive {
 
 interface Keeper {
   readonly computer: Computer
+  readonly driver: BackupPorts['driver']
   state?: BackupState
 }
 
-async function begin(seed = 5): Promise<Scene> {
-  const scene = await Scene.begin({ shards: 2, seed })
+const keepersOf = new WeakMap<Scene, Map<string, Keeper>>()
+
+async function begin(seed = 5, options: SceneOptions = {}, choosesRoles = false): Promise<Scene> {
+  const scene = Scene.unfounded({ shards: 2, seed, ...options })
   onTestFinished(() => scene.close())
+  scene.cluster.settings = { choosesRoles }
+  keepersOf.set(scene, new Map())
+  await scene.pass(5000)
   return scene
 }
 
@@ -60,7 +74,14 @@ function startKeeper(scene: Scene, archive: Archive, { at = 0, aheadMs = 0, rest
   const driver = scene.cluster.connect(computer, [node])
   // All simulated clusters have the same names for their directories, and so the same identity.
   driver.backups.identity = async () => scene.cluster.scenario.seed
-  const keeper: Keeper = { computer }
+  const keeper: Keeper = { computer, driver, state: { isRestoring: restores } }
+  const keepers = keepersOf.get(scene)?.set(node, keeper)
+  // Simulated nodes answer no questions about their process.
+  const ask = async (other: string) => {
+    const state = keepers?.get(other)?.state
+    return state && { isOver: !state.isRestoring, failure: state.failure }
+  }
+  Object.assign(driver.nodes, { ask })
   const ports: BackupPorts = {
     clock: computer,
     scheduler: computer,
@@ -191,7 +212,6 @@ test('each new cluster continues the history of the one before it', async () => 
 })
 
 test('the restoration of an eventually consistent map waits for a member that is down, and does not fail', async () => {
-  const notes = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
   const { scene: old, archive } = await backedUp()
   await old.settled(old.application().troupe.map(notes).set('key', 'note'))
   await old.pass(EVERY_MS)
@@ -231,4 +251,140 @@ test('two clusters that have both written keep their own backups, and no new clu
   expect(archive.names).toHaveLength(6)
   expect([keeper, copy.keeper].map(({ state }) => state?.failure?.code)).toEqual(['WRONG_CLUSTER', 'WRONG_CLUSTER'])
   expect((await successor(archive, 7)).keeper.state).toMatchObject({ isRestoring: true, failure: { code: 'CONFLICT' } })
+})
+
+function driverOf({ cluster }: Scene) {
+  return cluster.connect(new Computer(cluster.queue, 'tool'), cluster.nodes)
+}
+
+/** Stores the value that a single node keeps after damage. */
+async function lose(scene: Scene, map: string, key: string): Promise<void> {
+  await scene.settled(driverOf(scene).maps.set(map, key, lostValue(`the key '${key}'`), {}))
+}
+
+test('the last backup that has a damaged value stays until the key is set again', async () => {
+  const { scene, archive, keeper } = await backedUp()
+  const [whole] = archive.names
+  await lose(scene, 'things', 'key')
+  await scene.pass(5 * EVERY_MS)
+  expect(archive.names.map((name) => Number.parseInt(name, 10))).toEqual([1, 4, 5, 6])
+  expect(keeper.state?.failure).toEqual({ code: 'DATA_DAMAGED', message: expect.stringMatching(`'key'.*${whole}`) })
+  await write(scene, 'again')
+  await scene.pass(EVERY_MS)
+  expect(archive.names.map((name) => Number.parseInt(name, 10))).toEqual([5, 6, 7])
+  expect(keeper.state?.failure).toBeUndefined()
+})
+
+test('backups go on after damage to their own record', async () => {
+  const { scene, archive, keeper } = await backedUp()
+  await lose(scene, CATALOGUE, 'backups')
+  await scene.pass(EVERY_MS)
+  expect(archive.names).toHaveLength(2)
+  expect(keeper.state?.last?.name).toBe(archive.names[1])
+})
+
+test('a cluster continues the history although the only backup of its predecessor is cut off', async () => {
+  const { archive } = await backedUp()
+  await (await successor(archive)).scene.pass(EVERY_MS)
+  archive.files.set(archive.names[1] ?? '', new Uint8Array())
+  const { scene, keeper, value } = await successor(archive, 7)
+  await scene.pass(EVERY_MS)
+  expect([value, keeper.state?.failure, archive.writes]).toEqual(['first', undefined, 3])
+})
+
+/** Stops the archive at the end of one reading, until the returned function is called. */
+function stall(archive: MemoryArchive, reading: number): () => void {
+  let [left, resume] = [reading, () => {}]
+  archive.afterReading = async () => {
+    if (--left !== 0) return
+    await new Promise<void>((resolve) => {
+      resume = resolve
+    })
+  }
+  return () => resume()
+}
+
+test('a node that has checked the backup too slowly does not load it again under running programs', async () => {
+  const [old, archive] = [await begin(), new MemoryArchive()]
+  await old.settled(old.application().troupe.map(notes).set('key', 'old'))
+  startKeeper(old, archive)
+  await old.pass(5000)
+  const scene = await begin(6)
+  const resume = stall(archive, 1)
+  const slow = startKeeper(scene, archive, { at: 1, restores: true })
+  await scene.pass(1000)
+  const first = startKeeper(scene, archive, { restores: true })
+  await scene.pass(5000)
+  expect(first.state?.isRestoring).toBe(false)
+  const { locks } = driverOf(scene)
+  const options = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: false, value: new Uint8Array() } as const
+  await scene.settled(locks.acquire('lock', options))
+  resume()
+  await scene.pass(5000)
+  await expect(scene.settled(driverOf(scene).locks.acquire('lock', options))).rejects.toMatchObject({ code: 'LOCKED' })
+  expect(slow.state?.isRestoring).toBe(false)
+})
+
+test('a restoration ends although its node is lost for good, and a new replica takes that place', async () => {
+  const { scene: old, archive } = await backedUp()
+  const maps = (scene: Scene, { troupe } = scene.application()) => [troupe.map(notes), troupe.map(flags)]
+  for (const map of maps(old)) await old.settled<unknown>(map.set('key', 'first'))
+  await old.pass(EVERY_MS)
+  const scene = await begin(6, {}, true)
+  const fleet = new Fleet(scene.cluster)
+  stall(archive, 2)
+  const [lost, ...others] = [0, 1, 2].map((at) => startKeeper(scene, archive, { at, restores: true }))
+  await scene.pass(5000)
+  fleet.start()
+  others.push(startKeeper(scene, archive, { at: 3, restores: true }))
+  if (lost !== undefined) scene.cluster.abandon(lost.computer)
+  scene.cluster.crash(scene.cluster.nodes[0] as NodeId)
+  const isOver = () => others.every(({ state }) => state?.isRestoring === false)
+  await scene.until(scene.now + 120_000, () => isOver() || others.some(({ state }) => state?.failure !== undefined))
+  expect(others.map(({ state }) => [state?.isRestoring, state?.failure])).toEqual(others.map(() => [false, undefined]))
+  for (const map of [...maps(scene), scene.application().troupe.map(things)])
+    expect(await scene.settled<unknown>(map.get('key'))).toMatchObject({ value: 'first' })
+})
+
+test.each([
+  ['a node with a full disk', 0],
+  ['a spare', 3],
+])('%s makes a whole backup', async (_, at) => {
+  const [scene, archive] = [await begin(5, { diskBytes: 2 ** 21 }, true), new MemoryArchive()]
+  const [full, other] = scene.cluster.nodes as [NodeId, NodeId]
+  new Fleet(scene.cluster).start()
+  await scene.pass(5000)
+  scene.cluster.storageOf(full).crowd()
+  await scene.pass(5000)
+  const value = 'x'.repeat(20_000)
+  await write(scene, value)
+  await scene.settled(scene.application([other]).troupe.map(notes).set('key', value))
+  expect(scene.cluster.status(other)?.members).toMatchObject([{ isDiskFull: true }, {}, {}, { role: 'spare' }])
+  startKeeper(scene, archive, { at })
+  await scene.pass(5000)
+  const next = await successor(archive)
+  const note = await next.scene.settled(next.scene.application().troupe.map(notes).get('key'))
+  expect([next.value === value, note?.value === value]).toEqual([true, true])
+})
+
+test('a copy from an older backup also lets the original write first', async () => {
+  const { scene, archive } = await backedUp()
+  const [oldest = new Uint8Array()] = archive.files.values()
+  const [name = ''] = archive.names
+  await scene.pass(4 * EVERY_MS)
+  archive.files.set(name, oldest)
+  const copy = await begin(6)
+  await copy.settled(driverOf(copy).backups.restore(() => archive.read({ name })))
+  const keeper = startKeeper(copy, archive, { aheadMs: scene.now - copy.now })
+  await copy.pass(EVERY_MS / 2)
+  await scene.pass(EVERY_MS)
+  await copy.pass(EVERY_MS)
+  expect([archive.writes, keeper.state?.failure?.code]).toEqual([6, 'WRONG_CLUSTER'])
+})
+
+test('a node that gets no answer about the lock reports no failed backup', async () => {
+  const { scene, keeper } = await backedUp()
+  keeper.driver.locks.acquire = () => Promise.reject(new TroupeError('TIMEOUT', 'no answer'))
+  await scene.pass(EVERY_MS)
+  expect(keeper.state?.failure).toBeUndefined()
 })

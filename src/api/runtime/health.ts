@@ -5,7 +5,7 @@ import { isTroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import type { CallOptions, ClusterStatus, GroupStatus, Migration } from '../../contract/contract.ts'
-import { RESTORING } from '../../contract/model/backup.ts'
+import { RESTORING, UNFOUNDED } from '../../contract/model/backup.ts'
 import { isServing } from '../../contract/model/status.ts'
 import type { WorkerProblems } from '../message/worker-problems.ts'
 
@@ -93,7 +93,7 @@ export class HealthChecks {
       barred,
     ])
     if (cluster.status === 'fulfilled' && cluster.value.backup?.isRestoring === true)
-      return { isReady: false, isWritable: false, reasons: [RESTORING] }
+      return { isReady: false, isWritable: false, reasons: [...obstaclesOf(cluster.value), RESTORING] }
     const bar = marked.status === 'fulfilled' ? marked.value : undefined
     const { ended, denied } = workerProblems.present()
     const failures = [cluster, engines, ...(engines.status === 'fulfilled' ? [needed] : [])].flatMap((answer) =>
@@ -133,6 +133,13 @@ export async function barOf(
   if (status.members.length > 0) return status.migration
   const { state = 'open', other = '' } = (await migration?.marks(options))?.get('engine') ?? {}
   return state === 'open' ? undefined : { state, other }
+}
+
+/** What a restoration waits for. The errors of calls would name the target of the backups. */
+function obstaclesOf(status: ClusterStatus): readonly string[] {
+  return status.members.length === 0
+    ? [`NO_QUORUM: ${UNFOUNDED}.`]
+    : writeProblems(status).map(({ message }) => message)
 }
 
 function barReason({ state, other }: Bar): string {

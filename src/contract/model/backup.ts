@@ -25,6 +25,9 @@ export function lateAfter(everyMs: Millis): Millis {
 /** The reason in health checks. They need no token, so it does not name the target. */
 export const RESTORING = 'RESTORING: the cluster has not restored its backup yet. See `troupe doctor`.'
 
+/** Why a restoration has not begun. */
+export const UNFOUNDED = 'this node has no cluster yet: start the other nodes that `join` or `founders` names'
+
 /** Says why the calls of a new cluster wait. */
 export function restoringReason({ target, failure }: BackupStatus): string {
   return failure === undefined

@@ -19,7 +19,11 @@ const REFUSALS: readonly (readonly [RegExp, ErrorCode, string])[] = [
     'UNAUTHENTICATED',
     'check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the role of this machine',
   ],
-  [/403/, 'FORBIDDEN', 'allow this login to list, get, put and delete objects'],
+  [
+    /AccessDenied|403/,
+    'FORBIDDEN',
+    'allow this login to list, get, put and delete objects, and check the clock of this node',
+  ],
   [/404/, 'NOT_FOUND', 'correct the address, or create the bucket'],
   [/SlowDown|429/, 'OVERLOADED', 'check the load of the server'],
   [/ 5\d\d/, 'UNREACHABLE', 'check the server, and that it has room'],

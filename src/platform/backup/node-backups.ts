@@ -117,10 +117,13 @@ export class NodeBackups implements BackupPort {
     meters.fixed('troupe_backup_interval_seconds').set(this.#settings.everyMs / 1000)
     const failing = meters.fixed('troupe_backup_failing')
     const age = lazy(() => meters.fixed('troupe_backup_age_seconds'))
+    let savedAt: Millis | undefined
     this.#measuring = setInterval(() => {
       const { last, failure } = this.status
       failing.set(failure === undefined ? 0 : 1)
-      if (last !== undefined) age().set(last.ageMs / 1000)
+      if (last !== undefined) savedAt = performance.now() - last.ageMs
+      // The age also grows when the target has lost all backups.
+      if (savedAt !== undefined) age().set((performance.now() - savedAt) / 1000)
     }, MEASURE_MS)
   }
 

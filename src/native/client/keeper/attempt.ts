@@ -10,6 +10,8 @@ import type { LastBackup, SharedRecord } from './record.ts'
 export class Attempt {
   readonly #ports: BackupPorts
   readonly #record: SharedRecord
+  /** Names the keys and messages that this backup lacks, because a disk has damaged them. */
+  #lost: readonly string[] = []
 
   /** @param ports their signal must also abort when the lock is lost */
   constructor(ports: BackupPorts, record: SharedRecord) {
@@ -31,22 +33,33 @@ export class Attempt {
     const [began, savedAt] = [clock.now(), clock.wallTime()]
     const name = nameOf({ number, savedAt, cluster: record.value.cluster, isContested: conflict !== undefined })
     const file = await archive.write(name, this.#chunks())
-    const failure = await this.#prune(history, keep, conflict !== undefined).then(() => conflict, failureOf)
+    const whole = this.#lost.length === 0 ? file.name : (record.value.whole ?? history[0]?.name ?? '')
+    const finding = conflict ?? this.#loss(history.find((backup) => backup.name === whole))
+    const others = history.filter((backup) => backup.name !== whole)
+    const failure = await this.#prune(others, keep, conflict !== undefined).then(() => finding, failureOf)
     const last = { ...file, savedAt, tookMs: clock.now() - began }
-    await record.change({ last, failure, failures: 0, worker: undefined })
+    await record.change({ last, whole, failure, failures: 0, worker: undefined })
     log.add({ level: 'debug', module: 'backup', code: 'BACKED_UP', message: `${archive.target} has got ${file.name}` })
     if (failure !== undefined) this.#warn(failure)
   }
 
   async #inherit(ancestor: number, history: readonly StoredBackup[]): Promise<void> {
     const { inherited, number } = this.#record.value
-    const ofAncestor = history.filter(({ cluster }) => cluster === ancestor)
+    const restored = history.find((backup) => backup.cluster === ancestor && backup.number === number)
+    // Strangers stay out of a history. So later backups are from successors of the ancestor, unless two clusters compete.
+    const later = history.filter((backup) => restored !== undefined && backup.number > number)
+    const successors = later.some(({ isContested }) => isContested) ? [] : later.map(({ cluster }) => cluster)
+    const continued = Array.from(new Set([ancestor, ...successors]), (cluster) => ({
+      cluster,
+      number: history.find((backup) => backup.cluster === cluster)?.number ?? 0,
+    }))
     const remaining = inherited.filter((earlier) => history.some(({ cluster }) => cluster === earlier.cluster))
+    const last = asLast(restored)
     await this.#record.change({
       ancestor: undefined,
-      inherited: [...remaining, { cluster: ancestor, number: ofAncestor[0]?.number ?? 0 }],
+      inherited: [...remaining, ...continued],
       target: this.#ports.archive.target,
-      last: asLast(ofAncestor.find((backup) => backup.number === number)),
+      last: last && { ...last, behindMs: Math.max(0, (later[0] ?? last).savedAt - last.savedAt) },
       failure: undefined,
       failures: 0,
     })
@@ -80,8 +93,16 @@ export class Attempt {
       return { code: 'WRONG_CLUSTER', message: `${found}: give that cluster another target, and move its files there` }
     throw new TroupeError(
       'WRONG_CLUSTER',
-      `${found}, so this cluster writes none: give it a target of its own. If the other cluster is gone, restore its newest backup into an empty cluster`,
+      `${found}, so this cluster writes none: give it a target of its own. If the other cluster is gone, restore its newest backup into an empty cluster, or move its files away`,
     )
+  }
+
+  #loss(whole: StoredBackup | undefined): Failure | undefined {
+    if (this.#lost.length === 0) return undefined
+    const lost = `${this.#lost[0]}${this.#lost.length > 1 ? ' and more' : ''}`
+    const kept = whole === undefined ? '' : `. Until then, ${whole.name} from before the damage stays`
+    const message = `the backup lacks ${lost}, which a disk has damaged: set or delete what \`troupe repair\` lists${kept}`
+    return { code: 'DATA_DAMAGED', message }
   }
 
   #isAbandoned(name: string): boolean {
@@ -98,7 +119,10 @@ export class Attempt {
     const without = members.filter((member) => !isServing(member)).map(({ node }) => node)
     const encoder = new BackupEncoder()
     yield TITLE
-    for await (const block of driver.backups.blocksOnce({ signal, without })) yield encoder.encode(block)
+    for await (const block of driver.backups.blocksOnce({ signal, without })) {
+      if (block.type === 'ending') this.#lost = block.lost ?? []
+      yield encoder.encode(block)
+    }
     // Another cluster may have come first meanwhile.
     this.#conflictIn(await historyOf(archive))
   }

@@ -5,16 +5,15 @@
 
 import { defined } from '../../../base/argument.ts'
 import { type Pauses, pauseLength } from '../../../base/backoff.ts'
-import { type ErrorCode, ignoreConflict, isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ignoreConflict, isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { historyOf, refuseContested, type StoredBackup } from './history.ts'
-import { type BackupPorts, type Failure, failureOf } from './ports.ts'
+import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
 
 const POLL_MS: Millis = 100
 const ANSWER_MS: Millis = 2000
-const WAITS: readonly ErrorCode[] = ['TIMEOUT', 'NO_QUORUM', 'OUTCOME_UNKNOWN']
 const RETRIES: Pauses = { firstMs: 1000, longestMs: 15_000 }
 
 export class FirstStart {

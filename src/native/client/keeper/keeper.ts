@@ -7,7 +7,7 @@ import { ValueCodec } from '../../../base/value/codec.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { Attempt } from './attempt.ts'
-import { type BackupPorts, type Failure, failureOf } from './ports.ts'
+import { type BackupPorts, type Failure, failureOf, WAITS } from './ports.ts'
 import { SharedRecord } from './record.ts'
 import { Timetable } from './timetable.ts'
 
@@ -78,8 +78,8 @@ export class BackupKeeper {
         await hold.release({})
       }
     } catch (error) {
-      // `CONFLICT` means that another node has taken over.
-      if (signal.aborted || isTroupeError(error, 'LOCKED', 'CONFLICT')) return
+      // `CONFLICT` means that another node has taken over. That may also be so while this one gets no answers.
+      if (signal.aborted || isTroupeError(error, 'LOCKED', 'CONFLICT', ...WAITS)) return
       this.#ownFailure = this.#ownFailure === undefined ? this.#report(error) : failureOf(error)
       this.#publish()
     }

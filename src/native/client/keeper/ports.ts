@@ -1,6 +1,6 @@
 /** What the automatic backups need from their node and from their target. */
 
-import { isTroupeError, messageOf } from '../../../base/error.ts'
+import { type ErrorCode, isTroupeError, messageOf } from '../../../base/error.ts'
 import type { TimePorts } from '../../../base/time.ts'
 import type { BackupStatus } from '../../../contract/model/backup.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
@@ -37,6 +37,9 @@ export interface BackupPorts extends TimePorts {
   /** Gives the node the state for its status. */
   publish(state: BackupState): void
 }
+
+/** The errors of calls that the cluster has not answered in time. */
+export const WAITS: readonly ErrorCode[] = ['TIMEOUT', 'NO_QUORUM', 'OUTCOME_UNKNOWN']
 
 export function failureOf(error: unknown): Failure {
   return { code: isTroupeError(error) ? error.code : 'INTERNAL', message: redactText(messageOf(error)) }

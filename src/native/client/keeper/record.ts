@@ -5,6 +5,7 @@
 
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
+import { isLost } from '../../../base/value/lost-value.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { NativeDriver } from '../native.ts'
@@ -15,6 +16,8 @@ export interface LastBackup extends StoredFile {
   readonly savedAt: WallMillis
   /** The age of the backup when the record got it. Absent if it was found in the target. */
   readonly tookMs?: Millis
+  /** By how much the newest backup in the target was younger, when a cluster restored this one. */
+  readonly behindMs?: Millis
 }
 
 export interface BackupRecord {
@@ -30,6 +33,8 @@ export interface BackupRecord {
   /** The node that has begun a backup, and has not ended it. */
   readonly worker?: string | undefined
   readonly last?: LastBackup | undefined
+  /** The name of the last backup that lacks no damaged value; '' if all do. */
+  readonly whole?: string | undefined
   readonly failure?: Failure | undefined
   /** How many attempts in a row have stored no backup. */
   readonly failures: number
@@ -51,10 +56,10 @@ export class SharedRecord {
   async read(options: CallOptions): Promise<BackupRecord> {
     const cluster = await this.#driver.backups.identity(options)
     const found = await this.#driver.maps.get(CATALOGUE, KEY, options)
-    const stored = found.value && (this.#codec.decode(found.value) as BackupRecord)
-    const { number = 0, inherited = [], cluster: ancestor } = stored ?? {}
+    const stored = found.value && !isLost(found.value) ? (this.#codec.decode(found.value) as BackupRecord) : undefined
+    const { number = 0, inherited = [], whole, cluster: ancestor } = stored ?? {}
     this.#revision = found.value === undefined ? 0n : found.revision
-    this.value = stored?.cluster === cluster ? stored : { cluster, number, inherited, ancestor, failures: 0 }
+    this.value = stored?.cluster === cluster ? stored : { cluster, number, inherited, whole, ancestor, failures: 0 }
     return this.value
   }
 

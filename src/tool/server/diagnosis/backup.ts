@@ -1,10 +1,13 @@
 /** Finds backups that fail or are late, and a restoration that programs wait for. */
 
 import type { ClusterStatus } from '../../../contract/contract.ts'
-import { lateAfter, restoringReason } from '../../../contract/model/backup.ts'
+import { lateAfter, restoringReason, UNFOUNDED } from '../../../contract/model/backup.ts'
 import type { Problem } from '../schema/answer/cluster.ts'
 
-export function backupProblems({ backup }: Pick<ClusterStatus, 'backup'>): readonly Omit<Problem, 'since'>[] {
+export function backupProblems({
+  backup,
+  members,
+}: Pick<ClusterStatus, 'backup' | 'members'>): readonly Omit<Problem, 'since'>[] {
   if (backup === undefined) return []
   const { isRestoring, failure, last, everyMs, target } = backup
   if (isRestoring)
@@ -12,7 +15,7 @@ export function backupProblems({ backup }: Pick<ClusterStatus, 'backup'>): reado
       {
         code: 'RESTORING',
         severity: failure === undefined ? 'warning' : 'error',
-        message: `${restoringReason(backup)}.`,
+        message: `${members.length === 0 ? `The restoration waits, because ${UNFOUNDED}` : `Calls wait: ${restoringReason(backup)}`}.`,
       },
     ]
   if (failure !== undefined)

@@ -142,7 +142,7 @@ function findings(
 }
 
 function lastBackup({ last, target }: BackupStatus): string {
-  return `last good backup: ${last === undefined ? 'none' : `${elapsed(last.ageMs)} old, ${size(last.bytes)}`} in ${target}`
+  return `last good backup: ${last === undefined ? 'none known' : `${elapsed(last.ageMs)} old, ${size(last.bytes)}`} in ${target}`
 }
 
 const HEADS = ['NODE', 'VERSION', 'CLOCK', 'SYNC', 'DISK FREE', 'ENGINE', 'DELAY', 'MEMORY']

@@ -1,6 +1,7 @@
 /** Keeps programs away from the data of a new cluster until it has restored its backup. */
 
 import { restoringReason } from '../../../../../contract/model/backup.ts'
+import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { OPERATION, REPLY, type Request } from '../../../../format/wire/request.ts'
 import { refusal } from '../../stream/refusal.ts'
 import type { Source } from '../../stream/source.ts'
@@ -11,6 +12,12 @@ const WITHOUT_DATA: ReadonlySet<number> = new Set(
     (name) => OPERATION[name],
   ),
 )
+
+export function withBackups(status: ClusterStatus, backups: BackupPort | undefined): ClusterStatus {
+  if (backups === undefined) return status
+  const accepts = { strong: 'none', stale: 'none', eventual: false, paxos: false } as const
+  return { ...status, backup: backups.status, ...(backups.isRestoring && { accepts }) }
+}
 
 /** Refuses a request that would read or write data, and returns whether it has. Clients ask again by themselves. */
 export function holdBack(source: Source, { id, operation }: Request, backups: BackupPort): boolean {

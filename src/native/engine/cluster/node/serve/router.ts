@@ -31,7 +31,7 @@ import { type ReplyTarget, Source } from '../../stream/source.ts'
 import type { Gathering } from '../contact/gathering.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
-import { holdBack } from './first-start.ts'
+import { holdBack, withBackups } from './first-start.ts'
 import { ForwardedIntents } from './forwarded-intents.ts'
 import type { Inspection } from './inspection.ts'
 import { measuresOf, takeTurns } from './measures.ts'
@@ -147,8 +147,7 @@ export class NodeRouter implements NodePart {
   }
 
   status(): ClusterStatus {
-    const backup = this.#ports.backups?.status
-    return { ...statusOf(this.#parts), ...(backup && { backup }) }
+    return withBackups(statusOf(this.#parts), this.#ports.backups)
   }
 
   /** Handles a request to change the members. Throws if it must be refused, or if this node does not lead the meta group. */
