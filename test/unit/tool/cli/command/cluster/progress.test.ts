@@ -40,7 +40,7 @@ function backingUp(): FakeTerminal {
         passSecond()
         onProgress(done)
       }
-      return { header: HEADER, bytes: 1000, without: [], isRepeated: false }
+      return { header: HEADER, bytes: 1000, without: [], lost: [], isRepeated: false }
     },
   }
   const openBackups = async () => ({ backups, close: async () => {} })
