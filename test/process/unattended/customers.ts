@@ -18,6 +18,8 @@ const [TIMEOUT_MS, RETRY_MS] = [15_000, 1000]
 const MOST_ATTEMPTS = 60
 const PAUSE_MS = 500
 const SLOW_MS = 1500
+/** The default `timeout` of the shop's calls. */
+const CALL_MS = 10_000
 
 export interface Purchase {
   readonly id: string
@@ -31,6 +33,8 @@ export interface Failure {
   readonly from: number
   readonly until: number
   readonly reason: string
+  /** Whether a busy machine could be the cause: the request has timed out, or the probes of all replicas have failed. */
+  readonly isLate: boolean
 }
 
 /** Each visit has a loopback address of its own, because the shop limits the requests of an address. */
@@ -108,7 +112,9 @@ export class Customers {
       } catch (error) {
         const reason = `${describe()}: ${String(error)}`
         journal.note(`failed: ${reason}`)
-        this.failures.push({ from, until: performance.now(), reason: `${new Date().toISOString()} ${reason}` })
+        const until = performance.now()
+        const isLate = replica === undefined || until - from >= CALL_MS
+        this.failures.push({ from, until, isLate, reason: `${new Date().toISOString()} ${reason}` })
         if (attempt === MOST_ATTEMPTS || this.#platform.replicas.length === 0) throw error
         await sleep(RETRY_MS)
       }

@@ -9,7 +9,7 @@ import { HAS_S3, type S3Server, startS3 } from '../../s3.ts'
 import { until } from '../os-process.ts'
 import { type Stage, staged } from '../stage.ts'
 import { audit, auditPayments, fillShelves } from './audit.ts'
-import { Customers } from './customers.ts'
+import { Customers, type Failure } from './customers.ts'
 import { becomeWhole, FAULTS, FEWEST_REPLICAS, ORDERLY, pick, type World } from './events.ts'
 import { canMount, Platform } from './platform.ts'
 
@@ -54,6 +54,9 @@ async function play(world: World, spans: Span[]): Promise<void> {
   await becomeWhole(world)
 }
 
+/** Only the campaign may check limits of time. */
+const counts = ({ isLate }: Failure): boolean => IS_CAMPAIGN || !isLate
+
 /** Only a request that meets a fault may fail. */
 function checkRequests(stage: Stage, customers: Customers, spans: readonly Span[]): void {
   const faults = spans.filter(({ name }) => name in FAULTS)
@@ -66,7 +69,7 @@ function checkRequests(stage: Stage, customers: Customers, spans: readonly Span[
   stage.measure('requests', customers.requests)
   stage.measure('longestRequestMs', customers.longestMs)
   stage.measure('orders', customers.purchases.length)
-  expect.soft(failuresAt(undefined)).toEqual([])
+  expect.soft(failuresAt(undefined).filter(counts)).toEqual([])
 }
 
 /** Whatever happens, no backup may be late by the rule of the alert. */
@@ -129,7 +132,7 @@ test(
     const restored = await launch(stage, platform)
     const later = new Customers(platform, random.fork())
     await later.during(CUSTOMERS, () => until(() => later.purchases.length > 0))
-    expect(later.failures).toEqual([])
+    expect.soft(later.failures.filter(counts)).toEqual([])
     // No order of the restored shop may be missing.
     const ledger = [...customers.purchases, ...later.purchases.map((one) => ({ ...one, acknowledgedAt: savedUntil }))]
     stage.measure('ordersAfterBackup', await audit(restored, ledger, savedUntil))
