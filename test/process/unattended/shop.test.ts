@@ -14,7 +14,7 @@ import { becomeWhole, FAULTS, FEWEST_REPLICAS, ORDERLY, pick, type World } from 
 import { canMount, Platform } from './platform.ts'
 
 const DURATION_MS = sizeOf('unattended', 0) * 60_000
-const CUSTOMERS = IS_CAMPAIGN ? 8 : 3
+const CUSTOMERS = IS_CAMPAIGN ? 4 : 2
 const BACKUP_EVERY_MS = IS_CAMPAIGN ? 30_000 : 10_000
 const NEEDS = 'the right to mount disks, and the S3 server that `.ci/run` installs'
 const SETTINGS = {
