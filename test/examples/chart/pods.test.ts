@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { generateX25519Identity } from 'age-encryption'
 import { describe, expect, onTestFailed, onTestFinished, test } from 'vitest'
-import { main } from '../../process/os-process.ts'
 import { CertificateFolder } from '../../unit/platform/network/certificate-files.ts'
 import { has, render } from './helm.ts'
 import { hasPodNetwork } from './pod-network.ts'
@@ -74,11 +74,22 @@ describe.skipIf(!hasPodNetwork || !['helm', 'bwrap', 'curl'].every(has))('the po
     const pods = await install(
       `command={${APPLICATION}},application.port=3000,application.readyPath=/health`,
       'autoscaling.enabled=true,spread=zones',
+      'backup.claimName=backups,backup.every=10s,backup.restore=automatic,backup.keySecretName=key',
     )
+    pods.write('key', { 'age.key': await generateX25519Identity() })
     await pods.start(0, 1, 2)
     const call = callerOf(pods, () => pods.ready)
     await expect.poll(() => call('/status')).toMatchObject({ members: [0, 1, 2].map((at) => ({ zone: `zone-${at}` })) })
     const keys = await operate(pods, call)
+    expect(await pods.exec(0, 'members', '--connect', '127.0.0.1:7400')).toContain('shop-2')
+
+    const writtenAt = new Date().toISOString().replace(/[-:]|\.\d+/g, '')
+    const savedAt = async () => (await call('/status')).backup.last?.name.match(/-(\w+Z)-.*\.age$/)?.[1]
+    await expect.poll(savedAt, { interval: 1000 }).toSatisfy((time) => time > writtenAt)
+    await pods.stop(0, 1, 2)
+    pods.deleteVolumes(0, 1, 2, 3, 4)
+    await pods.start(0, 1, 2)
+    expect(await call(`/get/${keys}`)).toEqual(keys)
   })
 
   test('separate nodes that share the data scale and roll without a failed write, and start again at new addresses', async () => {
@@ -93,8 +104,7 @@ describe.skipIf(!hasPodNetwork || !['helm', 'bwrap', 'curl'].every(has))('the po
     await pods.stop(0, 1, 2)
     await pods.start(0, 1, 2)
     expect(await call(`/get/${keys}`)).toEqual(keys)
-    const inPod = { ...CREDENTIALS, TROUPE_CONNECT: '127.0.0.1:7400' }
-    const { stdout } = await pods.run('exec', pods.ready[0] ?? '', [process.execPath, main, 'members'], inPod).ended
-    expect(stdout).toContain('shop-2.shop-peers.prod.svc:7400')
+    expect(await pods.exec(0, 'members')).toContain('shop-2.shop-peers.prod.svc:7400')
+    expect(await pods.exec(0, 'token')).not.toBe('')
   })
 })

@@ -4,15 +4,17 @@ import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { required } from '../../../src/base/assert.ts'
 import { endAll, main, type OsProcess, root, until } from '../../process/os-process.ts'
 import { type Container, type Probe, type Rendered, variablesOf } from './helm.ts'
 import { PodNetwork } from './pod-network.ts'
 
-/** The files, the entry point and the default arguments of the image. */
+/** The files of an image, and the defaults of Troupe's own. */
 const IMAGE = {
   files: ['/usr', '/lib', '/lib64', process.execPath, root],
   command: [process.execPath, main],
   args: ['start'],
+  variables: { TROUPE_CONNECT: '127.0.0.1:7400' },
 }
 
 interface Pod {
@@ -27,7 +29,7 @@ export class Pods {
   readonly #rendered: Rendered
   readonly #container: Container
   readonly #pods = new Map<number, Pod>()
-  readonly #logs = new Map<string, OsProcess>()
+  readonly #logs = new Map<OsProcess, string>()
 
   constructor(rendered: Rendered) {
     this.#rendered = rendered
@@ -41,7 +43,7 @@ export class Pods {
   }
 
   get log(): string {
-    return Array.from(this.#logs, ([name, { stderr }]) => `== ${name}\n${stderr}`).join('')
+    return Array.from(this.#logs, ([{ stdout, stderr }, name]) => `== ${name}\n${stdout}${stderr}`).join('')
   }
 
   /** Replaces files of a Secret, or of another folder that pods mount. */
@@ -66,6 +68,19 @@ export class Pods {
     for (const ordinal of ordinals) rmSync(this.#folder(`data-${this.#nameOf(ordinal)}`), { recursive: true })
   }
 
+  /** Runs `troupe` with the address, the variables and the volumes of a pod, like `kubectl exec`. Returns its output. */
+  async exec(ordinal: number, ...words: readonly string[]): Promise<string> {
+    const [name, { address }] = [this.#nameOf(ordinal), this.#podOf(ordinal)]
+    const { code, stdout, stderr } = await this.run(
+      name,
+      address,
+      [...IMAGE.command, ...words],
+      this.#variablesOf(ordinal),
+    ).ended
+    if (code !== 0) throw new Error(stderr + stdout)
+    return stdout
+  }
+
   /** Runs a command as process 1, with the user and the volumes of the chart. All other files are read-only. */
   run(name: string, address: string, command: readonly string[], variables: Record<string, string>): OsProcess {
     const { volumes, securityContext } = this.#rendered.set.spec.template.spec
@@ -83,7 +98,7 @@ export class Pods {
       ...Object.entries(variables).flatMap((variable) => ['--setenv', ...variable]),
       ...command,
     ])
-    this.#logs.set(`${name} at ${address}`, started)
+    this.#logs.set(started, `${name} at ${address}`)
     return started
   }
 
@@ -97,8 +112,9 @@ export class Pods {
     const words =
       command.length > 0 ? [...command, ...args] : [...IMAGE.command, ...(args.length > 0 ? args : IMAGE.args)]
     const [name, address] = [this.#nameOf(ordinal), await this.network.add()]
-    const variables = variablesOf(this.#container, name, `zone-${ordinal % 3}`)
-    const pod = { address, process: this.run(name, address, words, variables), isReady: false }
+    // A new volume with ext4 is not empty.
+    this.#folder(`data-${name}/lost+found`)
+    const pod = { address, process: this.run(name, address, words, this.#variablesOf(ordinal)), isReady: false }
     await this.#passes(pod, startupProbe)
     // Names lag behind pods. Until now, the others have found the former address of this pod, or none.
     this.#pods.set(ordinal, pod)
@@ -110,8 +126,7 @@ export class Pods {
   }
 
   async #stop(ordinal: number): Promise<void> {
-    const pod = this.#pods.get(ordinal)
-    if (pod === undefined) throw new Error(`pod ${ordinal} does not run`)
+    const pod = this.#podOf(ordinal)
     await this.#passes(pod, this.#container.readinessProbe)
     pod.isReady = false
     this.#publish()
@@ -148,6 +163,15 @@ export class Pods {
         )
     })
     this.write('etc', { hosts: lines.join('') })
+  }
+
+  #podOf(ordinal: number): Pod {
+    return required(this.#pods.get(ordinal), `a running pod ${ordinal}`)
+  }
+
+  #variablesOf(ordinal: number): Record<string, string> {
+    const ofImage = this.#container.command.length === 0 && IMAGE.variables
+    return { ...ofImage, ...variablesOf(this.#container, this.#nameOf(ordinal), `zone-${ordinal % 3}`) }
   }
 
   #nameOf(ordinal: number): string {
