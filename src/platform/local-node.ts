@@ -29,7 +29,7 @@ export class LocalNode {
   readonly #closing = new AbortController()
   /** The channel to the host that the driver has not asked for yet. */
   #spare: Channel | undefined
-  #onOwn: (() => void) | undefined
+  readonly #onOwn: (() => void)[] = []
   #reaching: Promise<void> | undefined
 
   /** @param meters the memory in which the application's thread counts */
@@ -61,7 +61,7 @@ export class LocalNode {
 
   /** Calls `listener` when this program runs the node: at once, or when it takes the node over. */
   whenOwn(listener: () => void): void {
-    if (this.own === undefined) this.#onOwn = listener
+    if (this.own === undefined) this.#onOwn.push(listener)
     else listener()
   }
 
@@ -105,7 +105,7 @@ export class LocalNode {
       return
     }
     this.own = reached.own
-    if (!this.#closing.signal.aborted) this.#onOwn?.()
+    if (!this.#closing.signal.aborted) for (const listener of this.#onOwn) listener()
     const { failed } = reached.own.engine
     if (failed.aborted) this.#fail(failed.reason)
     else failed.addEventListener('abort', () => this.#fail(failed.reason))

@@ -199,7 +199,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     void driver.close()
     onFatal(fatalError(failed.reason), exitCodeOf(failed.reason))
   })
-  return createMountableTroupe(settings, {
+  const troupe = createMountableTroupe(settings, {
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
     ...ports,
     entities,
@@ -211,18 +211,24 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     retire: () => node.own?.telemetry?.retire() ?? false,
     close: keepAlive(log, counting, node),
     failed,
-    metrics: {
-      get memories() {
-        return [counting.memory, ...(node.own === undefined ? [] : [node.own.engine.meters])]
-      },
-      get origin() {
-        return node.own === undefined ? {} : { node: node.own.engine.node }
-      },
-      usage: processUsage,
-      counting,
-      others: measuresOfOthers(settings, ports),
-    },
+    metrics: metricsOf(node, counting, measuresOfOthers(settings, ports)),
   })
+  node.whenOwn(() => node.own?.telemetry?.follow(troupe))
+  return troupe
+}
+
+function metricsOf(node: LocalNode, counting: ProgramMeters, others: ReturnType<typeof measuresOfOthers>) {
+  return {
+    get memories() {
+      return [counting.memory, ...(node.own === undefined ? [] : [node.own.engine.meters])]
+    },
+    get origin() {
+      return node.own === undefined ? {} : { node: node.own.engine.node }
+    },
+    usage: processUsage,
+    counting,
+    others,
+  }
 }
 
 function refuseDeno(): void {
@@ -274,7 +280,7 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
   log.attach(reporter(driver.nodes))
   const close = keepAlive(log, counting, telemetry)
   const others = measuresOfOthers(settings, ports)
-  return createMountableTroupe(settings, {
+  const troupe = createMountableTroupe(settings, {
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
     ...ports,
     spans: spans === undefined ? telemetry?.beside(driver.spans) : undefined,
@@ -282,11 +288,14 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
     workflows: settings.workflows,
     namespace: settings.namespace,
     metrics: { memories: [counting.memory], origin: {}, usage: processUsage, counting, others },
+    retire: () => telemetry?.retire() ?? false,
     close: async () => {
       credentials.close()
       await close()
     },
   })
+  telemetry?.follow(troupe)
+  return troupe
 }
 
 /** Opens a Troupe with the option `driver`. Its timers follow the fake timers of a test. */
@@ -316,7 +325,7 @@ async function openDriver(driver: FacetDriver, settings: Settings, log: ProcessL
   const close = keepAlive(log, counting, telemetry)
   await telemetry?.announce()
   const served = telemetry && { spans: telemetry, retire: () => telemetry.retire() }
-  return createMountableTroupe(settings, {
+  const troupe = createMountableTroupe(settings, {
     driver,
     ...ports,
     ...served,
@@ -326,6 +335,8 @@ async function openDriver(driver: FacetDriver, settings: Settings, log: ProcessL
     metrics,
     close,
   })
+  telemetry?.follow(troupe)
+  return troupe
 }
 
 /** Keeps the process alive until the Troupe is closed, so that no pending work is lost. Troupe's own timers do not keep it alive. */

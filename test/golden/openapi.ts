@@ -127,7 +127,7 @@ class Schemas {
 /** The routes that need no token. */
 const HEALTH = {
   '/live': 'Whether this process runs.',
-  '/ready': 'Whether this node has loaded its data and serves requests; 503 if not. It says nothing about other nodes.',
+  '/ready': 'Whether this node has loaded its data, and its calls reach all shards; 503 if not.',
   '/writable': 'Whether writes succeed; 503 with the reasons if not, such as a lost quorum.',
 }
 

@@ -58,6 +58,24 @@ test('after SIGTERM, the health check `/ready` fails first while other requests 
   expect(await served.ended).toMatchObject({ code: 0, stderr: '' })
 })
 
+test.for(['retire', 'lose its locks'])('`/ready` of a client fails when the program is to %s', async (event) => {
+  const [listen, http] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+  const code = `
+    import { memoryDriver, open } from 'troupe'
+    let isAway = false
+    const locks = { ...memoryDriver(), ping: async () => { if (isAway) throw new Error('away') } }
+    await open({ listen: '${listen}' })
+    const troupe = await open({ connect: ['${listen}'], http: '${http}', drivers: { locks } })
+    process.on('SIGHUP', () => ${event === 'retire' ? 'troupe.retire()' : 'isAway = true'})
+    console.log('open')`
+  const client = new OsProcess(process.execPath, ['--input-type=module', '-e', code], { HOME: home })
+  await client.says('open')
+  await until(async () => (await ask(`http://${http}/ready`))?.status === 200)
+  client.kill('SIGHUP')
+  const body = { state: event === 'retire' ? 'stopping' : 'unavailable' }
+  await expect.poll(() => ask(`http://${http}/ready`)).toMatchObject({ status: 503, body })
+})
+
 test('the HTTP server of any node accepts the same token, answers for the whole cluster, and reports a lost quorum', async () => {
   const ports = await freePorts(6)
   const join = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`)

@@ -1,5 +1,6 @@
 /** Commands that wait say what for, and what would end the wait. */
 
+import { execFileSync } from 'node:child_process'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ProcessCluster } from './cluster.ts'
 import { endAll, main, OsProcess } from './os-process.ts'
@@ -35,6 +36,13 @@ test('a command that waits for its standard input says so', async () => {
   const piped = `sleep 600 | "${process.execPath}" "${main}" import map users --connect ${cluster.addresses.join()}`
   const shell = new OsProcess('sh', ['-c', piped], {}, { terminal: true })
   await expect.poll(() => shell.stderr, { timeout: 30_000 }).toContain('waits for its standard input')
+})
+
+test('a command that waits for a backup names that, and not the cluster', async () => {
+  const pipe = `${cluster.directory}/pipe`
+  execFileSync('mkfifo', [pipe])
+  const restore = start(`restore ${pipe}`)
+  await expect.poll(() => restore.stderr, { timeout: 30_000 }).toContain('waits for the backup')
 })
 
 test('without a majority, commands name the nodes that must start', async () => {

@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import * as library from '../../src/index.ts'
+import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { defineWork, drive, LIMIT_MS, longestOf, type Note, serve } from '../deploy-work.mjs'
 import { Replica } from './replica.ts'
 import { Scene, SPREAD } from './scene.ts'
@@ -10,20 +11,35 @@ import { Scene, SPREAD } from './scene.ts'
 let scene: Scene
 afterEach(() => scene.close())
 
-const VICTIMS = ['a client', 'the hub', 'a follower', 'one of several leaders', 'the hub of clients'] as const
-const CASES = VICTIMS.flatMap((victim) =>
-  (['drain', 'close', 'kill'] as const).map((end) => ({ victim, end, limit: LIMIT_MS[end === 'kill' ? end : 'stop'] })),
+const VICTIMS = {
+  'a client': ['drain', 'close', 'kill'],
+  'the hub': ['drain', 'close', 'kill'],
+  'a follower': ['drain', 'kill'],
+  'one of several leaders': ['drain', 'kill'],
+  'the hub of clients': ['drain', 'kill'],
+  'the hub of spares': ['drain', 'kill'],
+  'one of the spares': ['kill'],
+} as const
+const CASES = Object.entries(VICTIMS).flatMap(([victim, ends]) =>
+  ends.map((end) => ({ victim, end, limit: LIMIT_MS[end === 'kill' ? end : 'stop'] })),
 )
+
+/** Starts a cluster, and returns the nodes of three replicas. The first one ends, and the second one starts the work. */
+async function begin(victim: string, seed: number): Promise<readonly Scene['leader'][]> {
+  scene = Scene.unfounded({ shards: 4, seed, ...(victim === 'one of several leaders' && SPREAD) })
+  const choosesRoles = victim.endsWith('spares')
+  scene.cluster.settings = { choosesRoles }
+  await scene.pass(5000)
+  const fleet = new Fleet(scene.cluster)
+  const spares = choosesRoles ? [fleet.start(), fleet.start()] : undefined
+  await scene.pass(20_000)
+  const others = spares ?? scene.followers
+  return ['a follower', 'one of the spares'].includes(victim) ? [...others, scene.leader] : [scene.leader, ...others]
+}
 
 test.for(CASES)('no work pauses for more than $limit ms at the $end of $victim', async (row) => {
   const { victim, end, limit } = row
-  scene = await Scene.begin({
-    shards: 4,
-    seed: 2 * CASES.indexOf(row),
-    ...(victim === 'one of several leaders' && SPREAD),
-  })
-  await scene.pass(20_000)
-  const nodes = victim === 'a follower' ? [...scene.followers, scene.leader] : [scene.leader, ...scene.followers]
+  const nodes = await begin(victim, 2 * CASES.indexOf(row))
   const notes: Note[] = []
   const replicas = []
   for (const [at, node] of nodes.entries()) {

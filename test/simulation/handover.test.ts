@@ -270,3 +270,16 @@ test.for(['a client', 'the hub', 'a guest of a follower'])(
     expect(Math.max(...pauses)).toBeLessThan(1400)
   },
 )
+
+test('a quiet watch goes on at a leader that has begun with a snapshot', async () => {
+  scene.close()
+  scene = await Scene.begin({ logBytes: 64 * 1024 })
+  const { troupe } = scene.application()
+  const [quiet, busy] = [troupe.map(defineMap('quiet')), troupe.map(defineMap('busy'))]
+  const change = quiet.watch()[Symbol.asyncIterator]().next()
+  for (let round = 0; round < 50; round++) await scene.settled(busy.set('a', 'x'.repeat(8000)))
+  await scene.pass(1000)
+  for (const node of scene.followers) await scene.restart(node, 100)
+  scene.cluster.crash(scene.leader)
+  expect(await scene.settled(Promise.all([change, quiet.set('a', 1)]))).toMatchObject([{ value: { key: 'a' } }, {}])
+})

@@ -29,6 +29,16 @@ test('a replica stays ready through an election, is not ready without a majority
   expect(await isReady(troupe)).toBe(true)
 })
 
+test('a replica stays ready through an election that slow disks prolong', async () => {
+  scene = await Scene.begin({ syncMs: [400, 400] })
+  await scene.pass(15_000)
+  const { troupe } = scene.application(scene.followers.slice(0, 1))
+  expect(await isReady(troupe)).toBe(true)
+  scene.cluster.crash(scene.leader)
+  await scene.pass(20)
+  expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: false })
+})
+
 test('a replica that is cut off is not ready, while a client that reaches both sides is', async () => {
   scene = await Scene.begin()
   const side = scene.followers.slice(0, 1)
@@ -95,7 +105,7 @@ test('runs and flows without a name avoid shards that are down', async () => {
 
 test('a spare is not ready before it has the eventual maps, or after it was dropped, until its calls work', async () => {
   scene = Scene.unfounded({ shards: 2, delayMs: 20 })
-  scene.cluster.settings = { choosesRoles: true }
+  scene.cluster.settings = { choosesRoles: true, takeOverAfterMs: 12_000 }
   await scene.pass(5000)
   const notes = defineMap('notes', { consistency: 'eventual', merge: 'last-writer-wins' })
   const first = scene.application().troupe
@@ -119,7 +129,7 @@ test('a spare is not ready before it has the eventual maps, or after it was drop
   await scene.pass(15_000)
   await expectReady(true)
   scene.split([spare])
-  await scene.pass(1500)
+  await scene.pass(2500)
   await expectReady(false)
   while (scene.cluster.status(scene.leader)?.members.length === 4 && scene.now < 200_000) await scene.pass(1000)
   expect(scene.cluster.status(scene.leader)?.members).toHaveLength(3)

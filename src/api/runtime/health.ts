@@ -46,6 +46,8 @@ const NOTICE_MS: Millis = 5_000
 const PATIENCE_MS: Millis = 2_000
 /** How long it waits for a broker behind an outbox. A slower answer would count as a failure in Kubernetes. */
 const BROKER_MS: Millis = 800
+/** How long a program stays ready while a majority elects a leader. Its calls only wait meanwhile. */
+const ELECTION_MS: Millis = 5_000
 /** How long after a request for the health load balancers count as present. They ask much more often than this. */
 export const PROBED_MS: Millis = 60_000
 
@@ -67,6 +69,8 @@ export interface HealthPorts extends TimePorts {
 export class HealthChecks {
   readonly #ports: HealthPorts
   #isRetired = false
+  /** Since when the checks have not reached all shards; undefined if the last one has. */
+  #missedSince: Millis | undefined = Number.NEGATIVE_INFINITY
   #askedAt: Millis = Number.NEGATIVE_INFINITY
 
   constructor(ports: HealthPorts) {
@@ -102,8 +106,17 @@ export class HealthChecks {
     const problems = cluster.status === 'fulfilled' ? writeProblems(cluster.value).map(({ message }) => message) : []
     const unwritable = [...problems, ...new Set(failures), ...denied, ...(bar === undefined ? [] : [barReason(bar)])]
     const isReached = needed.status === 'fulfilled' && (hasStatusOfBroker || !isStalled(cluster))
-    const isReady = isReached && ended.length === 0 && (bar === undefined || bar.state === 'frozen')
+    const isReady =
+      this.#serves(isReached, cluster) && ended.length === 0 && (bar === undefined || bar.state === 'frozen')
     return { isReady, isWritable: unwritable.length === 0, reasons: [...unwritable, ...ended] }
+  }
+
+  /** An election concerns all replicas at once, so it must not take them from the load balancer. */
+  #serves(isReached: boolean, cluster: PromiseSettledResult<ClusterStatus>): boolean {
+    const now = this.#ports.clock.now()
+    this.#missedSince = isReached ? undefined : (this.#missedSince ?? now)
+    if (this.#missedSince === undefined) return true
+    return now - this.#missedSince < ELECTION_MS && cluster.status === 'fulfilled' && isElecting(cluster.value)
   }
 
   async retire(options: RetireOptions): Promise<void> {
@@ -119,6 +132,15 @@ export class HealthChecks {
 /** An engine such as etcd tells only in its status that it has no majority. Troupe's own nodes answer the ping. */
 function isStalled(answer: PromiseSettledResult<ClusterStatus>): boolean {
   return answer.status === 'rejected' || (answer.value.accepts === undefined && shardProblems(answer.value).length > 0)
+}
+
+function isElecting(status: ClusterStatus): boolean {
+  const { accepts } = status
+  return (
+    accepts?.eventual === true &&
+    accepts.strong !== 'all' &&
+    writeProblems(status).every(({ code }) => code === 'NO_LEADER')
+  )
 }
 
 /** The state of an engine that `troupe migrate` bars. */

@@ -40,6 +40,8 @@ export type ToTelemetry =
       readonly meters: SharedArrayBuffer
     }
   | { readonly type: 'health'; readonly health: Ending }
+  /** Answers `probed` with the reason why the application is not ready; undefined if it is. */
+  | { readonly type: 'objection'; readonly reason: string | undefined }
   | SpansMessage
   | { readonly type: 'event'; readonly event: LogEvent }
   | { readonly type: 'close' }
@@ -56,7 +58,7 @@ export type FromTelemetry =
   | { readonly type: 'opened'; readonly port: number | undefined; readonly ownerToken: string }
   /** Says how many spans the thread has received. */
   | { readonly type: 'received'; readonly spans: number }
-  /** Says that somebody asks for the health of this node again and again, such as a load balancer. */
+  /** Says that somebody asks whether this process is ready, such as a load balancer. */
   | { readonly type: 'probed' }
   | Warning
 

@@ -10,6 +10,7 @@ import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threa
 import { type Address, formatAddress } from '../../api/runtime/address.ts'
 import { PROBED_MS } from '../../api/runtime/health.ts'
 import type { Settings } from '../../api/runtime/options.ts'
+import type { Troupe } from '../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { SpanExchange } from '../../contract/facet/nodes.ts'
@@ -66,6 +67,7 @@ export class Telemetry implements SpanExchange {
   readonly #exportsSpans: boolean
   /** How much of its log the engine has read and executed; see `EngineSettings`. */
   readonly loaded: Float64Array = new Float64Array(new SharedArrayBuffer(16))
+  #application: Pick<Troupe, 'health'> | undefined
   /** The token with all rights, which the thread makes. */
   #ownerToken = ''
   #probedAt: Millis = Number.NEGATIVE_INFINITY
@@ -106,7 +108,7 @@ export class Telemetry implements SpanExchange {
       this.#worker.on('message', (message: FromTelemetry) => {
         if (message.type === 'warning') warn(message.message, message.code, message.module)
         else if (message.type === 'received') this.#spansUnderWay -= message.spans
-        else if (message.type === 'probed') this.#probedAt = performance.now()
+        else if (message.type === 'probed') void this.#probed()
         else {
           this.#ownerToken = message.ownerToken
           resolve(http && message.port !== undefined ? urlOf({ ...http, port: message.port }) : undefined)
@@ -124,6 +126,11 @@ export class Telemetry implements SpanExchange {
     this.#worker.postMessage({ type: 'engine', door: port2, node, meters } satisfies ToTelemetry, [port2])
     const { failed } = engine
     failed.addEventListener('abort', () => this.#tell({ state: 'failed', reason: String(failed.reason) }))
+  }
+
+  /** Lets `/ready` also ask the application, because only that knows its workers and its other engines. */
+  follow(application: Pick<Troupe, 'health'>): void {
+    this.#application = application
   }
 
   /**
@@ -177,6 +184,12 @@ export class Telemetry implements SpanExchange {
     const timer = setTimeout(() => void ('terminate' in worker ? worker.terminate() : worker.close()), this.#closeMs)
     await this.#ended
     clearTimeout(timer)
+  }
+
+  async #probed(): Promise<void> {
+    this.#probedAt = performance.now()
+    const health = await this.#application?.health().catch(() => undefined)
+    this.#post({ type: 'objection', reason: health?.isReady === false ? health.reasons.join(' ') : undefined })
   }
 
   #tell(health: Ending): void {

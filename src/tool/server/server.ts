@@ -13,13 +13,13 @@ import type { HttpAnswer, HttpRequest } from './http/exchange.ts'
 import { failureAnswer, failureOf, jsonAnswer } from './http/failure.ts'
 import { answerBinary, isBinary } from './http/otlp.ts'
 import { streamAnswer } from './http/stream.ts'
-import { healthAnswer } from './route/health.ts'
+import { type HealthPorts, healthAnswer } from './route/health.ts'
 import type { Asked, Route } from './route/route.ts'
 import { ROUTES } from './route/routes.ts'
 import type { AuditItem, HealthAnswer } from './schema/answer/cluster.ts'
 import type { Services } from './service/services.ts'
 
-export interface ApiPorts {
+export interface ApiPorts extends Pick<HealthPorts, 'objection'> {
   readonly clock: Clock
   readonly signer: Signer
   /** The names by which browsers call this server, besides its addresses. */

@@ -1,6 +1,7 @@
 /** The telemetry of a process: an HTTP server, the exports to collectors, and a client of the engine. */
 
 import type { MessagePort } from 'node:worker_threads'
+import { waitAtMost } from '../../api/data/waiting.ts'
 import { formatAddress } from '../../api/runtime/address.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -30,8 +31,8 @@ import { recordSeries } from './series-recorder.ts'
 import { signer } from './signer.ts'
 import { TraceExport } from './trace-export.ts'
 
-/** How often the application learns that somebody asks for the health of this node. */
-const PROBE_MS: Millis = 10_000
+/** How long `/ready` waits for the application, whose event loop may be blocked. Its last answer counts then. */
+const OBJECTION_MS: Millis = 200
 const NO_ENGINES: Engines = { driver: undefined, drivers: undefined }
 
 /** Runs the server in the thread of a program that has drivers. */
@@ -63,7 +64,10 @@ export class TelemetryServer implements ApiPorts {
   /** The name of this process's node, as soon as it is known. */
   #node: string | undefined
   #isClosing = false
-  #toldProbe = Number.NEGATIVE_INFINITY
+  #objection: string | undefined
+  /** The question to the application that is under way. */
+  #asked: Promise<void> | undefined
+  #answered: (() => void) | undefined
 
   private constructor(parent: MessagePort, data: TelemetryData, credentials: CredentialFiles, here: string) {
     this.#parent = parent
@@ -112,11 +116,16 @@ export class TelemetryServer implements ApiPorts {
   }
 
   health(): HealthAnswer {
-    if (this.clock.now() - this.#toldProbe > PROBE_MS) {
-      this.#toldProbe = this.clock.now()
+    this.#asked ??= new Promise((resolve) => {
+      this.#answered = resolve
       this.#tell({ type: 'probed' })
-    }
+    })
     return this.#presentHealth()
+  }
+
+  async objection(): Promise<string | undefined> {
+    if (this.#asked !== undefined) await waitAtMost(this.#ports, OBJECTION_MS, this.#asked)
+    return this.#objection
   }
 
   services(): Services {
@@ -137,6 +146,10 @@ export class TelemetryServer implements ApiPorts {
     if (message.type === 'health') {
       this.#health = message.health
       if (message.health.state === 'stopping') this.#server?.endStreams()
+    } else if (message.type === 'objection') {
+      this.#objection = message.reason
+      this.#asked = undefined
+      this.#answered?.()
     } else if (message.type === 'spans') {
       this.#traces.add(message.spans)
       this.#traces.lose(message.dropped)

@@ -24,6 +24,7 @@ export class WaitNotice {
   #client: Client | string | undefined
   #progress = ''
   #isReading = false
+  #usesBackups = false
   #hasPrinted = false
   /** The number of looks since the last input or output. */
   #looks = 0
@@ -50,6 +51,10 @@ export class WaitNotice {
         terminal.printProgress(text)
       },
       input: () => this.#input(),
+      openBackups: (addresses, options) => {
+        this.#usesBackups = true
+        return terminal.openBackups(addresses, options)
+      },
       connect: async (addresses, options) => {
         this.#client = addresses.join(', ') || 'the engine'
         this.#client = await terminal.connect(addresses, options)
@@ -107,6 +112,7 @@ export class WaitNotice {
   async #reason(): Promise<string | undefined> {
     const client = this.#client
     if (this.#isReading) return 'its standard input: type or pipe the data, and end it with Ctrl-D'
+    if (this.#command.awaitsFirst !== undefined && !this.#usesBackups) return this.#command.awaitsFirst
     const { connect, timeout } = this.#command.flags
     // Such a command gets its engines as parameters.
     if (connect === undefined) return timeout && this.#looks > PATIENT_LOOKS ? noAnswer('an engine') : undefined

@@ -17,6 +17,8 @@ export interface Command extends Syntax {
   readonly notes: readonly string[]
   /** Says what the command waits for on a healthy cluster, before its first output; undefined if it does not wait. */
   awaits?(line: CommandLine, client: Client): string | undefined | Promise<string | undefined>
+  /** Says what the command waits for before it connects to a cluster. */
+  readonly awaitsFirst?: string
   run(line: CommandLine, terminal: Terminal): Results
 }
 

@@ -12,6 +12,8 @@ import type { Services } from '../service/services.ts'
 
 export interface HealthPorts {
   health(): HealthAnswer
+  /** Says why the application in this process is not ready; undefined if it is. Call `health` first. */
+  objection?(): Promise<string | undefined>
   services(): Services
 }
 
@@ -38,12 +40,17 @@ export async function healthAnswer(
 async function readyAnswer(ports: HealthPorts, signal: AbortSignal): Promise<HttpAnswer> {
   try {
     const { troupe } = ports.services()
-    const [{ isReady, reasons }, status] = await Promise.all([
+    const [{ isReady, reasons }, objection, status] = await Promise.all([
       troupe.health({ signal }),
+      ports.objection?.(),
       troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS }).catch(() => undefined),
     ])
-    const health: HealthAnswer = isReady ? { state: 'ready' } : { state: 'unavailable', reason: reasons.join(' ') }
-    return jsonAnswer({ ...health, ...(status?.accepts && { accepts: status.accepts }) }, isReady ? 200 : 503)
+    const reason = isReady ? objection : reasons.join(' ')
+    const health: HealthAnswer = reason === undefined ? { state: 'ready' } : { state: 'unavailable', reason }
+    return jsonAnswer(
+      { ...health, ...(status?.accepts && { accepts: status.accepts }) },
+      reason === undefined ? 200 : 503,
+    )
   } catch (error) {
     // This server has not connected to its node yet.
     return jsonAnswer({ state: 'starting', reason: messageOf(error) }, 503)

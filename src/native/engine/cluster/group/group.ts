@@ -307,6 +307,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
     if (this.#isStopped) return
     // Send the leader's time to a replica that returns: it could only extrapolate this time while it was disconnected.
     if (request.type === 'reachable' && this.isLeader) for (const shard of this.#shards) shard.tellTime()
+    if (request.type === 'reachable') for (const { watches } of this.#shards) watches.tellPositions()
     this.core.submit(request, this.#ports.clock.now())
     this.#touch()
   }
@@ -468,6 +469,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
         this.#containment.run(() => this.#sendEntries(output))
         break
       case 'send-snapshot':
+        for (const { watches } of this.#shards) watches.tellPositions()
         this.#ports.sendSnapshot(this, output.to, output.term)
         break
       case 'restore':

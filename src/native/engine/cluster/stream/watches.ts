@@ -160,6 +160,12 @@ export class Watches {
     this.#reportProgress()
   }
 
+  /** Tells the readers their positions, because a replica begins with a snapshot. As leader, it could not resume earlier. */
+  tellPositions(): void {
+    for (const watch of Array.from(this.#all))
+      if (!watch.isBehind && watch.through < this.#through) this.#send(watch, 'changes')
+  }
+
   /** Ends all watches, because this replica no longer leads and may lag: clients open them again at the new leader. */
   stepDown(): void {
     for (const watch of Array.from(this.#all)) {

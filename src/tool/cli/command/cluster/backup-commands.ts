@@ -90,6 +90,7 @@ where they were. Schedules do not fire for the time since the backup, except onc
     `The runs of workflows go on from their state in the backup, so their later steps execute again. --paused holds their
 timers, but not their steps: for that, start no program that executes them.`,
   ],
+  awaitsFirst: 'the backup, which it reads: if that is small, check its disk, or its server and the network',
   run: (line, terminal) => {
     if (line.has('cancel') === line.parameters(0).length > 0) {
       throw line.wrong(`'restore' needs either FILE or --cancel`)
