@@ -41,6 +41,8 @@ export interface QueueHistories {
 }
 
 export interface MessageParts extends TimePorts {
+  /** The driver for calls that nobody has asked for. They must not use up the traces of the application. */
+  readonly untraced?: MessageParts['driver']
   readonly driver: CompleteDriver
   /** Undefined if the program has only one engine. */
   readonly engineOfQueue?: Combination['engineOfQueue'] | undefined

@@ -140,6 +140,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#parts = {
       handlers: counting && new HandlerMeters(counting.meters),
       tracer,
+      untraced,
       program: parts.program,
       ...ports,
       pool: parts.driver.borrowsValues === true ? new BytePool() : undefined,

@@ -53,8 +53,8 @@ export class Stragglers {
 
   /** Reads the list. Call this before any entity of the shard runs. */
   async read(signal: AbortSignal): Promise<void> {
-    const { driver, codec } = this.#parts
-    const { value } = await driver.maps.get(this.#list.map, this.#list.key, { signal })
+    const { driver, untraced = driver, codec } = this.#parts
+    const { value } = await untraced.maps.get(this.#list.map, this.#list.key, { signal })
     if (value !== undefined) for (const id of codec.decode(value) as readonly string[]) this.awaited.add(id)
   }
 
