@@ -31,7 +31,7 @@ const ports = {
 }
 const unused = {
   trimmer: new Trimmer({ ...ports, closed: ending }),
-  computations: new Computations({ ...ports, closed: ending }),
+  computations: new Computations({ ...ports, codec, closed: ending }),
 }
 
 function handleOf<Value, Input>(
