@@ -1,7 +1,7 @@
 /** A *lost value* takes the place of one that a disk has damaged. It names its key, and fails whoever decodes it. */
 
 import type { Span } from '../binary/span.ts'
-import { TroupeError } from '../error.ts'
+import { isTroupeError, TroupeError } from '../error.ts'
 
 /** The first byte is a format that no codec has, so that earlier versions fail with the same code. */
 const TITLE = '\x0ftroupe has lost '
@@ -28,4 +28,14 @@ export function lossOf(bytes: Uint8Array): TroupeError | undefined {
   if (lost === undefined) return undefined
   const message = `a disk has damaged the only copy of ${lost}: set the key again, or delete it`
   return new TroupeError('DATA_DAMAGED', message, { details: { lost } })
+}
+
+/** Returns the message of the error if a disk has damaged the value. */
+export function lossIn(entry: { readonly value?: unknown }): string | undefined {
+  try {
+    void entry.value
+  } catch (error) {
+    if (isTroupeError(error) && error.details.lost !== undefined) return error.message
+  }
+  return undefined
 }

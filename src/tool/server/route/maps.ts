@@ -11,7 +11,7 @@ import type { CallOptions } from '../../../contract/contract.ts'
 import type { PlacedEvent } from '../http/stream.ts'
 import type { JsonValue } from '../schema/answer/basic.ts'
 import type { ConflictItem, EntryChange } from '../schema/answer/maps.ts'
-import { entryItem } from '../schema/entry.ts'
+import { entryItem, listedItem } from '../schema/entry.ts'
 import { flag, integer, optionalText, textOrEmpty } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { KIND, MAP, notFound, PAYLOADS } from '../service/dataset.ts'
@@ -69,7 +69,7 @@ export const MAP_ROUTES: Routes = {
       return keysOf(
         query,
         (range) => map.scan({ ...options, ...range }),
-        (entry) => entryItem(entry, query.payloads),
+        (entry) => listedItem(entry, query.payloads),
       )
     },
   }),

@@ -4,6 +4,7 @@ import { hasCrdtValue, type KindEntry } from '../../../api/data/map/map-kind.ts'
 import { badArgument, defined } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { MANY_LIMIT_BYTES } from '../../../base/limit.ts'
+import { lossIn } from '../../../base/value/lost-value.ts'
 import type { EntryItem } from './answer/maps.ts'
 import { toJson } from './json-value.ts'
 
@@ -18,6 +19,12 @@ export function entryItem(entry: AnyEntry, payloads: boolean): EntryItem {
   if (!payloads || hasCrdtValue(entry)) return item
   const others = entry.others?.map((other) => toJson(other))
   return { ...item, value: toJson(entry.value), ...(others && { others }) }
+}
+
+/** Describes an entry of a page. A lost value does not hide the others. */
+export function listedItem(entry: AnyEntry, payloads: boolean): EntryItem {
+  const unreadable = payloads ? lossIn(entry) : undefined
+  return unreadable === undefined ? entryItem(entry, payloads) : { ...entryItem(entry, false), unreadable }
 }
 
 /** Describes a key that was read. An absent key has the revision 0, and no value. */

@@ -4,7 +4,8 @@ import type { Lifetime } from '../../../../api/data/map/expiry.ts'
 import type { MapChange } from '../../../../api/data/map/map.ts'
 import { hasCrdtValue } from '../../../../api/data/map/map-kind.ts'
 import { defined } from '../../../../base/argument.ts'
-import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { TroupeError } from '../../../../base/error.ts'
+import { lossIn } from '../../../../base/value/lost-value.ts'
 import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import { KIND_FLAG } from '../../client/dataset.ts'
 import {
@@ -218,16 +219,6 @@ async function* scanMap(map: AnyMap, line: CommandLine, _: Terminal, emptyNote: 
   if (keys === 0) yield { note: await emptyNote() }
   if (lost > 0)
     throw new TroupeError('DATA_DAMAGED', `the scan lacks ${lost} of ${keys} keys: set them again, or delete them`)
-}
-
-/** Returns the message of the error if a disk has damaged the value. */
-function lossIn(entry: { readonly value: unknown }): string | undefined {
-  try {
-    void entry.value
-  } catch (error) {
-    if (isTroupeError(error) && error.details.lost !== undefined) return error.message
-  }
-  return undefined
 }
 
 async function* watchMap(

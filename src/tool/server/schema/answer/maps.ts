@@ -42,6 +42,8 @@ export interface EntryItem {
   readonly revision: string
   /** The value of the entry. A list has it only if the request asked for payloads with `payloads=true`. */
   readonly value?: JsonValue
+  /** In a list: stands instead of a `value` that a disk has damaged, and names the key. */
+  readonly unreadable?: string
   /** The older values of a key whose values are in conflict, the newest first. Programs may read or merge all of them. */
   readonly others?: readonly JsonValue[]
   /** The remaining time of the key in milliseconds, if it expires. */

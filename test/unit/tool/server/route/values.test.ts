@@ -1,6 +1,8 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
+import { storageOf } from '../../../../../src/api/runtime/open-troupe.ts'
 import { TroupeError } from '../../../../../src/base/error.ts'
+import { lostValue } from '../../../../../src/base/value/lost-value.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { planCron } from '../../../api/message/world.ts'
 import { VirtualTime } from '../../../native/client/world.ts'
@@ -167,4 +169,12 @@ test('while the ttl of a map cannot be read, only the requests that depend on it
   expect(await ask(`PUT /api/value${KEY}&ttl=never`, 2)).toHaveProperty('revision')
   expect(await ask('POST /api/transaction', { set: [{ ...item, ttl: 5000 }] })).toMatchObject({ changed: 1 })
   expect(await ask(`DELETE /api/value${KEY}`)).toEqual({ changed: 1 })
+})
+
+test('a page of entries names a lost value, and has the others', async () => {
+  await ask(`PUT /api/value${KEY}`, 1)
+  await time.until(storageOf(api.troupe).driver.maps.set('m', 'a', lostValue("the key 'a'"), {}))
+  expect(await ask('GET /api/entries?map=m&payloads=true')).toMatchObject({
+    items: [{ unreadable: expect.stringContaining("the key 'a'") }, { key: 'k', value: 1 }],
+  })
 })
