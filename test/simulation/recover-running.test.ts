@@ -286,7 +286,9 @@ test('revisions, tokens and offsets keep growing, although their last writes are
   const numbers = async (): Promise<readonly bigint[]> => {
     const lock = await troupe.lock('l')
     await lock.release()
-    const written = await Promise.all([map, ranged, flags].map((each) => troupe.map(each).set('a', 1)))
+    const written = await Promise.all(
+      [troupe.map(map), troupe.map(ranged), troupe.map(flags)].map((each) => each.set('a', 1)),
+    )
     return [
       ...written.map(({ revision }) => revision),
       lock.token,

@@ -241,7 +241,7 @@ test('each node says in its receipts that a write has one copy, until the others
   await stop(N2)
   const maps = cluster.nodes.map((node) => scene.application([node]).troupe.map(USERS))
   const fewest = async (map: (typeof maps)[number]) =>
-    Math.min(...(await Promise.all(KEYS.map((key) => map.set(key, '')))).map(({ receipt }) => receipt.copies))
+    Math.min(...(await Promise.all(KEYS.map((key) => map.set(key, '')))).map(({ receipt }) => receipt.copies ?? 0))
   expect(await scene.settled(Promise.all(maps.map(fewest)))).toEqual([1, 1, 1, 1])
   await rest(300_000)
   expect(await scene.settled(Promise.all(maps.map(fewest)))).toEqual([2, 2, 2, 2])

@@ -196,7 +196,7 @@ describe('the file of the secret', () => {
 
 test.each([
   ['accepts', undefined, 'client'],
-  ['dials', '127.0.0.1', 'server'],
+  ['dials', ['127.0.0.1'], 'server'],
 ])('a node that %s a connection names the purpose that the certificate of the other side lacks', (_, host, purpose) => {
   const socket = Object.assign(new TLSSocket(new Socket()), {
     authorizationError: 'INVALID_PURPOSE',

@@ -58,6 +58,8 @@ export interface ExecutionPorts extends Pick<TimePorts, 'clock'> {
 const APPLY_BYTES = 256 * 1024
 /** The same limit in entries, because small entries take much longer than their size suggests. */
 const APPLY_ENTRIES = 512
+/** The same limit while a follower catches up. Its node forwards calls meanwhile, and each one waits for several portions. */
+const REPLAY_ENTRIES = 32
 /** The same limit in expired keys, which even an entry without commands removes. */
 const APPLY_EXPIRED = 256
 /** A follower gathers at most about half of such a portion, so that one portion normally makes it current for a local read. */
@@ -205,7 +207,8 @@ export class Execution {
     const { id, log, containment, clock, meters } = this.#ports
     const { machine } = this.#first
     if (this.#applied.index < this.#committed) {
-      const last = Math.min(this.#committed, this.#applied.index + APPLY_ENTRIES)
+      const isReplay = this.#joinedAt.index - this.#applied.index > LAZY_ENTRIES
+      const last = Math.min(this.#committed, this.#applied.index + (isReplay ? REPLAY_ENTRIES : APPLY_ENTRIES))
       const range = { from: this.#applied.index + 1, until: last + 1, bytes: APPLY_BYTES }
       const entries = log.entries(id, range)
       this.#begunAt = clock.now()

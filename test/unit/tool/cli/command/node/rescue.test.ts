@@ -76,7 +76,7 @@ test('`troupe repair` corrects one flipped bit in the log of a single node, and 
 test('an export prints the keys after a lost one, names that one, and succeeds only with --skip', async () => {
   const terminal = new FakeTerminal()
   await terminal.troupe.map(texts).set('bob', 'whole')
-  await (await terminal.openDriver([])).maps.set('texts', 'ann', lostValue("the key 'ann'"), {})
+  await (await terminal.openDriver([])).maps?.set('texts', 'ann', lostValue("the key 'ann'"), {})
   expect(await terminal.run('export map texts')).not.toBe(0)
   expect(terminal.out).toEqual(['{"key":"bob","value":"whole"}'])
   expect(terminal.errors.join('\n')).toMatch(/left out the key 'ann'.*lacks 1 of 2/s)
@@ -86,7 +86,7 @@ test('an export prints the keys after a lost one, names that one, and succeeds o
 test('a scan prints the keys after a lost one, names that one, and fails until it is deleted', async () => {
   const terminal = new FakeTerminal()
   await terminal.troupe.map(texts).set('bob', 'whole')
-  await (await terminal.openDriver([])).maps.set('texts', 'ann', lostValue("the key 'ann'"), {})
+  await (await terminal.openDriver([])).maps?.set('texts', 'ann', lostValue("the key 'ann'"), {})
   expect(await terminal.run('map scan texts')).not.toBe(0)
   expect(terminal.out.join('\n')).toMatch(/^bob.*whole/)
   expect(terminal.errors.join('\n')).toMatch(/the key 'ann'.*lacks 1 of 2/s)
