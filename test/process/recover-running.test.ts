@@ -43,17 +43,6 @@ test('`troupe recover` brings back all keys after two of five nodes were killed,
   expect(await values(await cluster.client(cluster.addresses.toReversed()))).toEqual(new Set([2]))
 })
 
-test('`troupe recover DIRECTORY` gives up the shards that only other nodes have when `--lose` names them', async () => {
-  cluster = await ProcessCluster.start({ size: 4 })
-  await Promise.all(cluster.names.map((name) => cluster.process(name).end()))
-  const words = ['recover', cluster.directoryOf('n1'), '--without', 'n2,n3,n4']
-  const refused = await troupe(words)
-  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('no whole copy') })
-  const [, shards = ''] = /--lose\s([\d,]+)/.exec(refused.stderr) ?? []
-  expect(await troupe([...words, '--lose', '99'])).toMatchObject({ code: 2 })
-  expect(await troupe([...words, '--lose', shards])).toMatchObject({ code: 0 })
-})
-
 test('two nodes that have restarted with empty disks join the third, once `troupe recover` has given up their old ones', async () => {
   cluster = await ProcessCluster.start({ environmentOf: () => ({ TROUPE_REJOIN: 'automatic' }) })
   const client = await cluster.client()

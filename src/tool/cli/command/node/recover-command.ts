@@ -25,8 +25,6 @@ import { visible } from '../../terminal/text.ts'
 import { checkNames } from './rescue-commands.ts'
 
 const LOG_EVERY_MS = 5000
-const USE_ALL_NODES =
-  'If further nodes are left, start them all, and run troupe recover without a directory: it keeps the data of all.'
 
 export const RECOVER_COMMAND: Command = {
   name: 'recover',
@@ -34,7 +32,6 @@ export const RECOVER_COMMAND: Command = {
   parameters: ['[DIRECTORY]'],
   flags: {
     without: { value: 'NODES', help: 'give up these members: all that are down, or with DIRECTORY all others' },
-    lose: { value: 'SHARDS', help: 'with DIRECTORY: give up these shards, of which the node has no whole copy' },
     connect: CLIENT_FLAGS.connect,
     timeout: { value: 'DURATION', help: 'wait no longer than this for the nodes; default: no limit' },
     json: { help: 'print JSON' },
@@ -58,7 +55,6 @@ can join again with empty data directories.`,
 }
 
 function onRunningNodes(line: CommandLine, terminal: Terminal): Results {
-  if (line.has('lose')) throw line.wrong('--lose is for a stopped node: omit it, or name a directory')
   const [without, options] = [line.list('without'), callOptions(line)]
   const report = progressReporter(terminal, LOG_EVERY_MS)
   const open = () => terminal.openDriver(addressesOf(line, terminal), clientOptions(line, terminal))
@@ -73,9 +69,7 @@ function onRunningNodes(line: CommandLine, terminal: Terminal): Results {
     }
     for await (const plan of recovery.run({ without, ...currentOperator() }))
       yield { json: plan, text: () => clusterText(plan) }
-    yield forPeople(
-      `All shards serve without the old disks of ${without.join(', ')}. New nodes can join with empty data directories.`,
-    )
+    yield forPeople(`All shards serve without the old disks of ${without.join(', ')}. New nodes can join with empty data directories.`)
   })
 }
 
@@ -86,33 +80,19 @@ function onDirectory(line: CommandLine): Promise<Result> {
   return withIdleDirectory(path, async (directory) => {
     const plan = await planRecovery(directory)
     const accepted = line.text('without')
-    if (accepted !== undefined) {
-      checkNames(line, 'without', { accepted, present: plan.others })
-      checkLostShards(line, plan)
-    }
-    const lose = plan.lost.length > 0 ? ` --lose ${plan.lost.join(',')}` : ''
+    if (accepted !== undefined) checkNames(line, 'without', { accepted, present: plan.others })
     const order = { directory: newDirectoryName(), now: Date.now(), ...currentOperator() }
     const record = accepted === undefined ? undefined : await recoverDirectory(directory, order)
     const next =
       accepted === undefined
         ? [
-            USE_ALL_NODES,
-            `Nothing was changed. To go on without the others: troupe recover ${path} --without ${plan.others.join(',')}${lose}`,
+            'If further nodes are left, start them all, and run troupe recover without a directory: it keeps the data of all.',
+            `Nothing was changed. To go on without the others: troupe recover ${path} --without ${plan.others.join(',')}`,
           ]
         : [`${plan.node} is a cluster of its own now. Start it, then add nodes with empty data directories.`]
     const json = { ...plan, isRecovered: record !== undefined, record }
     return { json, text: async () => [...(await directoryText(plan)), ...next] }
   })
-}
-
-/** Other nodes may have the shards that this one lacks, and its new cluster could never take them in. */
-function checkLostShards(line: CommandLine, { node, lost }: Recovery): void {
-  const accepted = line.text('lose')
-  if (accepted !== undefined) checkNames(line, 'lose', { accepted, present: lost.map(String) })
-  else if (lost.length > 0)
-    throw line.wrong(
-      `${node} has no whole copy of shard ${lost.join(', ')}. ${USE_ALL_NODES} Otherwise add --lose ${lost.join(',')}`,
-    )
 }
 
 function adviceFor({ without, shards, mayLoseRegisters }: ClusterPlan): string {
