@@ -11,14 +11,17 @@
  * @property {() => number} now the time of the calendar
  * @property {(duration: number) => Promise<unknown>} sleep
  * @property {(note: Note) => void} note
+ * @property {readonly string[]} [kinds] the kinds of work that run; default: all
  *
  * @typedef {ReturnType<typeof defineWork>} Work
  */
 
-export const KINDS = [
-  ...['map', 'cache', 'remember', 'watch', 'transaction', 'outbox', 'queue', 'keyed queue', 'topic', 'schedule'],
-  ...['entity', 'timer', 'workflow', 'named actor', 'actor group'],
-]
+export const FAMILIES = {
+  data: ['map', 'cache', 'remember', 'watch', 'transaction'],
+  messages: ['outbox', 'queue', 'keyed queue', 'topic', 'schedule'],
+  actors: ['entity', 'timer', 'workflow', 'named actor', 'actor group'],
+}
+const KINDS = Object.values(FAMILIES).flat()
 /** The longest pause of any work, after an orderly stop and after a kill. */
 export const LIMIT_MS = { stop: 500, kill: 1500 }
 const SLOW_MS = 2000
@@ -49,6 +52,7 @@ export function defineWork({ defineActor, defineEntity, defineMap, defineQueue, 
     await run.step('second', () => {})
   })
   return {
+    kinds: KINDS,
     ...ports,
     end,
     entity,
@@ -94,8 +98,9 @@ export async function serve(troupe, work) {
   const actor = await troupe.spawn(work.actor)
   await troupe.actors.group('all').join(actor)
   void repeat(() => troupe.actors.register('one', actor))
-  void repeat(() => transfer(troupe, work))
-  void repeat(() => troupe.map(work.cached).remember('page', () => sleep(QUICK_MS).then(now), { ttl: QUICK_MS }))
+  if (work.kinds.includes('transaction')) void repeat(() => transfer(troupe, work))
+  if (work.kinds.includes('remember'))
+    void repeat(() => troupe.map(work.cached).remember('page', () => sleep(QUICK_MS).then(now), { ttl: QUICK_MS }))
 }
 
 /**
@@ -113,14 +118,15 @@ export async function drive(troupe, work, isOver) {
   await troupe.schedule(work.beats, 'beat', { every: 1000 }, { value: 0 })
   for (let id = 1; !isOver(); id++) {
     for (const [kind, start] of Object.entries(startersOf(troupe, work, id))) {
+      if (!work.kinds.includes(kind)) continue
       note(['begin', kind, id, now()])
       start(() => end(kind, id)).catch(() => {})
     }
     if (id % 3 === 0) {
       void Promise.allSettled([
-        troupe.queue(work.jobs).send('slow'),
-        troupe.entity(work.entity, `slow ${id}`).work(SLOW_MS),
-        troupe.workflow(work.workflow).start(SLOW_MS),
+        work.kinds.includes('queue') && troupe.queue(work.jobs).send('slow'),
+        work.kinds.includes('entity') && troupe.entity(work.entity, `slow ${id}`).work(SLOW_MS),
+        work.kinds.includes('workflow') && troupe.workflow(work.workflow).start(SLOW_MS),
       ])
     }
     await sleep(EVERY_MS)
@@ -176,7 +182,7 @@ function transfer(troupe, { accounts }) {
  * @param {number} since
  * @returns {Record<string, number>}
  */
-export function longestOf(notes, since) {
+export function longestOf(notes, since, kinds = KINDS) {
   const longest = (/** @type {string} */ kind) => {
     const own = notes.filter((note) => note[1] === kind)
     const endOf = (/** @type {number} */ id) =>
@@ -184,5 +190,5 @@ export function longestOf(notes, since) {
     const times = own.flatMap(([edge, , id, at]) => (edge === 'begin' && at >= since ? endOf(id) - at : []))
     return times.length === 0 ? Number.POSITIVE_INFINITY : Math.round(Math.max(...times))
   }
-  return Object.fromEntries(KINDS.map((kind) => [kind, longest(kind)]))
+  return Object.fromEntries(kinds.map((kind) => [kind, longest(kind)]))
 }

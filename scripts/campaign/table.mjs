@@ -89,7 +89,7 @@ const REAL_NODES = {
   'deploy-pauses': {
     checks: 'no kind of work pauses for more than 0.5 s when a replica stops, or 1.5 s when it is killed',
     files: ['test/process/deploy-pauses.test.ts'],
-    size: { counts: 'rounds', default: 3 },
+    size: { counts: 'rounds', default: 1 },
     isOnlyCampaign: true,
   },
   'queue-kills': {

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, afterEach, expect, test } from 'vitest'
 import type { ClusterStatus, OpenOptions } from '../../src/index.ts'
 import { sizeOf } from '../campaign.ts'
-import { LIMIT_MS, longestOf, type Note } from '../deploy-work.mjs'
+import { FAMILIES, LIMIT_MS, longestOf, type Note } from '../deploy-work.mjs'
 import { endAll, freePorts, main, OsProcess, root, troupe } from './os-process.ts'
 
 /** The time in which a new cluster gathers its leaders, and the replicas share out their work. */
@@ -23,21 +23,23 @@ const CASES = ['a client', 'the hub', 'a follower'].flatMap((victim) => [
   { victim, signal: 'SIGTERM' as const, limit: LIMIT_MS.stop },
   { victim, signal: 'SIGKILL' as const, limit: LIMIT_MS.kill },
 ])
-const ROUNDS = Array.from({ length: sizeOf('deploy-pauses', 1) }, () => CASES).flat()
+/** The limits are for a quiet machine, and all kinds of work at once overload two cores without any stop. */
+const ROUND = Object.entries(FAMILIES).flatMap(([family, kinds]) => CASES.map((row) => ({ ...row, family, kinds })))
+const ROUNDS = Array.from({ length: sizeOf('deploy-pauses', 1) }, () => ROUND).flat()
 
-function startReplica(options: OpenOptions): OsProcess {
+function startReplica(options: OpenOptions, kinds: readonly string[]): OsProcess {
   const json = JSON.stringify({ ...options, waitForClusterMs: 60_000 })
-  return new OsProcess(process.execPath, [join(root, 'test/process/deploy-replica.mjs'), json])
+  return new OsProcess(process.execPath, [join(root, 'test/process/deploy-replica.mjs'), json, ...kinds])
 }
 
 /** Starts three nodes, and three replicas in their processes or beside them. */
-function startAll(addresses: readonly string[], areClients: boolean): readonly OsProcess[] {
+function startAll(addresses: readonly string[], areClients: boolean, kinds: readonly string[]): readonly OsProcess[] {
   return addresses.map((listen, at) => {
     const [node, dataDir] = [`n${at}`, mkdtempSync(join(parent, 'node-'))]
-    if (!areClients) return startReplica({ node, dataDir, listen, join: addresses })
+    if (!areClients) return startReplica({ node, dataDir, listen, join: addresses }, kinds)
     const flags = ['--node', node, '--data-dir', dataDir, '--listen', listen, '--join', addresses.join()]
     new OsProcess(process.execPath, [main, 'start', ...flags])
-    return startReplica({ connect: addresses })
+    return startReplica({ connect: addresses }, kinds)
   })
 }
 
@@ -46,10 +48,10 @@ function notesOf({ stdout }: OsProcess): readonly Note[] {
 }
 
 test.for(ROUNDS)(
-  'no work pauses for more than $limit ms when $victim gets $signal',
-  async ({ victim, signal, limit }) => {
+  'no work with $family pauses for more than $limit ms when $victim gets $signal',
+  async ({ victim, signal, limit, kinds }) => {
     const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
-    const replicas = startAll(addresses, victim === 'a client')
+    const replicas = startAll(addresses, victim === 'a client', kinds)
     await Promise.all(replicas.map((replica) => replica.says('serves')))
     await sleep(SETTLE_MS)
     const { groups }: ClusterStatus = JSON.parse(
@@ -66,7 +68,7 @@ test.for(ROUNDS)(
     driver?.kill('SIGHUP')
     await sleep(AFTER_MS)
 
-    const pauses = Object.entries(longestOf(replicas.flatMap(notesOf), since))
+    const pauses = Object.entries(longestOf(replicas.flatMap(notesOf), since, kinds))
     console.log(`${victim}, ${signal}: ${pauses.map(([kind, pause]) => `${kind} ${pause} ms`).join(', ')}`)
     expect(pauses.filter(([, pause]) => pause > limit)).toEqual([])
   },

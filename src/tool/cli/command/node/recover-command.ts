@@ -69,7 +69,9 @@ function onRunningNodes(line: CommandLine, terminal: Terminal): Results {
     }
     for await (const plan of recovery.run({ without, ...currentOperator() }))
       yield { json: plan, text: () => clusterText(plan) }
-    yield forPeople(`All shards serve without the old disks of ${without.join(', ')}. New nodes can join with empty data directories.`)
+    yield forPeople(
+      `All shards serve without the old disks of ${without.join(', ')}. New nodes can join with empty data directories.`,
+    )
   })
 }
 
