@@ -31,6 +31,7 @@ export default {
   ignoreWorkspaces: ['tools'],
   ignoreDependencies: Object.keys(tools),
   ignoreBinaries: [
+    'mkfifo',
     'age',
     'age-keygen',
     'cc',

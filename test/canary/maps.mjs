@@ -126,8 +126,8 @@ export const MAPS = [
   {
     name: 'let a new node answer before it has the eventually consistent maps',
     file: 'native/engine/cluster/node/store/leaderless.js',
-    find: 'else if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING);',
-    replace: 'else if (false) source.reply(request.id, REPLY.refused, LACKING);',
+    find: 'if (this.eventual.isLacking) source.reply(request.id, REPLY.refused, LACKING);',
+    replace: 'if (false) source.reply(request.id, REPLY.refused, LACKING);',
     seeds: 8,
     options: ['--workload', 'maps', '--nodes', '3', '--faults', 'replacement', '--seconds', '20'],
   },

@@ -179,6 +179,7 @@ const FOREIGN = [
   'pnpm',
   'yarn',
   'docker',
+  'age-keygen',
   'helm',
   'kubectl',
   'etcd',

@@ -54,7 +54,7 @@ test('the age in the metrics grows after the target has lost all backups', async
   const headers = { authorization: `Bearer ${(await troupe(['token'], connect)).stdout.trim()}` }
   const age = async (): Promise<number> =>
     Number(/^troupe_backup_age_seconds\S* (.+)/m.exec(await (await fetch(`${http}/metrics`, { headers })).text())?.[1])
-  await until(async () => (await age()) > 0)
+  await expect.poll(age).toBeGreaterThan(0)
   const stranger = '00000001-20270101T000000Z-00000000.backup'
   writeFileSync(join(folder, stranger), '')
   await until(async () => {

@@ -23,7 +23,7 @@ async function platform() {
   })
   return {
     /** Starts a replica at a new address. It knows only that of one other replica. */
-    async start(disk: string, node = disk) {
+    start: async (disk: string, node = disk) => {
       const listen = free.pop() ?? ''
       const [known = listen] = running.values()
       const place = { node, listen, join: [known], dataDir: join(directory, disk) }
@@ -38,7 +38,7 @@ async function platform() {
       running.set(troupe, listen)
       return troupe
     },
-    async stop(troupe: Troupe) {
+    stop: async (troupe: Troupe) => {
       running.delete(troupe)
       await troupe.drain(PATIENT)
     },

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import { required } from '../../src/base/assert.ts'
+import { isTroupeError } from '../../src/base/error.ts'
 import type { GroupId, NodeId } from '../../src/base/identity.ts'
 import { lostValue } from '../../src/base/value/lost-value.ts'
 import {
@@ -117,7 +118,7 @@ async function failingKeys(map: MapDefinition<unknown> = texts): Promise<readonl
       try {
         found.set(entry.key, entry.value)
       } catch (error) {
-        expect(error).toMatchObject(failure(`'${entry.key}'`))
+        if (!isTroupeError(error, 'DATA_DAMAGED') || !error.message.includes(`'${entry.key}'`)) throw error
         failing.push(entry.key)
         found.set(entry.key, model.get(entry.key))
       }
@@ -290,7 +291,7 @@ test('a shard that cannot repeat a bounded increment of a lost counter waits for
   await scene.settled(troupe.map(counts).set('stock', 0))
   await cool()
   const take = (): Promise<unknown> => scene.settled(troupe.map(counts).increment('stock', -1, { min: 0 }))
-  await expect(take()).rejects.toThrow()
+  await expect(take()).rejects.toMatchObject({ code: 'CONFLICT' })
   await whileStopped(flip('blocks-', 'stock'))
   await expect(take()).rejects.toMatchObject(failure('troupe repair'))
   expect(await repair()).toEqual(["the key 'stock' of the map 'counts'"])

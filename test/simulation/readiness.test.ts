@@ -97,7 +97,7 @@ test('runs and flows without a name avoid shards that are down', async () => {
   for (let round = 0; round < 12; round++) {
     const run = await scene.settled(troupe.workflow(workflow).start(undefined))
     expect(await scene.settled(run.result({ timeout: 5000 }))).toBe(1)
-    await scene.settled(troupe.queue(queue).sendFlow(0, (children) => void children.send(queue, 1)))
+    await scene.settled(troupe.queue(queue).sendFlow(0, (children) => children.send(queue, 1)))
   }
   await scene.pass(1000)
   expect(handled).toBe(24)

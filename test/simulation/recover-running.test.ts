@@ -165,7 +165,7 @@ test('if a shard has no copy left, `recover` lists the other keys of each of its
     .map((pair, at) => pair.filter((_, side) => found[at]?.[side]))
     .filter(({ length }) => length === 1)
   expect(halves).not.toEqual([])
-  expect(transactions.map(({ keys }) => keys.map(({ key }) => key)).sort()).toEqual(halves.sort())
+  expect(transactions.map(({ keys }) => keys.map(({ key }) => key).join()).sort()).toEqual(halves.map(String).sort())
 })
 
 test.each([
@@ -219,7 +219,9 @@ test('two spares go on with empty shards and growing revisions after the loss of
   const before = await scene.settled(troupe.map(flags).set('a', 1))
   await lose(N1, N2, N3)
   let records = 0
-  await recover([N1, N2, N3], ({ type }) => type === 'record' && expect(++records).toBeLessThan(5))
+  await recover([N1, N2, N3], ({ type }) => {
+    if (type === 'record' && ++records >= 5) throw new Error('the recovery repeats a step without end')
+  })
   expect((await scene.settled(troupe.map(flags).set('a', 2))).revision).toBeGreaterThan(before.revision)
   await fill(troupe, 2)
 })
@@ -491,8 +493,8 @@ test.each(LOSSES.flatMap((loss) => seeds(4).map((seed) => ({ ...loss, seed }))))
     const torn = await tornKeys(later, load.names)
     const listed = [...transactions, ...unchecked].flatMap(({ keys }) => keys.map(({ key }) => key))
     expect(torn.filter((key) => !listed.includes(key))).toEqual([])
-    if (!hasShortLogs) expect(unchecked).toEqual([])
-    if (!hasShortLogs) expect(transactions.filter(({ keys }) => keys.length === 0)).toEqual([])
+    const vague = [...unchecked, ...transactions.filter(({ keys }) => keys.length === 0)]
+    expect(hasShortLogs ? [] : vague).toEqual([])
     // New transactions pass all lanes of the outboxes.
     const writes = KEYS.map((key) =>
       later.transaction(async (t) => {
@@ -533,7 +535,7 @@ test.each(LOSSES.slice(0, 3).flatMap((loss) => seeds(4).map((seed) => ({ ...loss
   async ({ nodes, lost, seed }) => {
     scene = await Scene.begin({ nodes, seed, delayMs: 2, ...SPREAD })
     const { troupe } = scene.application()
-    const keys = [...'acegik']
+    const keys = ['a', 'c', 'e', 'g', 'i', 'k']
     for (const key of keys) await scene.settled(troupe.map(ranged).set(key, 1))
     let isMoving = true
     const move = async (): Promise<void> => {
@@ -550,7 +552,7 @@ test.each(LOSSES.slice(0, 3).flatMap((loss) => seeds(4).map((seed) => ({ ...loss
     const { lostKeys } = await recover(lost)
     for (const key of keys) {
       const isListed = lostKeys.some((interval) => includesPoint(interval, pointOf(ranged.name, key)))
-      expect(isListed || (await scene.settled(troupe.map(ranged).get(key))) !== undefined, key).toBe(true)
+      expect(isListed || (await scene.settled(troupe.map(ranged).get(key))) !== undefined, `the key ${key}`).toBe(true)
       await scene.settled(troupe.map(ranged).set(key, 2))
     }
     for (const type of ['merge', 'split'] as const)

@@ -24,20 +24,20 @@ async function begin(roles: string, count: number, copies = 3) {
   const helpers = {
     members: () => status()?.members.map(({ node, role }) => (role === undefined ? node : `${node} ${role}`)),
     places: () => status()?.groups.map(({ replicas }) => replicas.join()),
-    async rest(patienceMs = 60_000) {
+    rest: async (patienceMs = 60_000) => {
       const end = scene.now + patienceMs
       do await scene.pass(2000)
       while (fleet.unrest !== undefined && scene.now < end)
       expect(fleet.unrest).toBeUndefined()
     },
     /** Stops these nodes at the same time, and returns how long that took. */
-    async stop(...nodes: NodeId[]) {
+    stop: async (...nodes: NodeId[]) => {
       const begun = scene.now
       for (const node of nodes) fleet.stop(node)
       await scene.until(begun + 30_000, () => !nodes.some((node) => cluster.isRunning(node)))
       return scene.now - begun
     },
-    async start(parked?: NodeId) {
+    start: async (parked?: NodeId) => {
       const node = fleet.start(parked)
       await scene.pass(100)
       const { troupe } = scene.application([node])
@@ -45,11 +45,13 @@ async function begin(roles: string, count: number, copies = 3) {
         expect(scene.now).toBeLessThan(end)
       await scene.settled(troupe.close())
     },
-    async slowCopies() {
+    slowCopies: async () => {
       for (const key of KEYS) await scene.settled(troupe.map(USERS).set(`large-${key}`, 'x'.repeat(120_000)))
       await scene.settled(troupe.cluster.changeMoves({ bytesPerSecond: 65_536 }))
     },
-    async expectServing() {
+    /** Reads and writes through each node, and lists what its health check says is wrong. */
+    problems: async () => {
+      const found: string[] = []
       for (const node of cluster.nodes) {
         const { troupe } = scene.application([node])
         const read = await scene.settled(
@@ -57,9 +59,11 @@ async function begin(roles: string, count: number, copies = 3) {
         )
         expect(read.filter((entry) => entry?.value === value)).toHaveLength(KEYS.length + 1)
         await scene.settled(troupe.map(USERS).setMany(KEYS.map((key) => [`of-${key}`, node])))
-        expect(await scene.settled(troupe.health())).toMatchObject({ isReady: true, isWritable: true })
+        const { isReady, isWritable, reasons } = await scene.settled(troupe.health())
+        if (!isReady || !isWritable) found.push(`${node}: ${reasons.join()}`)
         await scene.settled(troupe.close())
       }
+      return found
     },
   }
   await helpers.rest()
@@ -74,26 +78,26 @@ async function begin(roles: string, count: number, copies = 3) {
 
 describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
   test('a cluster that has shrunk from five nodes to three lists only these, and survives a crash', async () => {
-    const { fleet, stop, rest, members, expectServing } = await begin(roles, 5)
+    const { fleet, stop, rest, members, problems } = await begin(roles, 5)
     await stop(N1)
     await stop(N2)
-    await expectServing()
+    expect(await problems()).toEqual([])
     await rest()
     expect(members()).toEqual([N3, N4, N5])
     fleet.kill(N3)
-    await expectServing()
+    expect(await problems()).toEqual([])
   })
 
   test('two nodes that stop at once do not count on each other, and join again with their old or a new disk', async () => {
-    const { cluster, fleet, stop, rest, expectServing } = await begin(roles, 5)
+    const { cluster, fleet, stop, rest, problems } = await begin(roles, 5)
     await stop(N1, N2)
-    await expectServing()
+    expect(await problems()).toEqual([])
     await rest()
     cluster.wipe(N2)
     for (const node of [N1, N2]) fleet.start(node)
     await rest()
     await stop(N3, N4)
-    await expectServing()
+    expect(await problems()).toEqual([])
   })
 
   test('a rolling restart moves no data, and no node waits', async () => {
@@ -110,22 +114,22 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
   })
 
   test('a cluster whose nodes all stop at once neither waits nor moves data', async () => {
-    const { cluster, fleet, stop, rest, places, expectServing } = await begin(roles, 5)
+    const { cluster, fleet, stop, rest, places, problems } = await begin(roles, 5)
     const [before, { nodes }] = [places(), cluster]
     expect(await stop(...nodes)).toBeLessThan(3000)
     for (const node of nodes) fleet.start(node)
     await rest()
     expect(places()).toEqual(before)
-    await expectServing()
+    expect(await problems()).toEqual([])
   })
 
   test('a node whose data cannot move in time gives up its votes, so that its stop costs no majority', async () => {
-    const { scene, troupe, stop, rest, expectServing } = await begin(roles, 5)
+    const { scene, troupe, stop, rest, problems } = await begin(roles, 5)
     await scene.settled(troupe.cluster.changeMoves({ action: 'pause' }))
     await stop(N1)
     expect(await stop(N2)).toBeGreaterThan(19_000)
     expect(scene.events.flatMap((event) => (event.type === 'stop' ? event.step : []))).toEqual(['copies', 'votes'])
-    await expectServing()
+    expect(await problems()).toEqual([])
     await scene.settled(troupe.cluster.changeMoves({ action: 'resume' }))
     await rest()
   })
@@ -140,29 +144,29 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
 })
 
 test('further nodes are spares without shards, and a plan says that another one would move nothing', async () => {
-  const { scene, cluster, troupe, members, expectServing } = await begin('automatic', 5)
+  const { scene, cluster, troupe, members, problems } = await begin('automatic', 5)
   expect(members()).toEqual([N1, N2, N3, 'n4 spare', 'n5 spare'])
   expect(cluster.roster.site(N4).running?.node.groups.size).toBe(1)
   expect((await scene.settled(troupe.cluster.moves({ adding: ['n6'] }))).moves).toEqual([])
-  await expectServing()
+  expect(await problems()).toEqual([])
 })
 
 test('a cluster shrinks to any one of its nodes, and grows again', async () => {
-  const { fleet, stop, rest, members, expectServing } = await begin('automatic', 4)
+  const { fleet, stop, rest, members, problems } = await begin('automatic', 4)
   for (const node of [N1, N2, N3]) {
     await stop(node)
-    await expectServing()
+    expect(await problems()).toEqual([])
   }
   await rest(330_000)
   expect(members()).toEqual([N4])
   for (const node of [N1, undefined]) fleet.start(node)
   await rest()
   fleet.kill(N4)
-  await expectServing()
+  expect(await problems()).toEqual([])
 })
 
 test('a node that was cut off until a spare took its place joins again, and brings its eventual writes', async () => {
-  const { scene, troupe, rest, members, expectServing } = await begin('automatic', 4)
+  const { scene, troupe, rest, members, problems } = await begin('automatic', 4)
   const beside = scene.application([N3]).troupe
   await scene.settled(beside.map(NOTES).set('deleted', 'old'))
   await scene.pass(1000)
@@ -174,7 +178,7 @@ test('a node that was cut off until a spare took its place joins again, and brin
   scene.split([N3], false)
   await rest()
   expect(members()).toEqual([N1, N2, 'n3 spare', N4])
-  await expectServing()
+  expect(await problems()).toEqual([])
   for (const { map } of [troupe, beside].map((one) => ({ map: one.map(NOTES) })))
     expect(await scene.settled(Promise.all([map.get('written'), map.get('deleted')]))).toMatchObject([
       { value: 'apart' },
@@ -183,7 +187,7 @@ test('a node that was cut off until a spare took its place joins again, and brin
 })
 
 test('a node joins again with its old disk after it has been a member with another one', async () => {
-  const { cluster, fleet, rest, expectServing } = await begin('automatic', 3)
+  const { cluster, fleet, rest, problems } = await begin('automatic', 3)
   const site = cluster.roster.site(N3)
   fleet.kill(N3)
   const unmounted = site.storage.copy(() => {})
@@ -195,7 +199,7 @@ test('a node joins again with its old disk after it has been a member with anoth
   fleet.start(N3)
   await rest()
   fleet.kill(N1)
-  await expectServing()
+  expect(await problems()).toEqual([])
 })
 
 test('spares never go on without the data when most of its copies are lost', async () => {
@@ -222,7 +226,7 @@ test('a spare that reaches all members but the leader stays a member, and serves
 test.each(['new', 'the same'])(
   'a deploy that discards each disk waits for a slow copy, with %s names',
   async (names) => {
-    const { cluster, start, stop, slowCopies, expectServing } = await begin('automatic', 3)
+    const { cluster, start, stop, slowCopies, problems } = await begin('automatic', 3)
     await slowCopies()
     for (const node of [N3, N2, N1]) {
       if (names === 'new') await start()
@@ -230,7 +234,7 @@ test.each(['new', 'the same'])(
       cluster.wipe(node)
       if (names !== 'new') await start(node)
     }
-    await expectServing()
+    expect(await problems()).toEqual([])
   },
 )
 
@@ -248,19 +252,19 @@ test('each node says in its receipts that a write has one copy, until the others
 })
 
 test('two replicas restart one right after the other', async () => {
-  const { start, stop, expectServing } = await begin('automatic', 2)
+  const { start, stop, problems } = await begin('automatic', 2)
   await stop(N1)
   await start(N1)
   await stop(N2)
-  await expectServing()
+  expect(await problems()).toEqual([])
 })
 
 test('the second of two replicas may lose its disk', async () => {
-  const { scene, cluster, start, expectServing } = await begin('automatic', 2)
+  const { scene, cluster, start, problems } = await begin('automatic', 2)
   await scene.pass(10_000)
   cluster.wipe(N2)
   await start(N2)
-  await expectServing()
+  expect(await problems()).toEqual([])
 })
 
 test('an operator can remove a node that the cluster has dropped, which then stays out', async () => {

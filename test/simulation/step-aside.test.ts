@@ -269,7 +269,9 @@ test('no replica is ready while a dead node and a full one leave a shard without
   // After the second pause, the cluster has chosen a spare, which cannot get its vote.
   for (const pause of [3000, 35_000]) {
     await scene.pass(pause)
-    await expect(scene.settled(troupe.map(files).get('0', { timeout: 1000 }))).rejects.toThrow()
+    await expect(scene.settled(troupe.map(files).get('0', { timeout: 1000 }))).rejects.toMatchObject({
+      code: expect.stringMatching(/TIMEOUT|NO_QUORUM/),
+    })
     for (const node of scene.cluster.nodes)
       expect(await scene.settled(scene.application([node]).troupe.health())).toMatchObject({ isReady: false })
   }
@@ -284,6 +286,7 @@ test('full spares refuse no write', async () => {
   await scene.pass(2000)
   await write(scene, troupe, 1)
   await write(scene, scene.application(spares.slice(-1)).troupe, 1)
+  expect(await scene.settled(troupe.health())).toMatchObject({ isWritable: true })
 })
 
 test('with automatic roles, the cluster stays writable while one node is full and another stops in order', async () => {

@@ -253,7 +253,7 @@ function reportOfGroup(
     }
     case 'evacuated': {
       const { file, offset } = event.error.details
-      const message = `the disk has damaged the only copy of values of group ${event.group} (${file}, byte ${offset}).`
+      const message = `the disk has damaged the only copy of values of group ${event.group} (${String(file)}, byte ${String(offset)}).`
       const remedy = 'Their keys fail until you set or delete them. `troupe backup` and `troupe repair` list them.'
       return report('error', 'disk', 'DATA_DAMAGED', `${message} ${remedy} Check the disk.`)
     }

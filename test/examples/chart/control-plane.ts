@@ -18,7 +18,7 @@ export async function startControlPlane(): Promise<ControlPlane> {
   const [folder, token, url] = [new CertificateFolder(), randomUUID(), `https://127.0.0.1:${port}`]
   const { tlsCertificate, tlsKey, tlsAuthority } = folder.write('server')
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  const signingKey = folder.file('signing-key', `${privateKey.export({ type: 'sec1', format: 'pem' })}`)
+  const signingKey = folder.file('signing-key', privateKey.export({ type: 'sec1', format: 'pem' }).toString())
   const server = run('kube-apiserver', {
     'bind-address': '127.0.0.1',
     'advertise-address': '127.0.0.1',
@@ -66,7 +66,7 @@ export async function startControlPlane(): Promise<ControlPlane> {
   })
   return {
     kubeconfig,
-    async call(path, method = 'GET', body = undefined) {
+    async call(path, method = 'GET', body?) {
       const { code, stdout } = await curl(path, '-X', method, ...(body ? ['--json', JSON.stringify(body)] : []))
       if (code !== 0) throw new Error(`${method} ${path}: ${stdout}`)
       return JSON.parse(stdout)
@@ -80,6 +80,6 @@ export async function startControlPlane(): Promise<ControlPlane> {
 }
 
 function run(program: string, flags: Readonly<Record<string, unknown>>): OsProcess {
-  const words = Object.entries(flags).map(([name, value]) => `--${name}=${value}`)
+  const words = Object.entries(flags).map(([name, value]) => `--${name}=${String(value)}`)
   return new OsProcess(program, words, { PATH })
 }

@@ -64,7 +64,7 @@ async function operate(pods: Pods, call: ReturnType<typeof callerOf>): Promise<r
       isDone = true
     }),
   ])
-  expect(await call(`/get/${keys}`)).toEqual(keys)
+  expect(await call(`/get/${keys.join()}`)).toEqual(keys)
   expect(pods.log).not.toContain('UNAUTHENTICATED')
   return keys
 }
@@ -72,7 +72,7 @@ async function operate(pods: Pods, call: ReturnType<typeof callerOf>): Promise<r
 describe.skipIf(!hasPodNetwork || !['helm', 'bwrap', 'curl'].every(has))('the pods of the chart, as processes', () => {
   test('the replicas of an application scale and roll without a failed write, and return from their backup', async () => {
     const pods = await install(
-      `command={${APPLICATION}},application.port=3000,application.readyPath=/health`,
+      `command={${APPLICATION.join()}},application.port=3000,application.readyPath=/health`,
       'autoscaling.enabled=true,spread=zones',
       'backup.claimName=backups,backup.every=10s,backup.restore=automatic,backup.keySecretName=key',
     )
@@ -89,7 +89,7 @@ describe.skipIf(!hasPodNetwork || !['helm', 'bwrap', 'curl'].every(has))('the po
     await pods.stop(0, 1, 2)
     pods.deleteVolumes(0, 1, 2, 3, 4)
     await pods.start(0, 1, 2)
-    expect(await call(`/get/${keys}`)).toEqual(keys)
+    expect(await call(`/get/${keys.join()}`)).toEqual(keys)
   })
 
   test('separate nodes that share the data scale and roll without a failed write, and start again at new addresses', async () => {
@@ -103,7 +103,7 @@ describe.skipIf(!hasPodNetwork || !['helm', 'bwrap', 'curl'].every(has))('the po
 
     await pods.stop(0, 1, 2)
     await pods.start(0, 1, 2)
-    expect(await call(`/get/${keys}`)).toEqual(keys)
+    expect(await call(`/get/${keys.join()}`)).toEqual(keys)
     expect(await pods.exec(0, 'members')).toContain('shop-2.shop-peers.prod.svc:7400')
     expect(await pods.exec(0, 'token')).not.toBe('')
   })

@@ -73,7 +73,7 @@ export class Customers {
       isOpen = false
     })
     await customers
-    expect.soft(errors).toEqual([])
+    expectNone(errors)
   }
 
   async #buy(): Promise<void> {
@@ -85,11 +85,11 @@ export class Customers {
     const line = { sku, quantity: 1 + this.#random.below(3) }
     await look()
     await this.#ask(visit, 'PUT', '/api/cart', line)
-    expect(await look()).toMatchObject({ cart: { lines: [line] }, orders: [] })
+    expectPage(await look(), { cart: { lines: [line] }, orders: [] })
     await this.#ask(visit, 'POST', '/api/checkout', {})
     const acknowledgedAt = Date.now()
     const page = await look()
-    expect(page).toMatchObject({ cart: { lines: [] }, orders: [{ lines: [line] }] })
+    expectPage(page, { cart: { lines: [] }, orders: [{ lines: [line] }] })
     this.#platform.journal.note(`bought: ${page.orders[0].id}`)
     this.purchases.push({ id: page.orders[0].id, ...line, cents: price * line.quantity, acknowledgedAt })
   }
@@ -120,6 +120,15 @@ export class Customers {
       }
     }
   }
+}
+
+function expectPage(page: unknown, content: object): void {
+  expect(page).toMatchObject(content)
+}
+
+/** Fails the test at its end, so that the audits still run. */
+function expectNone(errors: readonly unknown[]): void {
+  expect.soft(errors).toEqual([])
 }
 
 async function send(visit: Visit, { port }: Replica, target: RequestOptions, body?: object): Promise<string> {

@@ -5,7 +5,6 @@ import { mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { expect } from 'vitest'
 import { required } from '../../../src/base/assert.ts'
 import { Faults } from '../fault/faults.ts'
 import { freePorts, OsProcess, until } from '../os-process.ts'
@@ -86,12 +85,12 @@ export class Platform {
   }
 
   async stop(replica: Replica, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    expect(replica.process.isRunning, replica.process.stderr).toBe(true)
+    if (!replica.process.isRunning) throw new Error(`a replica has ended by itself: ${replica.process.stderr}`)
     this.replicas = this.replicas.filter((other) => other !== replica)
     this.journal.note(`${replica.address} gets ${signal}`)
     const { code, stderr } = await replica.process.end(signal)
     this.#vacant.push(replica.address)
-    if (signal === 'SIGTERM') expect(code, stderr).toBe(0)
+    if (signal === 'SIGTERM' && code !== 0) throw new Error(`a replica has ended with the code ${code}: ${stderr}`)
   }
 
   /** Stops a replica, and deletes its disk. */

@@ -8,8 +8,12 @@ const machine =
   (...hosts: string[]) =>
   () => ({
     all: ['127.0.0.1', '169.254.1.2', ...hosts].map((address, at) => ({
-      ...{ address, internal: at === 0, family: 'IPv4' as const },
-      ...{ netmask: '', mac: '', cidr: null },
+      address,
+      internal: at === 0,
+      family: 'IPv4' as const,
+      netmask: '',
+      mac: '',
+      cidr: null,
     })),
   })
 

@@ -71,7 +71,8 @@ test.each(['at once', 'one after the other'])(
     const [a, b] = [await startNode('a', { start: 1 }), await startNode('b', { start: 2 })]
     serveNames({ forSockets: [HERE], forLookups: [HERE] })
     a.network.dial([b.address])
-    if (order !== 'at once') await until(() => expect(a.log).toEqual(['+b@1']))
+    const meeting = () => until(() => expect(a.log).toEqual(['+b@1']))
+    if (order !== 'at once') await meeting()
     a.network.dial([b.address, byName(b.address)])
     await until(() => expect(a.network.unanswered).toEqual([]))
     expect([a.log, b.log, a.refusals]).toEqual([['+b@1'], ['+a@1'], []])

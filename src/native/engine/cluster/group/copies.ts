@@ -41,7 +41,7 @@ export interface CopyPorts extends TimePorts {
   pause(): LogIndex
   isPaused(): boolean
   /** Whether this replica is the only voter of its group. */
-  isAlone(): boolean
+  readonly isAlone: () => boolean
   release(): void
   /** The last index of the log that the replica has executed. */
   applied(): LogIndex

@@ -22,7 +22,7 @@ const PATIENCE_MS: Millis = 80_000
 const DAY_MS: Millis = 86_400_000
 
 /** Lets three nodes begin on a sound network. The workload causes all faults itself, and needs time for them. */
-export function withPlatform({ limits: _, ...scenario }: Scenario): Scenario {
+export function withPlatform({ limits: _limits, ...scenario }: Scenario): Scenario {
   const network = { ...QUIET, delayMs: scenario.network.delayMs }
   const virtualSeconds = 4 * scenario.virtualSeconds
   return { ...scenario, nodes: 3, founders: 3, faults: [], network, virtualSeconds, diskBytes: 8 * 2 ** 20 }
@@ -107,7 +107,8 @@ class Platform {
     const ways =
       this.#replicas.size < 3 ? ['surge'] : ['restart', 'surge', ...(this.#choosesRoles ? ['rename', 'wipe'] : [])]
     const way = this.#anyOf(ways)
-    for (const node of [...this.#replicas.keys()]) {
+    const outdated = [...this.#replicas.keys()]
+    for (const node of outdated) {
       if (this.#context.closing.aborted) return
       if (way === 'surge') await this.#start()
       await this.#stop(node)

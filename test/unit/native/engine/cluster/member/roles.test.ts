@@ -23,8 +23,11 @@ const [UP, SPARE] = [{}, { isSpare: true }] as const
 const [AUTOMATIC, AFTER_A_MINUTE] = [{ choosesRoles: true }, { takeOverAfterMs: 60_000 }]
 
 function view(cluster: Cluster, settings: Partial<Attendance> = {}, more: Partial<ClusterState> = {}) {
-  const members = Object.entries(cluster).map(([node, { away: _, ...member }]) => ({
-    ...{ node, directory: `of-${node}`, address: '', departure: undefined },
+  const members = Object.entries(cluster).map(([node, { away: _away, ...member }]) => ({
+    node,
+    directory: `of-${node}`,
+    address: '',
+    departure: undefined,
     ...member,
   }))
   const list = { ...listOf([]), members }
