@@ -93,7 +93,7 @@ function sharing(loops: readonly Loop[], says: string): number {
 
 /** The health of a program whose engine is away. */
 export const AWAY: object = {
-  isReady: true,
+  isReady: false,
   isWritable: false,
   reasons: [expect.stringMatching(/^(UNREACHABLE|TIMEOUT): /)],
 }

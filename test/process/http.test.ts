@@ -114,9 +114,10 @@ test('the HTTP server of any node accepts the same token, answers for the whole 
     const { problems } = (answer?.body ?? { problems: [] }) as ClusterAnswer
     return problems.some(({ message }) => message.startsWith('NO_QUORUM shard'))
   })
-  expect(await ask(`${urls[0]}/ready`)).toMatchObject({ status: 200 })
+  await expect.poll(() => ask(`${urls[0]}/ready`)).toMatchObject({ status: 503 })
+  expect(await ask(`${urls[0]}/live`)).toMatchObject({ status: 200 })
   expect(await ask(`${urls[0]}/writable`)).toMatchObject({
     status: 503,
-    body: { reasons: [expect.stringMatching(/^NO_QUORUM shard .*\b3\b/)] },
+    body: { reasons: expect.arrayContaining([expect.stringMatching(/^NO_QUORUM shard .*\b3\b/)]) },
   })
 })

@@ -299,7 +299,7 @@ test('a migration of a queue waits for the messages of intents, and refuses furt
   })
 })
 
-test('a full disk refuses a transaction that adds data, frees its keys at once, and allows deletions', {
+test('full disks refuse a transaction that adds data, free its keys at once, and allow deletions', {
   tags: 'long',
 }, async () => {
   const scene = await begin({ diskBytes: 1024 * 1024 })
@@ -311,7 +311,7 @@ test('a full disk refuses a transaction that adds data, frees its keys at once, 
   const halfway = commit(setting(A, 2), setting(B, 2))
   await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
   computer.pause()
-  scene.cluster.storageOf(scene.leader).crowd()
+  for (const node of scene.cluster.nodes) scene.cluster.storageOf(node).crowd()
   await scene.pass(2000)
   computer.resume()
   await expect(scene.settled(halfway)).rejects.toMatchObject(refused)

@@ -246,7 +246,7 @@ test('an interrupted conversion is a problem, outlasts restarts, and ends when t
   expect([await scene.count(plain), await problems()]).toEqual([40, []])
 })
 
-test('a cancelled conversion opens the old map and deletes the copies, also while a disk is full', {
+test('a cancelled conversion opens the old map and deletes the copies, also while most disks are full', {
   tags: 'long',
 }, async () => {
   scene.close()
@@ -255,8 +255,8 @@ test('a cancelled conversion opens the old map and deletes the copies, also whil
   terminal.replaced = { map: troupe.map.bind(troupe), ...troupe.cluster }
   await fill(plain)
   await interrupt(placed, 'copying')
-  const disk = scene.cluster.storageOf(scene.followers[0] ?? scene.leader)
-  disk.crowd()
+  const disks = scene.followers.map((node) => scene.cluster.storageOf(node))
+  for (const disk of disks) disk.crowd()
   await scene.pass(2000)
   await expect(scene.settled(troupe.cluster.convert(plain, placed))).rejects.toMatchObject({ code: 'OVERLOADED' })
   expect(await printed('map convert counts --cancel')).toBe('cancelled: counts has all keys, and takes writes again')
@@ -264,7 +264,7 @@ test('a cancelled conversion opens the old map and deletes the copies, also whil
   expect(await scene.settled(troupe.cluster.maps())).toEqual([{ name: 'counts', kind: 'strong', keys: 39 }])
   await expect(scene.settled(troupe.map(placed).get('t0/0'))).rejects.toMatchObject({ code: 'CONVERTED' })
   expect([await problems(), await scene.settled(terminal.run('map convert counts --cancel'))]).toEqual([[], 1])
-  disk.repair()
+  for (const disk of disks) disk.repair()
   await scene.pass(2000)
   await scene.settled(troupe.cluster.convert(plain, placed))
   expect(await scene.count(placed)).toBe(39)
