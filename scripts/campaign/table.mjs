@@ -128,6 +128,7 @@ const REAL_NODES = {
     files: ['test/process/unattended/shop.test.ts'],
     size: { counts: 'minutes', default: 20 },
     options: ['seed'],
+    isOnlyCampaign: true,
   },
   moves: {
     checks: 'each increment counts once while keys move and leaders are killed',

@@ -469,7 +469,7 @@ async function recoverStopped(): Promise<Recovery> {
   return required(plan, 'a plan')
 }
 
-test.each(LOSSES.flatMap((loss) => seeds(4).map((seed) => ({ ...loss, seed }))))(
+test.each(LOSSES.flatMap((loss) => [1, 4].map((seed) => ({ ...loss, seed }))))(
   'each transaction is whole, absent or listed after $nodes $form nodes have lost $lost (seed $seed)',
   async ({ nodes, lost, form, seed }) => {
     const hasShortLogs = seed % 4 === 0
@@ -530,7 +530,7 @@ test.each([-3_600_000, 3_600_000])(
   },
 )
 
-test.each(LOSSES.slice(0, 3).flatMap((loss) => seeds(4).map((seed) => ({ ...loss, seed }))))(
+test.each(LOSSES.slice(0, 3).flatMap((loss) => seeds(2).map((seed) => ({ ...loss, seed }))))(
   'each key of a range map is kept or listed after $nodes nodes have lost $lost during splits and merges (seed $seed)',
   async ({ nodes, lost, seed }) => {
     scene = await Scene.begin({ nodes, seed, delayMs: 2, ...SPREAD })

@@ -18,8 +18,6 @@ const [TIMEOUT_MS, RETRY_MS] = [15_000, 1000]
 const MOST_ATTEMPTS = 60
 const PAUSE_MS = 500
 const SLOW_MS = 1500
-/** The default `timeout` of the shop's calls. */
-const CALL_MS = 10_000
 
 export interface Purchase {
   readonly id: string
@@ -29,12 +27,10 @@ export interface Purchase {
   readonly acknowledgedAt: number
 }
 
-export interface Failure {
+interface Failure {
   readonly from: number
   readonly until: number
   readonly reason: string
-  /** Whether a busy machine could be the cause: the request has timed out, or the probes of all replicas have failed. */
-  readonly isLate: boolean
 }
 
 /** Each visit has a loopback address of its own, because the shop limits the requests of an address. */
@@ -113,8 +109,7 @@ export class Customers {
         const reason = `${describe()}: ${String(error)}`
         journal.note(`failed: ${reason}`)
         const until = performance.now()
-        const isLate = replica === undefined || until - from >= CALL_MS
-        this.failures.push({ from, until, isLate, reason: `${new Date().toISOString()} ${reason}` })
+        this.failures.push({ from, until, reason: `${new Date().toISOString()} ${reason}` })
         if (attempt === MOST_ATTEMPTS || this.#platform.replicas.length === 0) throw error
         await sleep(RETRY_MS)
       }

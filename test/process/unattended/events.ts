@@ -5,7 +5,6 @@ import { expect } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { required } from '../../../src/base/assert.ts'
 import type { SeededRandom } from '../../../src/base/random.ts'
-import { IS_CAMPAIGN } from '../../campaign.ts'
 import { troupe, until } from '../os-process.ts'
 import type { Customers } from './customers.ts'
 import { MOST_REPLICAS, type Platform, type Replica } from './platform.ts'
@@ -13,9 +12,9 @@ import { MOST_REPLICAS, type Platform, type Replica } from './platform.ts'
 export const FEWEST_REPLICAS = 3
 const COPIES = 3
 const HOUR_MS = 3_600_000
-/** In the campaign, some faults outlast the 30 s after which a spare takes over. */
-const LONGEST_FAULT_MS = IS_CAMPAIGN ? 45_000 : 3000
-const PURCHASES_IN_FAULT = IS_CAMPAIGN ? 20 : 6
+/** Some faults outlast the 30 s after which a spare takes over. */
+const LONGEST_FAULT_MS = 45_000
+const PURCHASES_IN_FAULT = 20
 
 export interface World {
   readonly platform: Platform
@@ -30,8 +29,8 @@ type Event = (world: World) => Promise<void>
 /** These events may follow each other at once, and may fail no request. */
 export const ORDERLY: Readonly<Record<string, Event>> = {
   async scale({ platform, random }) {
-    await platform.growTo(IS_CAMPAIGN ? MOST_REPLICAS : 5)
-    const count = FEWEST_REPLICAS + (IS_CAMPAIGN ? pick([0, 0, 0, 1, 2, 3], random) : 0)
+    await platform.growTo(MOST_REPLICAS)
+    const count = FEWEST_REPLICAS + pick([0, 0, 0, 1, 2, 3], random)
     while (platform.replicas.length > count) await platform.discard(pick(platform.replicas, random), 'SIGTERM')
   },
 

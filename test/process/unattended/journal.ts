@@ -1,15 +1,13 @@
 /** Writes the events, the failed requests and the output of all replicas into one file, which only a success deletes. */
 
-import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { onTestFinished } from 'vitest'
-import { IS_CAMPAIGN } from '../../campaign.ts'
 import type { OsProcess } from '../os-process.ts'
 
 const COPY_MS = 100
-const PRINTED_CHARACTERS = 60_000
 
 export class Journal {
   readonly #file = join(mkdtempSync(join(tmpdir(), 'troupe-unattended-')), 'journal.log')
@@ -17,8 +15,7 @@ export class Journal {
   constructor() {
     this.announce(`the journal is ${this.#file}`)
     onTestFinished(({ task }) => {
-      if (task.result?.state !== 'fail') return rmSync(dirname(this.#file), { recursive: true })
-      if (!IS_CAMPAIGN) console.log(readFileSync(this.#file, 'utf8').slice(-PRINTED_CHARACTERS))
+      if (task.result?.state !== 'fail') rmSync(dirname(this.#file), { recursive: true })
     })
   }
 

@@ -1,26 +1,25 @@
-/** The campaign `unattended`. In the suite, each kind of event happens once. */
+/** The campaign `unattended`. Each kind of event happens at least once. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { SeededRandom } from '../../../src/base/random.ts'
 import { open } from '../../../src/platform/open.ts'
-import { IS_CAMPAIGN, optionOf, sizeOf } from '../../campaign.ts'
+import { optionOf, sizeOf } from '../../campaign.ts'
 import { HAS_S3, type S3Server, startS3 } from '../../s3.ts'
 import { until } from '../os-process.ts'
 import { type Stage, staged } from '../stage.ts'
 import { audit, auditPayments, fillShelves } from './audit.ts'
-import { Customers, type Failure } from './customers.ts'
+import { Customers } from './customers.ts'
 import { becomeWhole, FAULTS, FEWEST_REPLICAS, ORDERLY, pick, type World } from './events.ts'
 import { canMount, Platform } from './platform.ts'
 
 const DURATION_MS = sizeOf('unattended', 0) * 60_000
-const CUSTOMERS = IS_CAMPAIGN ? 4 : 2
-const BACKUP_EVERY_MS = IS_CAMPAIGN ? 30_000 : 10_000
+const CUSTOMERS = 4
+const BACKUP_EVERY_MS = 30_000
 const NEEDS = 'the right to mount disks, and the S3 server that `.ci/run` installs'
 const SETTINGS = {
   SESSION_SECRET: 'a secret that is only for testing the shop',
   TROUPE_ROLES: 'automatic',
-  ...(!IS_CAMPAIGN && { TROUPE_TAKE_OVER_AFTER_MS: '10000', TROUPE_SHARDS: '4' }),
 }
 
 interface Span {
@@ -54,9 +53,6 @@ async function play(world: World, spans: Span[]): Promise<void> {
   await becomeWhole(world)
 }
 
-/** Only the campaign may check limits of time. */
-const counts = ({ isLate }: Failure): boolean => IS_CAMPAIGN || !isLate
-
 /** Only a request that meets a fault may fail. */
 function checkRequests(stage: Stage, customers: Customers, spans: readonly Span[]): void {
   const faults = spans.filter(({ name }) => name in FAULTS)
@@ -69,7 +65,7 @@ function checkRequests(stage: Stage, customers: Customers, spans: readonly Span[
   stage.measure('requests', customers.requests)
   stage.measure('longestRequestMs', customers.longestMs)
   stage.measure('orders', customers.purchases.length)
-  expect.soft(failuresAt(undefined).filter(counts)).toEqual([])
+  expect.soft(failuresAt(undefined)).toEqual([])
 }
 
 /** Whatever happens, no backup may be late by the rule of the alert. */
@@ -105,9 +101,7 @@ test(
   'the shop loses and doubles no order without an operator, and returns from S3 after the loss of all disks',
   { timeout: DURATION_MS + 1_800_000 },
   staged(async (stage) => {
-    const canRun = HAS_S3 && canMount()
-    if (IS_CAMPAIGN && !canRun) throw new Error(`this campaign needs ${NEEDS}`)
-    stage.needs(canRun, NEEDS)
+    if (!HAS_S3 || !canMount()) throw new Error(`this campaign needs ${NEEDS}`)
     const s3 = await startS3()
     stage.afterwards(() => s3.close())
     const TROUPE_BACKUP = `${s3.address('shop')}&every=${BACKUP_EVERY_MS / 1000}s&keep=3&restore=automatic`
@@ -132,7 +126,7 @@ test(
     const restored = await launch(stage, platform)
     const later = new Customers(platform, random.fork())
     await later.during(CUSTOMERS, () => until(() => later.purchases.length > 0))
-    expect.soft(later.failures.filter(counts)).toEqual([])
+    expect.soft(later.failures).toEqual([])
     // No order of the restored shop may be missing.
     const ledger = [...customers.purchases, ...later.purchases.map((one) => ({ ...one, acknowledgedAt: savedUntil }))]
     stage.measure('ordersAfterBackup', await audit(restored, ledger, savedUntil))
