@@ -16,6 +16,8 @@ export class PostgresCaches {
   readonly #notifier: PostgresNotifier
   /** The keys that were read since the last report, by their maps. The last one was read last. */
   readonly #reads = new Map<string, Set<string>>()
+  /** The regular report that is under way. A trim that overtook it would remove the keys that were just read. */
+  #reporting: { readonly map: string; readonly done: Promise<void> } | undefined
 
   constructor(database: Database, notifier: PostgresNotifier) {
     this.#database = database
@@ -31,11 +33,15 @@ export class PostgresCaches {
 
   /** Reports the reads of all maps. */
   async report(signal: AbortSignal): Promise<void> {
-    for (const map of Array.from(this.#reads.keys())) await this.#report(map, signal)
+    for (const map of Array.from(this.#reads.keys())) {
+      this.#reporting = { map, done: this.#report(map, signal) }
+      await this.#reporting.done
+    }
   }
 
   trim(map: string, { keys, bytes }: MapLimit, options: CallOptions): Promise<number> {
     return this.#database.calls.run(options, async (signal) => {
+      if (this.#reporting?.map === map) await Promise.allSettled([this.#reporting.done])
       await this.#report(map, signal)
       for (const values = [map, keys ?? null, bytes ?? null]; ; ) {
         const [row] = await this.#database.run<{ removed: number | null }>(TRIM, values, signal)
