@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../../../base/time.ts'
 import type { NodeMeasures, QueueTraffic } from '../../../../../contract/model/measures.ts'
-import { ANSWER_HEAD_BYTES } from '../../../../format/command/command.ts'
+import { ANSWER_HEAD_BYTES, STATUS } from '../../../../format/command/command.ts'
 import { encodePage, TOPIC_QUERY } from '../../../../format/command/topic.ts'
 import { servingGroups } from '../../../../format/sharding/shard-map.ts'
 import type { Group } from '../../group/group.ts'
@@ -96,7 +96,10 @@ function groupsOf({ machine }: ShardReplica): readonly string[] {
   const query = new ByteWriter()
   query.u8(TOPIC_QUERY.groups)
   encodePage(query, '', GROUP_LIMIT)
-  const page = new ByteReader(machine.query(query.take()), ANSWER_HEAD_BYTES + 1)
+  const answer = machine.query(query.take())
+  // A range shard refuses all queries until it has its keys.
+  if (answer[0] !== STATUS.ok) return []
+  const page = new ByteReader(answer, ANSWER_HEAD_BYTES + 1)
   return Array.from({ length: page.u32() }, () => page.text())
 }
 
