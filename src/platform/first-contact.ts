@@ -152,8 +152,9 @@ export class FirstContact {
   async #pause(reason: () => Promise<string>): Promise<void> {
     if (this.#waited > this.#noticeAt) {
       this.#noticeAt = this.#waited + NOTICE_MS
-      const end = `\`waitForClusterMs\` ends the wait after ${this.#settings.waitForClusterMs} ms`
-      this.#tell('NO_QUORUM', `the cluster: ${await reason()}. Otherwise ${end}.`)
+      const { waitForClusterMs: limit } = this.#settings
+      const end = Number.isFinite(limit) ? ` Otherwise \`waitForClusterMs\` ends the wait after ${limit} ms.` : ''
+      this.#tell('NO_QUORUM', `the cluster: ${await reason()}.${end}`)
     }
     await sleep(PAUSE_MS * (0.5 + Math.random()))
   }

@@ -42,8 +42,8 @@ test('a node and a client wait for longer than the timeout of a call, say for wh
   const notices = () => warnings.filter((text) => text.startsWith('`open` waits')).sort()
   await until(() => notices().length === 2)
   expect(notices()).toEqual([
-    `\`open\` waits for the cluster: no answer comes from ${addresses[1]}, ${addresses[2]}`,
-    `\`open\` waits for the cluster: no node answers at ${addresses[2]}`,
+    `\`open\` waits for the cluster: no answer comes from ${addresses[1]}, ${addresses[2]}. Start the missing nodes.`,
+    `\`open\` waits for the cluster: no node answers at ${addresses[2]}. Start one.`,
   ])
   expect(opened).toEqual([])
   await Promise.all([node(1), node(2)])

@@ -366,7 +366,8 @@ export class NodeRouter implements NodePart {
       source.reply(request.id, REPLY.status, json({ isDone: true, replicas: 0 }))
       return
     }
-    if (groups.meta?.isLeader === true) {
+    // The first leader has no shard map yet. The caller then asks again, as if there was no leader.
+    if (groups.meta?.isLeader === true && groups.shardMap !== undefined) {
       try {
         const change = readMemberRequest(request.bytes, source.isPeer)
         source.reply(request.id, REPLY.status, json(this.changeMembers(change)))
