@@ -1,4 +1,4 @@
-/** What a program that stops or dies hands over, and what it keeps. */
+/** Tests how work moves away from a program that stops or dies. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { defineActor, defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow } from '../../src/index.ts'

@@ -157,7 +157,7 @@ export async function barOf(
   return state === 'open' ? undefined : { state, other }
 }
 
-/** What a restoration waits for. The errors of calls would name the target of the backups. */
+/** Says why a restoration waits. The errors of calls would name the target of the backups. */
 function obstaclesOf(status: ClusterStatus): readonly string[] {
   return status.members.length === 0
     ? [`NO_QUORUM: ${UNFOUNDED}.`]

@@ -25,7 +25,7 @@ export interface Replica {
   readonly port: number
   readonly disk: string
   readonly process: OsProcess
-  /** What the probes say. The load balancer knows nothing else, not even of a signal. */
+  /** The result of the probes. The load balancer knows nothing else, not even of a signal. */
   isReady: boolean
 }
 

@@ -1,4 +1,4 @@
-/** What the automatic backups need from their node and from their target. */
+/** The ports through which automatic backups reach their node and their target. */
 
 import { type ErrorCode, isTroupeError, messageOf } from '../../../base/error.ts'
 import type { TimePorts } from '../../../base/time.ts'

@@ -45,7 +45,7 @@ export interface BridgeRequest {
   readonly digest: number
 }
 
-/** What the others must take over from all members that are missing or stop: their copies, or at once their votes. */
+/** Other members take over the copies of those that are missing or stop, or at once their votes. */
 export type StopNeed = 'copies' | 'votes'
 
 /** Says that a node is about to stop. Only nodes send it. */

@@ -31,7 +31,7 @@ export interface Attendance extends RoleSettings {
   readonly crowdedMs?: (node: NodeId) => Millis
   /** Whether the members run different versions, so that one that is away is probably being upgraded. */
   readonly isUpgrading: boolean
-  /** What the others must take over before a member can stop. Default: nothing. */
+  /** The duty that a member must hand over before it stops. Default: none. */
   readonly need?: StopNeed | undefined
 }
 
