@@ -366,11 +366,13 @@ export class NodeRouter implements NodePart {
       source.reply(request.id, REPLY.status, json({ isDone: true, replicas: 0 }))
       return
     }
-    // The first leader has no shard map yet. The caller then asks again, as if there was no leader.
-    if (groups.meta?.isLeader === true && groups.shardMap !== undefined) {
+    if (groups.meta?.isLeader === true) {
       try {
         const change = readMemberRequest(request.bytes, source.isPeer)
-        source.reply(request.id, REPLY.status, json(this.changeMembers(change)))
+        // The first leader has no shard map yet, so the caller must ask again. An acceptor reports only once.
+        if (groups.shardMap === undefined && change.type !== 'acceptor')
+          source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
+        else source.reply(request.id, REPLY.status, json(this.changeMembers(change)))
       } catch (error) {
         if (!(error instanceof TroupeError)) throw error
         source.reply(request.id, REPLY.refused, refusal(error.code, error.message))
