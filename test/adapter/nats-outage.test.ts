@@ -49,6 +49,8 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     const done = work(troupe)
     await troupe.queue(jobs).send('before')
     await until(() => done.includes('before'))
+    // A message whose acknowledgement is still on its way would come again.
+    await expect.poll(() => server.ask('STREAM.INFO.troupe-queues-jobs')).toMatchObject({ state: { messages: 0 } })
     await server.kill()
     const sent = troupe.queue(jobs).send('meanwhile', { timeout: 60_000 })
     await sleep(500)
@@ -56,6 +58,22 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     await sent
     await until(() => done.includes('meanwhile'))
     expect(done).toEqual(['before', 'meanwhile'])
+  })
+
+  test('a full worker goes on after NATS has forgotten its deliveries', async () => {
+    const server = await start()
+    const queue = (await connect(server.address)).queue(jobs)
+    const done: string[] = []
+    const forget = async () => {
+      const { config } = await server.ask('CONSUMER.INFO.troupe-queues-jobs.workers')
+      await server.ask('CONSUMER.DELETE.troupe-queues-jobs.workers')
+      await server.ask('CONSUMER.CREATE.troupe-queues-jobs.workers', { stream_name: 'troupe-queues-jobs', config })
+    }
+    for (const value of ['first', 'second', 'third']) await queue.send(value)
+    const worker = queue.work(({ value }) => (done.push(value) === 1 ? forget() : undefined), { prefetch: 1 })
+    ends.push(() => worker.close())
+
+    await expect.poll(() => done).toContain('third')
   })
 
   test('a dead letter has the same bytes as the message, even if another program has sent it to NATS', async () => {

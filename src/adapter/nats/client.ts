@@ -42,6 +42,8 @@ export interface NatsRequest {
   readonly payload: Uint8Array
   readonly headers?: MsgHdrs | undefined
   readonly effect: Effect
+  /** Runs before the request is repeated because no reply has come. It throws if none can come. */
+  readonly onSilence?: () => Promise<void>
 }
 
 /** Knows when a call of the application must end, however many requests it takes. */
@@ -145,7 +147,8 @@ export class NatsClient {
   }
 
   /** Sends a request until a reply has come. Undefined if nobody listens on the request's subject. */
-  async request({ subject, payload, headers, effect }: NatsRequest, deadline: Deadline): Promise<Msg | undefined> {
+  async request(request: NatsRequest, deadline: Deadline): Promise<Msg | undefined> {
+    const { subject, payload, headers, effect, onSilence } = request
     for (let wait = REPLY_MS; ; wait = LONGEST_REPLY_MS) {
       const link = await this.connect(deadline)
       const timeout = effect === 'write' ? deadline.timeout : Math.min(wait, deadline.timeout)
@@ -161,6 +164,7 @@ export class NatsClient {
         }
         if (effect !== 'read') deadline.lost = error
         if (effect === 'write' || deadline.isOver) throw error
+        await onSilence?.()
       }
     }
   }

@@ -10,11 +10,11 @@ import { maxAttemptsOf } from '../../contract/convention/attempts.ts'
 import { staleDelivery } from '../../contract/errors.ts'
 import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
 import { REAL_TIME } from '../shared/time.ts'
-import type { JetStream } from './api.ts'
+import { ERRORS, type JetStream } from './api.ts'
 import type { Deadline } from './client.ts'
 import { ID, type Payloads, readHeaders, readKey, SENT } from './message-format.ts'
-import type { QueueStream } from './queue-catalog.ts'
-import { findMessage } from './streams.ts'
+import { type QueueStream, WORKERS } from './queue-catalog.ts'
+import { findMessage, unless } from './streams.ts'
 
 const encoder = new TextEncoder()
 const ACKNOWLEDGED = encoder.encode('+ACK')
@@ -137,7 +137,8 @@ export class NatsSettler implements Settler<NatsMessage, 'postpone'> {
    * Answers the server, but only while the lease lasts: the server would accept a late answer, too, although another
    * worker has the message by then.
    */
-  #answer({ id, original, leaseEnd }: NatsMessage, payload: Uint8Array, options: CallOptions): Promise<void> {
+  #answer(message: NatsMessage, payload: Uint8Array, options: CallOptions): Promise<void> {
+    const { id, original, leaseEnd } = message
     const { client } = this.#api
     const left = leaseEnd - performance.now()
     if (left <= 0) return Promise.reject(staleDelivery(id))
@@ -145,7 +146,8 @@ export class NatsSettler implements Settler<NatsMessage, 'postpone'> {
     // Send a `-NAK` only once: a second one could take the message away from the next worker.
     const effect = payload === ACKNOWLEDGED || payload === TERMINATED || payload === WORKING ? 'write-once' : 'write'
     return client.run({ ...options, timeout }, async (deadline) => {
-      const request = { subject: original.reply ?? '', payload, effect } as const
+      const onSilence = (): Promise<void> => this.#checkDelivered(message, deadline)
+      const request = { subject: original.reply ?? '', payload, effect, onSilence } as const
       while ((await client.request(request, deadline)) === undefined) {
         // Try again until the lease is over: the consumer has no leader, or is gone and will be created again.
         if (deadline.isOver) throw staleDelivery(id)
@@ -153,6 +155,23 @@ export class NatsSettler implements Settler<NatsMessage, 'postpone'> {
       }
     })
   }
+
+  /**
+   * Ends the lease if the server has forgotten the delivery in a crash. It then ignores the acknowledgement, but still
+   * confirms each extension. So the message would take up room in its worker for ever.
+   */
+  async #checkDelivered(message: NatsMessage, deadline: Deadline): Promise<void> {
+    const info = this.#api.call<Progress>(`CONSUMER.INFO.${message.target.stream}.${WORKERS}`, undefined, deadline)
+    const found = await unless(info, ERRORS.consumerNotFound, ERRORS.streamNotFound)
+    if (found !== undefined && found.delivered.stream_seq >= Number(message.sequence)) return
+    message.leaseEnd = 0
+    deadline.lost = undefined
+    throw staleDelivery(message.id)
+  }
+}
+
+interface Progress {
+  readonly delivered: { readonly stream_seq: number }
 }
 
 function failedFor(delay: Millis): Uint8Array {
