@@ -49,12 +49,15 @@ export default class TestReporter {
     if (file.errors().length > 0) count.failed.push(path)
     for (const suite of file.children.allSuites())
       if (suite.errors().length > 0) count.failed.push(`${path}: ${suite.fullName}`)
+    let unfinished
     for (const test of file.children.allTests()) {
       const { state, errors: [error] = [] } = test.result()
       if (state === 'passed') count.passed++
       else if (state === 'failed') count.failed.push(`${path}: ${test.fullName}\n${reasonOf(error)}`)
+      else if (state === 'pending') unfinished ??= test.fullName
       else if (this.#isSelected(test)) count.skipped.push(`${path}: ${test.fullName}`)
     }
+    if (unfinished !== undefined) count.failed.push(`${path}: the process ended early, at: ${unfinished}`)
   }
 
   /** @param {import('vitest/node').TestCase} test */
