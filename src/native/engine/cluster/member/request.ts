@@ -178,5 +178,6 @@ function isNumber(value: unknown): value is number {
 
 /** Sends requests to the leader of the meta group. The sender repeats each until it has taken effect. */
 export interface MemberRequests {
-  tell(leader: NodeId, request: MemberRequest): void
+  /** @param missed called if the leader may not have handled the request */
+  tell(leader: NodeId, request: MemberRequest, missed?: () => void): void
 }

@@ -119,7 +119,8 @@ export class ClusterNode {
   drain(timeoutMs: Millis, done: () => void): void {
     const { clock } = this.#context.ports
     const deadline = clock.now() + timeoutMs
-    this.release(timeoutMs, () => this.#parts.leaders.drain(this.#context, deadline - clock.now(), done))
+    const { leaders, requests } = this.#parts
+    this.release(timeoutMs, () => leaders.drain(this.#context, requests, deadline - clock.now(), done))
   }
 
   /** Stops like `stop`, but first tells the next leaders which consumers have messages. */

@@ -60,8 +60,11 @@ export class AcceptorChanges {
     } else if (report !== undefined && meta.leader !== undefined) {
       const isNews =
         acceptors === undefined ? report.isUsed || meta.core.term !== this.#informedTerm : isWanted(report, acceptors)
-      if (isNews) this.#ports.requests.tell(meta.leader, { type: 'acceptor', ...report })
       this.#informedTerm = meta.core.term
+      const missed = (): void => {
+        this.#informedTerm = undefined
+      }
+      if (isNews) this.#ports.requests.tell(meta.leader, { type: 'acceptor', ...report }, missed)
     }
     return acceptors === undefined ? report?.isUsed === true : acceptors.next.length > 0
   }

@@ -190,14 +190,14 @@ export class Leaders {
   }
 
   /** Hands over each leadership that another node can take. Calls `done` after that, or after `timeoutMs`. */
-  drain(context: NodeContext, timeoutMs: Millis, done: () => void): void {
+  drain(context: NodeContext, requests: { readonly isBequeathing: boolean }, timeoutMs: Millis, done: () => void): void {
     this.isDraining = true
     const { clock, scheduler } = context.ports
     const deadline = clock.now() + timeoutMs
     const settleMs = Math.min(SETTLE_MS, timeoutMs / 2)
     const step = (): void => {
       const now = clock.now()
-      if (context.isStopped || now >= deadline || !this.handOver(now, settleMs)) done()
+      if (context.isStopped || now >= deadline || !(this.handOver(now, settleMs) || requests.isBequeathing)) done()
       else scheduler.at(now + DRAIN_STEP_MS, step)
     }
     step()

@@ -3,8 +3,10 @@
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../../base/binary/bytes.ts'
 import { isTroupeError } from '../../../../../base/error.ts'
 import type { NodeId } from '../../../../../base/identity.ts'
+import type { Millis } from '../../../../../base/time.ts'
 import { NO_SHARD, OPERATION, REPLY, type Request, readReply } from '../../../../format/wire/request.ts'
 import type { Question } from '../../group/piece-repair.ts'
+import { CLAIM_MS } from '../../leader/delivery-leases.ts'
 import type { MemberRequest } from '../../member/request.ts'
 import { Forwards } from '../../stream/forwards.ts'
 import { type ReplyTarget, Source } from '../../stream/source.ts'
@@ -18,8 +20,6 @@ interface Waiter {
   readonly id: number
 }
 
-const NOBODY: ReplyTarget = { reply: () => undefined }
-
 export class OwnRequests {
   /** The sources that have replies to send at the end of the turn of the event loop. The router adds its own. */
   readonly dirty: Source[] = []
@@ -29,6 +29,8 @@ export class OwnRequests {
   readonly #context: NodeContext
   readonly #waiters = new Map<number, Waiter>()
   #lastId = 0
+  #unreadBequests = 0
+  #bequeathedAt: Millis = 0
 
   constructor(context: NodeContext, transport: Transport, leaders: Leaders) {
     this.#context = context
@@ -39,9 +41,10 @@ export class OwnRequests {
   }
 
   /** Sends a request to the leader of the meta group. The sender repeats it until it has taken effect. */
-  tell(leader: NodeId, request: MemberRequest): void {
+  tell(leader: NodeId, request: MemberRequest, missed?: () => void): void {
     const bytes = new TextEncoder().encode(JSON.stringify(request))
-    this.send(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes }, NOBODY)
+    const target: ReplyTarget = { reply: (_, status) => (status === REPLY.status ? undefined : missed?.()) }
+    this.send(leader, { operation: OPERATION.members, shard: NO_SHARD, bytes }, target)
   }
 
   /** Queries another node's replica of a shard, however stale it is. */
@@ -54,7 +57,14 @@ export class OwnRequests {
 
   /** Sends a bequest once. If it is lost, the next leader waits as after a crash. */
   bequeath(node: NodeId, shard: number, bytes: Uint8Array): void {
-    this.send(node, { operation: OPERATION.bequest, shard, bytes }, NOBODY)
+    this.#unreadBequests++
+    this.#bequeathedAt = this.#context.ports.clock.now()
+    this.send(node, { operation: OPERATION.bequest, shard, bytes }, { reply: () => void this.#unreadBequests-- })
+  }
+
+  /** Whether a stop could still cost a bequest: a peer that writes to a closed connection loses its unread data. */
+  get isBequeathing(): boolean {
+    return this.#unreadBequests > 0 && this.#context.ports.clock.now() < this.#bequeathedAt + CLAIM_MS
   }
 
   /** Sends a request that any node answers at once. */

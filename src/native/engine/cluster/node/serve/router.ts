@@ -369,7 +369,7 @@ export class NodeRouter implements NodePart {
     if (groups.meta?.isLeader === true) {
       try {
         const change = readMemberRequest(request.bytes, source.isPeer)
-        // The first leader has no shard map yet, so the caller must ask again. An acceptor reports only once.
+        // The first leader has no shard map yet, so the caller must ask again. Acceptors need none.
         if (groups.shardMap === undefined && change.type !== 'acceptor')
           source.reply(request.id, REPLY.notLeader, leaderHint(undefined))
         else source.reply(request.id, REPLY.status, json(this.changeMembers(change)))
