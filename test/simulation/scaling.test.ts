@@ -100,6 +100,18 @@ describe.each(['manual', 'automatic'])('with %s roles', (roles) => {
     expect(await problems()).toEqual([])
   })
 
+  test('a deploy replaces all nodes of a cluster that has fewer nodes than copies', async () => {
+    const { start, stop, rest, members, problems } = await begin(roles, 3, 5)
+    for (const node of [N2, N3, N1]) {
+      await start()
+      await stop(node)
+    }
+    expect(await problems()).toEqual([])
+    for (const _ of [1, 2]) await start()
+    await rest(400_000)
+    expect(members()).toEqual([N4, N5, 'n6', 'n7', 'n8'])
+  })
+
   test('a rolling restart moves no data, and no node waits', async () => {
     const { scene, fleet, stop, rest, places } = await begin(roles, 5)
     const before = places()

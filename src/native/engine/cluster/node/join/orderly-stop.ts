@@ -7,7 +7,7 @@ import type { NodeId } from '../../../../../base/identity.ts'
 import type { Millis } from '../../../../../base/time.ts'
 import { STRICT_LEVEL } from '../../../../format/command/level.ts'
 import { majorityOf } from '../../../protocol/raft/quorum.ts'
-import type { ListedMember } from '../../../wire/member.ts'
+import { DEFAULT_COPIES, type ListedMember } from '../../../wire/member.ts'
 import type { Group } from '../../group/group.ts'
 import type { Groups } from '../../group/groups.ts'
 import { sameMember } from '../../member/list.ts'
@@ -112,7 +112,8 @@ export class OrderlyStop {
     const { level, shardMap, meta, memberList: list } = this.#parts.groups
     const { isStopped, settings } = this.#context
     if (this.#isReleased || isStopped || level < STRICT_LEVEL || shardMap === undefined) return false
-    if (this.#listed === undefined || list.members.length <= (settings.choosesRoles ? 1 : list.copies)) return false
+    const fewest = settings.choosesRoles ? 1 : Math.min(DEFAULT_COPIES, list.copies)
+    if (this.#listed === undefined || list.members.length <= fewest) return false
     return meta !== undefined && votersOf(meta).every((voters) => this.#isServing(voters))
   }
 
