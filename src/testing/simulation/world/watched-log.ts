@@ -63,9 +63,9 @@ export class WatchedLog implements LogDevice {
     this.#staged.set(group, after(before, write))
     const end = write.type === 'entries' ? write.entries.at(-1) : write.type === 'snapshot' ? write.position : undefined
     if (end !== undefined) this.#ends.set(group, end)
-    // Count only entries that stay: entries on disk that are being replaced are no longer durable.
+    // Count only entries that stay: entries on disk that are being replaced or deleted are no longer durable.
     const durable = this.durable(group)
-    const kept = write.type === 'entries' ? (write.entries[0]?.index ?? 1) - 1 : durable.last
+    const kept = write.type === 'entries' ? (write.entries[0]?.index ?? 1) - 1 : end === ORIGIN ? 0 : durable.last
     if (kept < durable.last) this.#durable.set(group, { ...durable, last: kept })
   }
 
