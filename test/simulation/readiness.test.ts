@@ -49,6 +49,23 @@ test('a replica that is cut off is not ready, while a client that reaches both s
   for (const _ of scene.cluster.nodes) expect(await isReady(client)).toBe(true)
 })
 
+test('without a majority of the acceptors, only a program that uses Paxos maps is not ready', async () => {
+  scene = await Scene.begin({ nodes: 9, shards: 1 })
+  const [user, other] = [scene.application().troupe, scene.application().troupe]
+  await scene.settled(user.map(defineMap('flags', { consensus: 'paxos' })).set('a', 1))
+  await scene.pass(5000)
+  const groups = scene.cluster.status(scene.leader)?.groups.slice(1) ?? []
+  const shardsOn = (node: string) => groups.filter(({ replicas }) => replicas.includes(node)).length
+  const acceptors = scene.leaderless(scene.leader).registers.voters?.incoming ?? []
+  const lost = acceptors.toSorted((one, next) => shardsOn(one) - shardsOn(next)).slice(0, 3)
+  for (const node of lost) scene.cluster.crash(node)
+  await scene.pass(6000)
+  expect([await isReady(user), await isReady(other)]).toEqual([false, true])
+  for (const node of lost) scene.cluster.restart(node)
+  await scene.pass(6000)
+  expect(await isReady(user)).toBe(true)
+})
+
 test('a removed replica is ready exactly if its calls work', async () => {
   scene = await Scene.begin({ nodes: 4 })
   const removed = scene.followers.slice(0, 1)

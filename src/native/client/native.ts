@@ -104,7 +104,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     outcome: (operationId: string, call: CallOptions): Promise<OperationOutcome> =>
       askOutcome(router, operationId, call),
     status: (call: CallOptions): Promise<ClusterStatus> => askStatus(router, call),
-    ping: pingOf(router, !options.direct),
+    ping: pingOf(router, !options.direct, (call) => registers().ping(call)),
     // A client has no node of its own, so it reports no measures: each node reports its own.
     ...(options.direct ? {} : { measures }),
     settled: (): Promise<void> => router.settled(),

@@ -73,13 +73,20 @@ const PAGE_LIMIT = 65_536
 export class NativeRegisters implements Registers {
   readonly #router: Router
   readonly #rounds: KnownRounds
+  #isUsed = false
 
   constructor(router: Router) {
     this.#router = router
     this.#rounds = new KnownRounds(router.clock, router.sessions)
   }
 
+  /** Reads a register, unless this program has never used one: a first read would make the cluster choose acceptors. */
+  async ping(options: CallOptions): Promise<void> {
+    if (this.#isUsed) await this.get('troupe/ping', '', options)
+  }
+
   async get(map: string, key: string, options: CallOptions): Promise<StoredValue | Absent> {
+    this.#isUsed = true
     const writer = new ByteWriter(64)
     writeRegisterCall(writer, { map, key, change: { type: 'get' }, waitMs: waitOf(options) })
     const answer = await this.#router.submit(new Operation(GET, { map, key, value: writer.take() }), options)
@@ -138,6 +145,7 @@ export class NativeRegisters implements Registers {
   }
 
   async #write(call: WriteCall, options: RegisterWriteOptions): Promise<RegisterAnswer> {
+    this.#isUsed = true
     const { map, key, change } = call
     const request = new RegisterWrite(call, options.timeout ?? DEFAULT_TIMEOUT_MS, this.#rounds)
     const operation = new Operation(warranted(WRITES[change.type], options), { map, key, request })

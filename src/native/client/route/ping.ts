@@ -1,4 +1,4 @@
-/** Finds out whether the calls of this driver reach all shards, and the eventually consistent maps. */
+/** Finds out whether the calls of this driver reach all shards, and the maps without a leader. */
 
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -26,6 +26,8 @@ export const FIND_NODE: Verb<Operation<unknown>['link']> = {
   decode: (_, { link }) => link,
 }
 
+type Ping = (options: CallOptions) => Promise<void>
+
 /**
  * Believes a node that says that all is well, so that mere load fails no check. Otherwise a read of each shard decides,
  * because an election may be about to end, or another node may know a way.
@@ -33,21 +35,22 @@ export const FIND_NODE: Verb<Operation<unknown>['link']> = {
  * @param hasNode whether the program runs the node. Its first success then waits until all data has a second copy,
  * because a platform takes that success as the signal to discard the next replica.
  */
-export function pingOf(router: Router, hasNode: boolean): (options: CallOptions) => Promise<void> {
+export function pingOf(router: Router, hasNode: boolean, pingRegisters: Ping): Ping {
   let isStarting = hasNode
   return async (options) => {
     let status = await askStatus(router, options)
+    const brief = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
     if (status.accepts?.strong !== 'all' || !status.accepts.eventual) {
-      await readShards(router, status.accepts?.eventual === false, options)
+      await readShards(router, status.accepts?.eventual === false, brief)
       if (isStarting) status = await askStatus(router, options)
     }
+    if (status.accepts?.paxos === false) await pingRegisters(brief)
     if (isStarting && status.awaitsCopy === true) throw new TroupeError('OVERLOADED', COPYING)
     isStarting = false
   }
 }
 
-async function readShards(router: Router, lacksEventual: boolean, options: CallOptions): Promise<void> {
-  const call = { ...options, timeout: Math.min(READ_MS, options.timeout ?? READ_MS) }
+async function readShards(router: Router, lacksEventual: boolean, call: CallOptions): Promise<void> {
   const shards = [...(await router.whenReady(call)), ...router.routes.rangeShards]
   const reads = shards.map((shard) => router.ask(ASK, shard, call, (writer) => encodeLockQuery(writer, 'ping')))
   await Promise.all([...reads, lacksEventual && router.submit(new Operation(FIND_NODE, {}), call)])

@@ -190,7 +190,12 @@ export class Leaders {
   }
 
   /** Hands over each leadership that another node can take. Calls `done` after that, or after `timeoutMs`. */
-  drain(context: NodeContext, requests: { readonly isBequeathing: boolean }, timeoutMs: Millis, done: () => void): void {
+  drain(
+    context: NodeContext,
+    requests: { readonly isBequeathing: boolean },
+    timeoutMs: Millis,
+    done: () => void,
+  ): void {
     this.isDraining = true
     const { clock, scheduler } = context.ports
     const deadline = clock.now() + timeoutMs
