@@ -1,8 +1,9 @@
 /** Measures in virtual time how long each kind of work pauses when one of three replicas stops or dies. */
 
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import * as library from '../../src/index.ts'
+import { LeaderTasks } from '../../src/native/engine/cluster/leader/tasks.ts'
 import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { defineWork, drive, LIMIT_MS, longestOf, type Note, serve } from '../deploy-work.mjs'
 import { Replica } from './replica.ts'
@@ -65,4 +66,15 @@ test.for(CASES)('no work pauses for more than $limit ms at the $end of $victim',
   await scene.pass(limit)
 
   expect(Object.entries(longestOf(notes, since)).filter(([, pause]) => pause > limit)).toEqual([])
+})
+
+test('a leader that stops in order stays until the other replicas have read its bequests', async () => {
+  const [shards, followers] = [2, 2]
+  scene = await Scene.begin({ shards, delayMs: 50 })
+  const inherit = vi.spyOn(LeaderTasks.prototype, 'inherit')
+  onTestFinished(() => inherit.mockRestore())
+
+  await scene.settled(new Promise<void>((resolve) => scene.cluster.shutDown(scene.leader, 10_000, resolve)))
+
+  expect(inherit.mock.calls.filter(([{ term }]) => term === 1)).toHaveLength(shards * followers)
 })

@@ -1,6 +1,8 @@
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { defineMap } from '../../src/index.ts'
+import { Leaderless } from '../../src/native/engine/cluster/node/store/leaderless.ts'
 import { Scene } from './scene.ts'
 
 const strong = defineMap<number>('strong')
@@ -45,6 +47,31 @@ test('a new node confirms no write before its cluster is founded, and founds it 
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected'])
   await scene.restart(first, 100)
   expect(await statesOnceAllRun()).toEqual(new Set(['up']))
+})
+
+test('calls for ranges that reach the first leader before its shard map wait for it', async () => {
+  scene = Scene.unfounded({ delayMs: 50 })
+  await scene.pass(50)
+  const { nodes } = scene.cluster.connect(scene.application().computer, scene.cluster.nodes)
+  const calls = []
+  for (; scene.now < 2000; await scene.pass(50)) calls.push(nodes.change({ type: 'ranges' }, {}))
+  const outcomes = await scene.settled(Promise.allSettled(calls))
+  expect(outcomes.filter(({ status }) => status === 'rejected')).toEqual([])
+})
+
+test('two nodes serve registers although the first reports of an acceptor are lost', async () => {
+  const lose = vi.spyOn(Leaderless.prototype, 'reported').mockImplementation(() => {
+    throw new TroupeError('OVERLOADED', 'the report is lost')
+  })
+  onTestFinished(() => lose.mockRestore())
+  scene = await Scene.begin({ nodes: 2 })
+  expect(lose).toHaveBeenCalled()
+  lose.mockRestore()
+  // A node whose own program uses a register reports again anyway.
+  const planner = scene.cluster.status(scene.leader)?.groups[0]?.leader as NodeId
+  const map = scene.application([planner]).troupe.map(registers)
+  await scene.settled(map.set('key', 1))
+  expect(await scene.settled(map.get('key'))).toMatchObject({ value: 1 })
 })
 
 test.each([1, 2, 3, 5])('%i new nodes found their cluster, whenever some of them crash meanwhile', async (nodes) => {
