@@ -60,7 +60,7 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     expect(done).toEqual(['before', 'meanwhile'])
   })
 
-  test('a full worker goes on after NATS has forgotten its deliveries', async () => {
+  test.for(['succeeds', 'throws'])('a full worker goes on if NATS forgets a delivery that %s', async (end) => {
     const server = await start()
     const queue = (await connect(server.address)).queue(jobs)
     const done: string[] = []
@@ -68,6 +68,7 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
       const { config } = await server.ask('CONSUMER.INFO.troupe-queues-jobs.workers')
       await server.ask('CONSUMER.DELETE.troupe-queues-jobs.workers')
       await server.ask('CONSUMER.CREATE.troupe-queues-jobs.workers', { stream_name: 'troupe-queues-jobs', config })
+      if (end === 'throws') throw new Error('no')
     }
     for (const value of ['first', 'second', 'third']) await queue.send(value)
     const worker = queue.work(({ value }) => (done.push(value) === 1 ? forget() : undefined), { prefetch: 1 })

@@ -10,11 +10,11 @@ import { maxAttemptsOf } from '../../contract/convention/attempts.ts'
 import { staleDelivery } from '../../contract/errors.ts'
 import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
 import { REAL_TIME } from '../shared/time.ts'
-import { ERRORS, type JetStream } from './api.ts'
-import type { Deadline } from './client.ts'
+import type { JetStream } from './api.ts'
+import { Deadline } from './client.ts'
 import { ID, type Payloads, readHeaders, readKey, SENT } from './message-format.ts'
 import { type QueueStream, WORKERS } from './queue-catalog.ts'
-import { findMessage, unless } from './streams.ts'
+import { findMessage } from './streams.ts'
 
 const encoder = new TextEncoder()
 const ACKNOWLEDGED = encoder.encode('+ACK')
@@ -22,6 +22,8 @@ const FAILED = encoder.encode('-NAK')
 const TERMINATED = encoder.encode('+TERM')
 const WORKING = encoder.encode('+WPI')
 const PAUSE_MS: Millis = 100
+/** How long the question about a delivery may delay the next attempt to settle it. */
+const CHECK_MS: Millis = 500
 
 /** Makes a message a dead letter. Resolves when the dead letter is stored. */
 export type Bury = (message: NatsMessage, reason: DeathReason, error: Uint8Array, options: CallOptions) => Promise<void>
@@ -161,9 +163,10 @@ export class NatsSettler implements Settler<NatsMessage, 'postpone'> {
    * confirms each extension. So the message would take up room in its worker for ever.
    */
   async #checkDelivered(message: NatsMessage, deadline: Deadline): Promise<void> {
-    const info = this.#api.call<Progress>(`CONSUMER.INFO.${message.target.stream}.${WORKERS}`, undefined, deadline)
-    const found = await unless(info, ERRORS.consumerNotFound, ERRORS.streamNotFound)
-    if (found !== undefined && found.delivered.stream_seq >= Number(message.sequence)) return
+    const brief = new Deadline({ timeout: Math.min(CHECK_MS, deadline.timeout) })
+    const info = this.#api.call<Progress>(`CONSUMER.INFO.${message.target.stream}.${WORKERS}`, undefined, brief)
+    const found = await info.catch(() => undefined)
+    if (found === undefined || found.delivered.stream_seq >= Number(message.sequence)) return
     message.leaseEnd = 0
     deadline.lost = undefined
     throw staleDelivery(message.id)

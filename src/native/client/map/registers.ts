@@ -113,6 +113,7 @@ export class NativeRegisters implements Registers {
   }
 
   async *scan(map: string, range: KeyRange, options: RegisterScanOptions): AsyncGenerator<ScannedEntry> {
+    this.#isUsed = true
     // The character after the one that separates the name of the map from the key.
     const until = range.until === '' ? `${map}\u0001` : `${map}\0${range.until}`
     const span = { from: `${map}\0${range.from}`, until }
