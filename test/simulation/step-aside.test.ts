@@ -204,6 +204,22 @@ test('a full node does not repeat an eventual write whose answer is lost', async
   await scene.settled(troupe.map(eventual).set('a', 'c'))
 })
 
+test('no eventual write of a full node fails when the member that takes them stops in order', async () => {
+  const { scene, troupe, fleet, second, third, disk } = await begin({ delayMs: 10 })
+  disk.crowd()
+  await scene.pass(2000)
+  const asked = vi.spyOn(EventualMaps.prototype, 'request')
+  onTestFinished(() => asked.mockRestore())
+  await scene.settled(troupe.map(eventual).set('a', 'b'))
+  const helper = asked.mock.contexts[0] === scene.leaderless(second).eventual ? second : third
+  fleet.stop(helper)
+  const writes = []
+  for (; scene.cluster.isRunning(helper); await scene.pass(4))
+    writes.push(Promise.allSettled([troupe.map(eventual).set(`${writes.length}`, 'b')]))
+  const outcomes = (await scene.settled(Promise.all(writes))).map(([{ status }]) => status)
+  expect(new Set(outcomes)).toEqual(new Set(['fulfilled']))
+})
+
 test('a watch of an eventual map fails when its node misses a change, and the next one follows another node', async () => {
   const { scene, troupe, disk } = await begin()
   const map = troupe.map(eventual)

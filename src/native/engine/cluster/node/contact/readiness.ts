@@ -4,7 +4,7 @@
  *
  * The same report says whether the node has caught up since its start. Until then nobody knows whether its data
  * directory is complete. It also says whether the node must stay a member for its eventually consistent maps,
- * whether it leads the meta group, whether its shard map has range shards, and whether its disk is full.
+ * whether it leads the meta group, whether its shard map has range shards, whether its disk is full, and whether it stops.
  */
 
 import type { NodeId } from '../../../../../base/identity.ts'
@@ -21,6 +21,7 @@ const LEADS_META = 8
 const HAS_RANGES = 16
 const DISK_FULL = 32
 const BEHIND = 64
+const STOPS = 128
 
 /** The facts that a node reports about itself. */
 interface Report extends Partial<Pick<Groups, 'meta' | 'shardMap'>> {
@@ -110,6 +111,19 @@ export class Readiness implements NodePart {
     return ((this.#peers.get(peer) ?? 0) & LEADS_META) !== 0
   }
 
+  /** Whether a connected peer is about to stop. */
+  isStopping(peer: NodeId): boolean {
+    return ((this.#peers.get(peer) ?? 0) & STOPS) !== 0
+  }
+
+  /** Tells the peers that stand aside at once that this node stops. Returns whether there are any. */
+  announceStop(): boolean {
+    this.#report |= STOPS
+    const aside = [...this.#peers.keys()].filter((peer) => this.standsAside(peer))
+    for (const peer of aside) this.#tell(peer)
+    return aside.length > 0
+  }
+
   /** Whether the shard map of this node or of a peer has range shards. */
   get knowsOfRanges(): boolean {
     return [this.#report, ...this.#peers.values()].some((report) => (report & HAS_RANGES) !== 0)
@@ -125,7 +139,7 @@ export class Readiness implements NodePart {
     meta,
     shardMap,
   }: Report): void {
-    this.#report = (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent ? CAUGHT_UP : 0)
+    this.#report = (this.#report & STOPS) | (isReady ? READY : 0) | (this.hasCaughtUp() || isCurrent ? CAUGHT_UP : 0)
     if (isDiskFull) this.#report |= DISK_FULL
     if (isBehind) this.#report |= BEHIND
     if (keepsData) this.#report |= KEEPS_DATA

@@ -39,6 +39,8 @@ const [ASK_MS, LOOK_MS] = [100, 10]
 const GRACE_MS: Millis = 1000
 /** How long before its deadline the node gives up its votes without successors. */
 const LAST_RESORT_MS: Millis = 5000
+/** How long the node still answers the writes that a peer with a full disk has passed on to it. */
+const DETOUR_MS: Millis = 500
 
 export class OrderlyStop {
   readonly #context: NodeContext
@@ -68,10 +70,12 @@ export class OrderlyStop {
   /** Calls `done` when the others can go on without this node, when waiting cannot help, or after `timeoutMs`. */
   release(timeoutMs: Millis, done: () => void): void {
     const { clock, scheduler, observe } = this.#context.ports
-    const since = clock.now()
+    const deadline = clock.now() + timeoutMs
+    const hasDetours = !this.#isReleased && this.#parts.readiness.announceStop()
+    const since = clock.now() + (hasDetours ? Math.min(DETOUR_MS, timeoutMs / 2) : 0)
     const look = (): void => {
       const isAwaited = this.#hasHeirs && !this.#isDispensable(since)
-      if (isAwaited && clock.now() < since + timeoutMs) {
+      if (isAwaited && clock.now() < deadline) {
         scheduler.at(clock.now() + LOOK_MS, look)
         return
       }
@@ -80,7 +84,8 @@ export class OrderlyStop {
       done()
     }
     this.announce(timeoutMs)
-    look()
+    if (hasDetours) scheduler.at(since, look)
+    else look()
   }
 
   #ask(): void {

@@ -103,7 +103,9 @@ export class Detour {
     const { readiness } = this.#parts
     const current = this.#others.filter((node) => !readiness.isBehind(node))
     const roomy = current.filter((node) => !readiness.standsAside(node))
-    const nodes = roomy.length === 0 && this.isBehind ? current : roomy
+    const able = roomy.length === 0 && this.isBehind ? current : roomy
+    const lasting = able.filter((node) => !readiness.isStopping(node))
+    const nodes = lasting.length > 0 ? lasting : able
     if (this.#node === undefined || !nodes.includes(this.#node))
       this.#node = nodes.find((node) => readiness.isReady(node)) ?? nodes[0]
     return this.#node
