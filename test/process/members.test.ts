@@ -136,14 +136,16 @@ test(
     })
     stage.measure('transferPauseMs', pause, 100)
     // A hub that the load makes busy gives each shard to its first replica.
-    const astray = (await groupsOf(next)).filter(
-      ({ shard, leader, replicas: [first] }) =>
-        moved.some((one) => one.shard === shard) && leader !== next && (leader !== first || leader === busiest),
-    )
-    expect(astray).toEqual([])
+    const astray = async () =>
+      (await groupsOf(next)).filter(
+        ({ shard, leader, replicas: [first] }) =>
+          moved.some((one) => one.shard === shard) && leader !== next && (leader !== first || leader === busiest),
+      )
+    // A leader whose disk stalls steps aside for a while.
+    await expect.poll(astray).toEqual([])
     const shard = moved[0]?.shard
     await operate(cluster, next, ['transfer', '--shard', String(shard), '--to', busiest])
-    expect(await groupsOf(busiest)).toContainEqual(expect.objectContaining({ shard, leader: busiest }))
+    await expect.poll(() => groupsOf(busiest)).toContainEqual(expect.objectContaining({ shard, leader: busiest }))
     expect(await stage.finish(load, client)).toEqual(NO_FAILED_CALLS)
   }),
 )

@@ -16,11 +16,13 @@ export interface Ended {
   readonly code: number | null
   readonly signal: string | null
   readonly stdout: string
+  /** Without a command's notices of what it waits for, because the speed of the machine decides whether they appear. */
   readonly stderr: string
 }
 
 /** How long a test waits for a process. It is so long that no test fails only because the machine is busy. */
 const PATIENCE_MS = 180_000
+const WAIT_NOTICE = /^troupe [a-z -]+ waits for .*\n/gm
 
 const running = new Set<OsProcess>()
 
@@ -62,7 +64,7 @@ export class OsProcess {
       this.#child.once('error', reject)
       this.#child.once('close', (code, signal) => {
         running.delete(this)
-        resolve({ code, signal, stdout: this.stdout, stderr: this.stderr })
+        resolve({ code, signal, stdout: this.stdout, stderr: this.stderr.replace(WAIT_NOTICE, '') })
       })
     })
   }
