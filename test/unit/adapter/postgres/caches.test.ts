@@ -1,4 +1,3 @@
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import { expect, test, vi } from 'vitest'
 import { PostgresCaches } from '../../../../src/adapter/postgres/caches.ts'
 import { Calls } from '../../../../src/adapter/shared/calls.ts'
@@ -6,12 +5,12 @@ import { Calls } from '../../../../src/adapter/shared/calls.ts'
 test('a trim does not overtake the report of the keys that were just read', async () => {
   let answerReport = (): void => {}
   const attempt = () => new Promise<void>((resolve) => (answerReport = resolve))
-  const run = vi.fn(async () => [{ removed: 0 }])
+  const run = vi.fn<() => Promise<unknown>>(async () => [{ removed: 0 }])
   const caches = new PostgresCaches({ calls: new Calls(), attempt, run } as never, {} as never)
   caches.noteRead({ map: 'pages', key: 'home' })
 
   const calls = [caches.report(new AbortController().signal), caches.trim('pages', { keys: 1 }, {})]
-  await nextTurn()
+  await new Promise((resolve) => setImmediate(resolve))
   expect(run).not.toHaveBeenCalled()
 
   answerReport()
