@@ -6,7 +6,7 @@ import type { RunCall } from '../../src/testing/simulation/check/workflows.ts'
 
 test.each<[string, number, readonly FaultKind[]]>([
   ['programs are killed and suspended', 12, ['kill', 'stall']],
-  ['nodes crash and are cut off', 14, ['crash', 'partition', 'kill']],
+  ['nodes crash and are cut off', 15, ['crash', 'partition', 'kill']],
 ])('each run ends once, has its effects once and keeps its limits while %s', async (_, seed, faults) => {
   const options = { workload: 'workflows', seed, faults, nodes: 3, shards: 2, virtualSeconds: 12 } as const
   const { failure, history, faults: injected } = await simulateWorkload(options)

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { type FaultKind, type RareState, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/simulation.ts'
 
 /** Describes the result, with the command that replays a failure. */
@@ -15,6 +15,15 @@ describe.each(WORKLOADS.filter((name) => name !== 'emptied'))('the workload %s',
     expect(again.traceHash).toBe(once.traceHash)
     expect(again.history).toEqual(once.history)
   })
+})
+
+test('a seed does not depend on the stack traces that its programs store, which differ between machines', async () => {
+  const run = () => simulateWorkload({ workload: 'workflows', seed: 14, faults: [], nodes: 1, virtualSeconds: 2 })
+  const once = await run()
+  const { stackTraceLimit } = Error
+  onTestFinished(() => void Object.assign(Error, { stackTraceLimit }))
+  Error.stackTraceLimit = 1
+  expect((await run()).traceHash).toBe(once.traceHash)
 })
 
 test('after all data was deleted, the nodes of a cluster store no more than those of a new cluster', async () => {

@@ -5,6 +5,7 @@ import type { Millis } from '../../../base/time.ts'
 import type { LogIndex, LogPosition, Term } from '../../../native/engine/protocol/core.ts'
 import type { Configuration } from '../../../native/engine/protocol/raft/message.ts'
 import type { Coverage } from '../world/coverage.ts'
+import { stackOf } from '../world/stacks.ts'
 
 /** A broken promise of the cluster. */
 export class Violation extends Error {
@@ -14,7 +15,7 @@ export class Violation extends Error {
 /** Describes why a simulation failed: the message of a violation, or any other error with its stack. */
 export function describeFailure(failure: unknown): string | undefined {
   if (failure === undefined || failure instanceof Violation) return failure?.message
-  if (failure instanceof Error) return failure.stack ?? failure.message
+  if (failure instanceof Error) return stackOf(failure)
   return typeof failure === 'string' ? failure : JSON.stringify(failure)
 }
 

@@ -9,6 +9,7 @@ import type { Machine } from '../../../native/engine/machine/machine.ts'
 import { SHARD_LIMITS, Shard, type ShardLimits } from '../../../native/engine/machine/shard/shard.ts'
 import { digestOf } from '../../../native/engine/machine/shard/snapshot.ts'
 import { BatchReader } from '../../../native/format/command/batch.ts'
+import { stackOf } from '../world/stacks.ts'
 
 /** The number of entries that a machine executes between two snapshots for its shadow. */
 const SNAPSHOT_EVERY = 48
@@ -56,7 +57,7 @@ export class Shadow {
     } catch (error) {
       // The disk of the simulation may be full, which is no fault of the entry.
       if (isTroupeError(error, 'DISK_FAILED')) throw error
-      this.#report(`a replica failed ${what}: ${error instanceof Error ? error.stack : String(error)}`)
+      this.#report(`a replica failed ${what}: ${error instanceof Error ? stackOf(error) : String(error)}`)
       throw error
     }
   }

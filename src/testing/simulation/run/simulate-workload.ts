@@ -57,6 +57,7 @@ import {
   type Scenario,
   type ScenarioChoice,
 } from '../world/scenario.ts'
+import { withoutStacks } from '../world/stacks.ts'
 import { catchUp } from './catch-up.ts'
 import { checkRescue } from './rescue.ts'
 import { checkRestoration } from './restoration.ts'
@@ -206,7 +207,11 @@ const MOST_REPORTED = 3
  * @example
  * const { ok, failure } = await simulateWorkload({ workload: 'lock', seed: 7, faults: ['stall', 'partition'] })
  */
-export async function simulateWorkload(options: WorkloadOptions): Promise<WorkloadResult> {
+export function simulateWorkload(options: WorkloadOptions): Promise<WorkloadResult> {
+  return withoutStacks(() => run(options))
+}
+
+async function run(options: WorkloadOptions): Promise<WorkloadResult> {
   const random = new SeededRandom(options.seed)
   const adapted = adapt(drawScenario(options.seed, options, random.fork()), options, random.fork())
   const scenario = SPECIAL_SCENARIOS[options.workload]?.(adapted) ?? adapted
