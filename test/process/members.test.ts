@@ -1,8 +1,10 @@
 import { rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
+import type { NodeId } from '../../src/base/identity.ts'
 import type { ClusterStatus } from '../../src/contract/contract.ts'
 import { LEVEL } from '../../src/native/format/command/level.ts'
+import { createShardMap } from '../../src/native/format/sharding/shard-map.ts'
 import { IS_CAMPAIGN, optionOf, sizeOf } from '../campaign.ts'
 import type { ProcessCluster } from './cluster.ts'
 import { programIn } from './earlier-version.ts'
@@ -135,12 +137,16 @@ test(
       expect(await operate(cluster, next, ['transfer', busiest, '--to', next])).toContain(`${busiest} leads no shard`)
     })
     stage.measure('transferPauseMs', pause, 100)
-    // A hub that the load makes busy gives each shard to its first replica.
-    const astray = async () =>
-      (await groupsOf(next)).filter(
-        ({ shard, leader, replicas: [first] }) =>
-          moved.some((one) => one.shard === shard) && leader !== next && (leader !== first || leader === busiest),
-      )
+    // On a slow machine, a busy hub spreads the shards as the shard map says, or an election makes another node the hub.
+    const planned = createShardMap({ shards: 16 }, cluster.names as NodeId[], new Map()).groups
+    const astray = async () => {
+      const groups = await groupsOf(next)
+      const hub = groups.find(({ shard }) => shard === 'meta')?.leader
+      return groups.filter(({ group, leader }) => {
+        const heirs = [next, hub, planned.find((one) => one.group === group)?.leader]
+        return moved.some((one) => one.group === group) && (leader === busiest || !heirs.includes(leader))
+      })
+    }
     // A leader whose disk stalls steps aside for a while.
     await expect.poll(astray).toEqual([])
     const shard = moved[0]?.shard
