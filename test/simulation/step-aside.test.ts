@@ -314,3 +314,31 @@ test('with automatic roles, the cluster stays writable while one node is full an
   await write(scene, troupe, 5)
   expect(await scene.settled(troupe.health())).toEqual({ isReady: true, isWritable: true, reasons: [] })
 })
+
+test('a node whose disk fills before it has its whole reserve still learns where new shards are', async () => {
+  const scene = Scene.unfounded({ diskBytes: 4096 * KB, shards: 3 })
+  onTestFinished(() => scene.close())
+  await scene.pass(1500)
+  const [full = scene.leader] = scene.followers
+  scene.cluster.storageOf(full).crowd()
+  await scene.pass(3000)
+  scene.cluster.crash(full)
+  const ranged = defineMap<string>('ranged', { sharding: 'range' })
+  const { cluster } = scene.application([scene.leader]).troupe
+  for (const key of 'dhmq') await scene.settled(cluster.split(ranged, key))
+  scene.cluster.restart(full)
+  await scene.pass(5000)
+  expect(await codesOf(scene, [scene.application([full]).troupe.map(ranged).set('z', 'b')])).toEqual(['done'])
+})
+
+test('a full node notices within a second that it has room again', async () => {
+  const { scene, troupe, full, disk } = await begin()
+  disk.crowd()
+  await write(scene, troupe, 20)
+  await scene.restart(full, 100)
+  await scene.pass(5000)
+  expect(memberOf(scene, full)).toHaveProperty('isDiskFull')
+  disk.repair()
+  await scene.pass(1050)
+  expect(memberOf(scene, full)).not.toHaveProperty('isDiskFull')
+})

@@ -160,6 +160,8 @@ export class DiskBudget {
     const use = this.#measure(holdings)
     if (use === undefined) return
     this.#hold(use.neededBytes)
+    // Only a write shows that an exhausted disk has room again, and the reserve has just tried one.
+    if (this.#context.isDiskFull) this.#measure(holdings)
     this.#own?.reclaimer.review(holdings, use, !this.#parts.readiness.hasCaughtUp())
   }
 

@@ -176,7 +176,7 @@ export class FullDisks {
   #fits(id: GroupId, { bytes, missedBytes, isLatest }: Offer): boolean {
     const { budget } = this.#parts
     if (!this.#isNeededIn(id)) return budget.fits(bytes, 'spare')
-    return budget.fits(bytes, 'reserve') || (isLatest && budget.fits(missedBytes, 'rest'))
+    return budget.fits(bytes, 'reserve') || (isLatest && budget.fits(id === META_GROUP ? 0 : missedBytes, 'rest'))
   }
 
   /** Whether the other voters are no majority with room, so that deletions and elections need this node. */
