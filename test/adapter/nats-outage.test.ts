@@ -60,22 +60,26 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     expect(done).toEqual(['before', 'meanwhile'])
   })
 
-  test.for(['succeeds', 'throws'])('a full worker goes on if NATS forgets a delivery that %s', async (end) => {
-    const server = await start()
-    const queue = (await connect(server.address)).queue(jobs)
-    const done: string[] = []
-    const forget = async () => {
-      const { config } = await server.ask('CONSUMER.INFO.troupe-queues-jobs.workers')
-      await server.ask('CONSUMER.DELETE.troupe-queues-jobs.workers')
-      await server.ask('CONSUMER.CREATE.troupe-queues-jobs.workers', { stream_name: 'troupe-queues-jobs', config })
-      if (end === 'throws') throw new Error('no')
-    }
-    for (const value of ['first', 'second', 'third']) await queue.send(value)
-    const worker = queue.work(({ value }) => (done.push(value) === 1 ? forget() : undefined), { prefetch: 1 })
-    ends.push(() => worker.close())
+  test.for(['succeeds', 'throws', 'has a short lease'])(
+    'a full worker goes on if NATS forgets a delivery that %s',
+    async (end) => {
+      const server = await start()
+      const brief = defineQueue<string>('jobs', { order: 'none', lease: 900 })
+      const queue = (await connect(server.address)).queue(end === 'has a short lease' ? brief : jobs)
+      const done: string[] = []
+      const forget = async () => {
+        const { config } = await server.ask('CONSUMER.INFO.troupe-queues-jobs.workers')
+        await server.ask('CONSUMER.DELETE.troupe-queues-jobs.workers')
+        await server.ask('CONSUMER.CREATE.troupe-queues-jobs.workers', { stream_name: 'troupe-queues-jobs', config })
+        if (end === 'throws') throw new Error('no')
+      }
+      for (const value of ['first', 'second', 'third']) await queue.send(value)
+      const worker = queue.work(({ value }) => (done.push(value) === 1 ? forget() : undefined), { prefetch: 1 })
+      ends.push(() => worker.close())
 
-    await expect.poll(() => done).toContain('third')
-  })
+      await expect.poll(() => done).toContain('third')
+    },
+  )
 
   test('a dead letter has the same bytes as the message, even if another program has sent it to NATS', async () => {
     const server = await start()

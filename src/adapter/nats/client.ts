@@ -149,7 +149,9 @@ export class NatsClient {
   /** Sends a request until a reply has come. Undefined if nobody listens on the request's subject. */
   async request(request: NatsRequest, deadline: Deadline): Promise<Msg | undefined> {
     const { subject, payload, headers, effect, onSilence } = request
-    for (let wait = REPLY_MS; ; wait = LONGEST_REPLY_MS) {
+    // Leave time for `onSilence`, also within a short lease.
+    const first = onSilence === undefined ? REPLY_MS : Math.min(REPLY_MS, Math.ceil(deadline.timeout / 2))
+    for (let wait = first; ; wait = LONGEST_REPLY_MS) {
       const link = await this.connect(deadline)
       const timeout = effect === 'write' ? deadline.timeout : Math.min(wait, deadline.timeout)
       try {
