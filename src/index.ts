@@ -235,6 +235,7 @@ export type {
 export { defineWorkflow } from './api/workflow/definition/define.ts'
 export type {
   ForkOptions,
+  QueryArguments,
   RunEvent,
   RunFilter,
   RunHandle,
@@ -242,6 +243,8 @@ export type {
   RunSignalOptions,
   RunState,
   RunStatus,
+  RunStreamEntry,
+  RunStreamOptions,
   RunSummary,
   RunWatchOptions,
   SignalArguments,
@@ -251,17 +254,25 @@ export type {
   WorkflowSummary,
   WorkflowSummaryOptions,
 } from './api/workflow/definition/handle.ts'
+export type { RunRequest, RunRequestOptions } from './api/workflow/definition/request.ts'
+export { defineQuery, defineUpdate } from './api/workflow/definition/request.ts'
+export type { Stored } from './api/workflow/definition/stored.ts'
 export type {
   AnySignals,
   ChildArguments,
+  ChildRun,
   ChildRunOptions,
   Continuation,
   ErrorClass,
   ReceivedSignals,
+  RunLabels,
+  RunScope,
   SentSignals,
   SignalSchemas,
+  SignalValue,
   StepContext,
   StepOptions,
+  UndoContext,
   WorkflowDefinition,
   WorkflowLimit,
   WorkflowLimits,

@@ -5,15 +5,15 @@ const OPTIONS = ['--workload', 'workflows']
 export const WORKFLOWS = [
   {
     name: 'undo the steps of a run in their own order',
-    file: 'api/workflow/run/replay.js',
-    find: 'for (const step of this.#undoable.toReversed())',
-    replace: 'for (const step of this.#undoable)',
+    file: 'api/workflow/run/undoing.js',
+    find: 'for (const step of steps.toReversed())',
+    replace: 'for (const step of steps)',
     seeds: 10,
     options: OPTIONS,
   },
   {
     name: 'recover only the paused runs of a shard that has moved',
-    file: 'api/workflow/owner/shard-runs.js',
+    file: 'api/workflow/owner/recovery.js',
     find: "for (const state of ['running', 'paused'])",
     replace: "for (const state of ['paused'])",
     seeds: 10,

@@ -98,14 +98,15 @@ export const PAGES: Readonly<Record<string, Page>> = {
       const again = await open({ dataDir: './data', workflows: [approval] })
       console.log(await again.workflow(approval).run('trip-3').result())
       await again.close()
-      const other = await open({ driver: memoryDriver(), workflows: [payment, review, quote, basket, subscription] })
+      const other = await open({ driver: memoryDriver(), workflows: [payment, review, quote, basket, subscription, archive] })
+      await (await other.workflow(archive).start(1)).result()
       console.log(await (await other.workflow(payment).start({ customer: 'bob', item: 'tea' })).result())
       console.log(...(await (await other.workflow(basket).start(['tea', 'cake'], { id: 'a' })).result()))
       console.log(await (await other.workflow(review).startAndSignal('review-a', { item: 'tea,cake' }, 'rated', 4)).result())
       await other.workflow(subscription).start(1)
       while (billed.length === 0) ${WAIT}
       await other.close()`,
-    prints: ['parcel 1', 'true', 'declined', 'n3 s3 n4 s4', 'tea,cake: 4 stars'],
+    prints: ['parcel 1', 'true', 'copying page 0', 'declined', 'n3 s3 n4 s4', 'tea,cake: 4 stars'],
   },
   'docs/guide/workflows/sagas.md': {
     reader: `
@@ -116,7 +117,8 @@ export const PAGES: Readonly<Record<string, Page>> = {
       async function voidIfPaid(_: string) {}
       async function lock(car: string) { console.log('locked', car) }`,
     end: `
-      const other = await open({ driver: memoryDriver(), workflows: [checkout, sale, rental] })
+      const other = await open({ driver: memoryDriver(), workflows: [checkout, sale, rental, stay] })
+      console.log(await (await other.workflow(stay).startAndSignal('a', undefined, 'accepted')).result())
       await other.map(stock).set('tea', 3)
       await (await other.workflow(checkout).start(500)).result()
       await (await other.workflow(sale).start('tea')).result()
@@ -127,8 +129,17 @@ export const PAGES: Readonly<Record<string, Page>> = {
       await rented.result().catch((error) => console.log(error.code))
       await other.close()
       ${CLOSE}`,
-    prints: ['unbooked hotel in Rome', 'unbooked flight to Rome', 'no car is left', '2', 'locked the van', 'CANCELLED'],
+    prints: [
+      'unbooked hotel in Rome',
+      'unbooked flight to Rome',
+      'no car is left',
+      'suite',
+      '2',
+      'locked the van',
+      'CANCELLED',
+    ],
   },
+  'docs/guide/workflows/updates.md': { end: CLOSE, prints: ['300', 'false'] },
   'docs/guide/workflows/starts-and-limits.md': {
     reader: `
       import { memoryDriver } from 'troupe'
@@ -153,7 +164,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
       await again.result()
       console.log(status?.id, events[0]?.type, ...done, (await again.status())?.version)
       ${CLOSE}`,
-    prints: ['order-7 start check reserve 2'],
+    prints: ['order-8', 'order-7 start check reserve 2'],
   },
   'docs/guide/start/frameworks.md': {
     reader: `

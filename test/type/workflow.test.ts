@@ -3,6 +3,8 @@
 import { expectTypeOf, test } from 'vitest'
 import * as z from 'zod'
 import {
+  defineQuery,
+  defineUpdate,
   defineWorkflow,
   memoryDriver,
   open,
@@ -211,4 +213,56 @@ test('a Troupe on an engine that cannot run workflows lacks their calls', () => 
   type Calls = 'map' | 'workflow' | 'workflows'
   expectTypeOf<Extract<keyof Awaited<ReturnType<typeof onRedis>>, Calls>>().toEqualTypeOf<'map'>()
   expectTypeOf<Extract<keyof Awaited<ReturnType<typeof onPostgres>>, Calls>>().toEqualTypeOf<Calls>()
+})
+
+class Money {
+  readonly #currency = 'eur'
+  readonly cents: number = 1
+  format(): string {
+    return `${this.cents} ${this.#currency}`
+  }
+}
+type Json = string | number | null | Json[] | { [name: string]: Json }
+
+test('the result of a step has the type of its copy', () => {
+  void (async (run: WorkflowRun, order: Order, json: Json, pair: [Date, Map<string, Order[]>]) => {
+    expectTypeOf(await run.step('a', () => order)).toEqualTypeOf<Order>()
+    expectTypeOf(await run.step('a', () => json)).toEqualTypeOf<Json>()
+    expectTypeOf(await run.step('a', () => pair)).toEqualTypeOf(pair)
+    expectTypeOf(await run.step('a', () => Buffer.alloc(1))).toEqualTypeOf<Uint8Array>()
+    const { file, prices } = await run.step('a', () => ({ file: Buffer.alloc(1), prices: [new Money()] }))
+    expectTypeOf(file).toEqualTypeOf<Uint8Array>()
+    expectTypeOf(prices.map(({ cents }) => cents)).toEqualTypeOf<number[]>()
+    // @ts-expect-error The copy has no methods.
+    prices[0]?.format()
+  })
+})
+
+test('generic helpers, and code that only passes an instance on, compile as they did with version 0.3.0', () => {
+  const durable = <Value>(run: WorkflowRun, work: () => Promise<Value>, undo: (value: Value) => void): Promise<Value> =>
+    run.step('a', work, { undo: (value) => undo(value) })
+  const priceOf = (run: WorkflowRun): Promise<Money> => run.step('a', () => new Money(), { undo: (_: Money) => {} })
+  const kindOf = (run: WorkflowRun): Promise<Order> => run.step('a', () => ({ item: 'tea', kind: 'gift' }))
+  const idOf = async <Row extends { id: string }>(run: WorkflowRun, row: Row): Promise<string> =>
+    (await run.step('a', () => row)).id
+  const rowsOf = async <Row>(run: WorkflowRun, rows: Row[]): Promise<Row[]> =>
+    (await run.step('a', () => ({ rows }))).rows.map((row) => row)
+  expectTypeOf([rowsOf, durable, priceOf, kindOf, idOf]).toBeArray()
+})
+
+test('updates, queries, waits and signals to other runs are typed', () => {
+  const [add, total] = [defineUpdate<Order, number>('add'), defineQuery<void, number>('total')]
+  const child = defineWorkflow('child', (run: WorkflowRun<{ go: number }>, _: string) => run.signal('go'))
+  void (async (run: WorkflowRun<{ paid: number }>, handle: RunHandle, order: Order) => {
+    run.handle(add, async ({ item }) => item.length)
+    // @ts-expect-error A query is synchronous.
+    run.handle(total, async () => 1)
+    expectTypeOf([await handle.update(add, order), await handle.query(total)]).toEqualTypeOf<number[]>()
+    // @ts-expect-error The input is missing.
+    await handle.update(add)
+    expectTypeOf(await run.signal('paid', { timeout: 1, otherwise: undefined })).toEqualTypeOf<number | undefined>()
+    await run.send({ workflow: child, id: 'a' }, 'go', 1)
+    // @ts-expect-error The signal needs a number.
+    await run.child(child, '').signal('go', '1')
+  })
 })

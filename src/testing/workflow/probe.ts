@@ -6,6 +6,7 @@
 import type {
   ChildRunOptions,
   StepContext,
+  UndoContext,
   WorkflowDefinition,
   WorkflowRun,
 } from '../../api/workflow/definition/workflow.ts'
@@ -62,13 +63,18 @@ class Probe {
   constructor(run: WorkflowRun, title: string, ports: ProbePorts) {
     this.#title = title
     this.#ports = ports
-    const random = new SeededRandom(seedOf(title))
-    this.run = replacing(run, {
+    this.run = this.#wrap(run, new SeededRandom(seedOf(title)))
+  }
+
+  #wrap(run: WorkflowRun, random: Random): WorkflowRun {
+    return replacing(run, {
+      scope: (part, options) =>
+        run.scope(typeof part === 'function' ? (inner) => part(this.#wrap(inner, random)) : part, options),
       step: (name, work, options) => {
         const count = this.#count(`step ${name}`)
         const undo = options?.undo
         const undone = typeof undo === 'function' && {
-          undo: (result: never, context: StepContext) =>
+          undo: (result: never, context: UndoContext) =>
             this.#attempt(callKey('undo', count, name), context, (own) => undo(result, own), options?.timeout),
         }
         const attempt = (context: StepContext) =>
@@ -98,17 +104,17 @@ class Probe {
     return named as Start
   }
 
-  async #attempt<Result>(
+  async #attempt<Result, Context extends StepContext>(
     key: string,
-    context: StepContext,
-    work: (context: StepContext) => Result | PromiseLike<Result>,
+    context: Context,
+    work: (context: Context) => Result | PromiseLike<Result>,
     timeout: Millis | undefined,
   ): Promise<Result> {
     const ports = this.#ports
     const title = `${callTitle(key)} of ${this.#title}`
     if (!ports.survives(`before ${title}`)) return never()
     const random = new SeededRandom(seedOf(title) + context.attempt)
-    const own = replacing(context, { idempotencyKey: `simulated/${seedOf(title).toString(36)}` })
+    const own = replacing(context, { idempotencyKey: `simulated/${seedOf(title).toString(36)}` } as Partial<Context>)
     const working = ports.surround({ now: () => ports.wallTime(), random: () => random }, async () => work(own))
     ports.works(`${context.attempt} ${title}`, working, timeout)
     await working.catch(() => {})

@@ -103,17 +103,17 @@ async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: 
 
 /** Tells why the code would pause the run, fail it, or let it wait in vain. Further steps at the end do no harm. */
 function misfitOf(replay: Replay, { head }: NamedRun): string | undefined {
-  const { definition, divergence, failure, cancellation, values, open, inbox } = replay
+  const { definition, divergence, failure, cancellation, values, open, calls } = replay
   const { version = 1 } = definition.options
   if (head.version > version) return `the run has version ${head.version}, but the code has only version ${version}`
   if (divergence !== undefined) return divergence.message
   const isSound = head.state === 'completed' || (head.state === 'waiting' && head.error.length === 0)
   if (!isSound || cancellation !== undefined) return undefined
   if (failure !== undefined)
-    return `the run has not failed, but the code throws "${messageOf(values.decodeError(failure))}"`
+    return `the run has not failed, but the code throws "${messageOf(values.decodeError(failure.error))}"`
   if (open.size === 0 || [...open.values()].some(({ kind }) => kind !== 'signal')) return undefined
   const awaited = [...open.keys()].map(callTitle)
-  const unread = inbox.unread.map(({ subject }) => `signal '${subject}'`)
+  const unread = calls.inbox.unread.map(({ subject }) => `signal '${subject}'`)
   const [former] = head.state === 'waiting' ? head.waitsFor : unread
   if (former === undefined || head.waitsFor.some((wait) => awaited.includes(wait))) return undefined
   return `the run has waited for ${former}, but the code waits for ${awaited.join(', ')}: use \`run.version\` for new waits`

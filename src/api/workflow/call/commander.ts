@@ -15,10 +15,11 @@ import type { EntityRouter } from '../../entity/call/router.ts'
 import type { EntityNetwork } from '../../entity/peer/network.ts'
 import type { End } from '../history/changes.ts'
 import { changeFor, notFound } from '../history/commands.ts'
-import { hasEnded } from '../history/head.ts'
-import type { Command } from '../history/mail.ts'
+import { type Head, hasEnded } from '../history/head.ts'
+import { type Command, NO_COMMAND, type Start } from '../history/mail.ts'
 import { type Change, RunLog, type Writer } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
+import type { Asked } from '../owner/questions.ts'
 import { AWAIT_END, COMMAND } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
 
@@ -85,7 +86,7 @@ export class Commander {
   }
 
   /** Starts a run, whose spans belong to the present trace or to a new one. */
-  start(id: string, command: Extract<Command, { type: 'start' }>, options: CallOptions): Promise<boolean> {
+  start(id: string, command: Start, options: CallOptions): Promise<boolean> {
     const { tracer } = this.#parts
     const start = (): Promise<boolean> => {
       const scope = tracer?.mayTrace === true ? tracer.scope : undefined
@@ -123,12 +124,41 @@ export class Commander {
     }
   }
 
+  /** Resolves with the answer to an update or a query, which only a program with the code can give. */
+  async ask(id: string, asked: Asked, options: CallOptions): Promise<End> {
+    const { clock } = this.#parts
+    const { signal, deadline } = endOfCall(this.#parts, options)
+    let mayHaveApplied = false
+    signal?.throwIfAborted()
+    for (; ; await pause(this.#parts, AGAIN_MS)) {
+      const call = { timeout: Math.max(1, Math.min(LONGEST_MS, deadline - clock.now())), ...(signal && { signal }) }
+      const hadPrograms = this.programs > 0
+      try {
+        const answer = await this.#call(id, COMMAND, [NO_COMMAND, asked], call)
+        if (answer !== false) return answer as End
+        const message = `a program of version 0.3.0 executes ${this.store.nameOf(id)}, and knows no ${asked.type}: upgrade it`
+        throw new TroupeError('UNSUPPORTED', message)
+      } catch (error) {
+        const isGivenUp = signal?.aborted === true || isTroupeError(error, 'CLOSED')
+        if (!isGivenUp && !isTransient(error)) throw error
+        mayHaveApplied ||= asked.type === 'update' && (hadPrograms || this.programs > 0)
+        if (isGivenUp || clock.now() >= deadline)
+          throw this.#gaveUp(id, { type: asked.type, isUnchecked: true }, error, mayHaveApplied)
+      }
+    }
+  }
+
+  /** Kills a run whose history is damaged, so that its owner cannot load it. */
+  killDamaged(id: string, options: CallOptions): Promise<boolean> {
+    return this.#write(id, { type: 'kill', number: 0 }, options, true)
+  }
+
   tellOwner(id: string, command: Command, options: CallOptions): Promise<boolean> {
     return this.#call(id, COMMAND, [command], options) as Promise<boolean>
   }
 
   /** Commits a change without the owner. The change must send the message that lets the owner read the run again. */
-  change<Result>(id: string, change: Change<Result>, options: CallOptions): Promise<Result> {
+  change<Result>(id: string, change: Change<Result>, options: CallOptions, skipsDamage = false): Promise<Result> {
     const { clock, driver, closed } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
     const writer: Writer = {
@@ -136,13 +166,34 @@ export class Commander {
         return clock.now() < deadline && signal?.aborted !== true && !closed.aborted
       },
       options,
+      skipsDamage,
       commit: async (key, effects) =>
         (await driver.transactions.commit({ map: this.store.map, key }, effects, options)).revision,
     }
     return new RunLog(this.store, id, writer).write(change)
   }
 
-  async awaitEnd(id: string, { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions): Promise<End> {
+  awaitEnd(id: string, options: CallOptions): Promise<End> {
+    return this.#await(id, [AWAIT_END, []], (head) => hasEnded(head) && endOf(head), options)
+  }
+
+  /** Resolves when the stream has the entry with this offset, or the run has ended. */
+  async awaitEntry(id: string, offset: number, options: CallOptions): Promise<void> {
+    const isThere = (head: Head): boolean => hasEnded(head) || (head.stream?.length ?? 0) > offset
+    await this.#await(id, [COMMAND, [NO_COMMAND, { type: 'entry', offset }]], isThere, options)
+  }
+
+  /** Asks the owner, and now and then reads the run. Both say false if the wait goes on. */
+  async #await<Answer>(
+    id: string,
+    asked: readonly [handler: string, input: readonly unknown[]],
+    answerOf: (head: Head) => Answer | false,
+    { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
+  ): Promise<Answer> {
+    const read = async (): Promise<unknown> => {
+      const { head } = await this.store.readHead(id, callOf())
+      return head && answerOf(head)
+    }
     const { clock } = this.#parts
     const deadline = clock.now() + timeout
     const left = (most: Millis): Millis => Math.max(1, Math.min(most, deadline - clock.now()))
@@ -151,9 +202,9 @@ export class Commander {
     const callOf = (): CallOptions => ({ timeout: left(isFaked ? LONGEST_MS : WAIT_MS), ...(signal && { signal }) })
     for (let round = 0, isAsked = this.programs > 0; ; round++, isAsked = !isAsked && (isFaked || this.programs > 0)) {
       try {
-        const end = await (isAsked ? this.#call(id, AWAIT_END, [], callOf()) : this.#readEnd(id, callOf()))
-        if (end === undefined) throw notFound(this.store.nameOf(id))
-        if (end !== 'later') return end as End
+        const answer = await (isAsked ? this.#call(id, ...asked, callOf()) : read())
+        if (answer === undefined) throw notFound(this.store.nameOf(id))
+        if (answer !== false) return answer as Answer
       } catch (error) {
         if (signal?.aborted === true || !isTransient(error)) throw error
       }
@@ -167,14 +218,9 @@ export class Commander {
     }
   }
 
-  async #readEnd(id: string, options: CallOptions): Promise<End | 'later' | undefined> {
-    const { head } = await this.store.readHead(id, options)
-    return head && (hasEnded(head) ? endOf(head) : 'later')
-  }
-
-  #write(id: string, command: Command, options: CallOptions): Promise<boolean> {
+  #write(id: string, command: Command, options: CallOptions, skipsDamage = false): Promise<boolean> {
     const change = changeFor(command, this.store, (draft) => draft.post(id, { type: 'wake', alarm: 0 }))
-    return this.change(id, change, options)
+    return this.change(id, change, options, skipsDamage)
   }
 
   /** The router names an entity in its errors. Those of a run name the run themselves. */
@@ -191,13 +237,18 @@ export class Commander {
     })
   }
 
-  #gaveUp(id: string, command: Command, cause: unknown, mayHaveApplied: boolean): unknown {
+  #gaveUp(
+    id: string,
+    command: { readonly type: string; readonly isUnchecked?: boolean },
+    cause: unknown,
+    mayHaveApplied: boolean,
+  ): unknown {
     const { type } = command
     const name = this.store.nameOf(id)
     if (mayHaveApplied)
       return new TroupeError(
         'OUTCOME_UNKNOWN',
-        `the ${type} of ${name} may have happened: read its status, or repeat the call`,
+        `the ${type} of ${name} may have happened: read its status, or repeat the call${type === 'update' ? ' with the same `deduplicate`' : ''}`,
         {
           cause,
           details: { operationId: UNKNOWABLE_OPERATION, id },

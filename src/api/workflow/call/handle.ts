@@ -1,10 +1,10 @@
 /** Implements the handles of workflows and runs: checks arguments, and encodes and decodes values. */
 
-import { checkInteger } from '../../../base/argument.ts'
-import { TroupeError } from '../../../base/error.ts'
+import { badArgument, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
+import { CALL_OPTIONS, callOf, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { isPromise } from '../../data/waiting.ts'
 import type {
@@ -13,19 +13,27 @@ import type {
   RunHandle,
   RunSignalOptions,
   RunStatus,
+  RunStreamEntry,
+  RunStreamOptions,
   StartOptions,
   TroupeWorkflow,
 } from '../definition/handle.ts'
 import { checkLabel, checkRunId, RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
+import type { RunRequest } from '../definition/request.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
+import type { End } from '../history/changes.ts'
+import { checkedLabels } from '../history/labels.ts'
 import type { Order, SentSignal } from '../history/mail.ts'
-import { fingerprintOf } from '../history/values.ts'
+import { derived, fingerprintOf, tried } from '../history/values.ts'
 import { validInput, validSignal } from '../run/checked.ts'
+import type { RequestKind } from '../run/requests.ts'
 import type { Commander } from './commander.ts'
 import { fork } from './fork.ts'
 import { eventsOf, readRun, statusOf } from './inspect.ts'
+import { readStream } from './stream.ts'
 
-const START_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'id'])
+const START_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'id', 'labels'])
+const STREAM_OPTIONS: ReadonlySet<string> = new Set(['from', 'signal'])
 const SIGNAL_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'deduplicate'])
 const FORK_OPTIONS: ReadonlySet<string> = new Set([...START_OPTIONS, 'from', 'count'])
 const UNCHECKED = { isUnchecked: true } as const
@@ -73,13 +81,18 @@ export class WorkflowHandle implements TroupeWorkflow {
     return randomId(random).toString(36) + randomId(random).toString(36)
   }
 
+  /** Returns the number by which a run recognises the repeats of a signal or an update. */
+  numberOf({ deduplicate }: RunSignalOptions): number {
+    if (deduplicate === undefined) return randomId(this.commander.store.parts.random)
+    checkBound('deduplicate', deduplicate)
+    return derived(deduplicate)
+  }
+
   /** Encodes the value at once unless its schema is asynchronous, so that later changes of it do not count. */
-  async signalOf(name: string, value: unknown, { deduplicate }: RunSignalOptions): Promise<SentSignal> {
-    const { values, parts } = this.commander.store
+  async signalOf(name: string, value: unknown, options: RunSignalOptions): Promise<SentSignal> {
+    const { values } = this.commander.store
     checkLabel('the name of a signal', name)
-    if (deduplicate !== undefined) checkBound('deduplicate', deduplicate)
-    const number =
-      deduplicate === undefined ? randomId(parts.random) : fingerprintOf(new TextEncoder().encode(deduplicate))
+    const number = this.numberOf(options)
     const valid = this.definition === undefined ? value : validSignal(this.definition, name, value)
     return {
       name,
@@ -92,11 +105,14 @@ export class WorkflowHandle implements TroupeWorkflow {
     named: string | undefined,
     given: unknown,
     signal: SentSignal | undefined,
-    options: CallOptions,
+    options: StartOptions,
   ): Promise<RunHandle> {
     const { commander, definition } = this
     let id = named === undefined ? this.newId() : named
     checkRunId(id)
+    const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
+    // The schema may accept a value that cannot be stored.
+    const givenHash = definition?.options.input && tried(() => fingerprintOf(commander.store.values.encode(given, '')))
     const valid = definition === undefined ? given : validInput(definition, given)
     const input = commander.store.values.encode(
       valid !== given && isPromise(valid) ? await valid : valid,
@@ -112,12 +128,22 @@ export class WorkflowHandle implements TroupeWorkflow {
     id = typeof working === 'string' ? working : await working
     await commander.start(
       id,
-      { type: 'start', input, signal, trace: this.#trace, ...(definition === undefined && UNCHECKED) },
+      {
+        type: 'start',
+        input,
+        givenHash,
+        labels,
+        signal,
+        trace: this.#trace,
+        ...(definition === undefined && UNCHECKED),
+      },
       callOf(options),
     )
     return new Run(this, id)
   }
 }
+
+type Named = Pick<RunRequest<RequestKind, never, unknown>, 'kind' | 'name'> | string
 
 class Run implements RunHandle {
   readonly id: string
@@ -132,8 +158,44 @@ class Run implements RunHandle {
 
   async result(options: CallOptions = NO_OPTIONS): Promise<unknown> {
     checkCall('run.result', options, CALL_OPTIONS)
+    return this.#valueOf(await this.#commander.awaitEnd(this.id, options))
+  }
+
+  update(update: Named, ...[input, options = NO_OPTIONS]: [unknown?, RunSignalOptions?]): Promise<never> {
+    return this.#ask('update', update, input, options) as Promise<never>
+  }
+
+  query(query: Named, ...[input, options = NO_OPTIONS]: [unknown?, CallOptions?]): Promise<never> {
+    return this.#ask('query', query, input, options) as Promise<never>
+  }
+
+  stream<Value>(options: RunStreamOptions = NO_OPTIONS): AsyncIterable<RunStreamEntry<Value>> {
+    refuseUnknownOptions('run.stream', options, STREAM_OPTIONS)
+    const { from = 0, ...call } = options
+    checkInteger('from', from, 0)
+    checkSignal(call.signal)
+    const read = (): AsyncIterator<RunStreamEntry> => readStream(this.#commander, this.id, from, call)
+    return { [Symbol.asyncIterator]: read as () => AsyncIterator<RunStreamEntry<Value>> }
+  }
+
+  async #ask(type: RequestKind, request: Named, input: unknown, options: RunSignalOptions): Promise<unknown> {
+    checkCall(`run.${type}`, options, type === 'update' ? SIGNAL_OPTIONS : CALL_OPTIONS)
+    if (typeof request !== 'string' && request?.kind !== type)
+      throw badArgument(
+        `the ${type}`,
+        `a name, or the result of ${type === 'update' ? 'defineUpdate' : 'defineQuery'}()`,
+        request,
+      )
+    const name = typeof request === 'string' ? request : request.name
+    checkLabel(`the name of the ${type}`, name)
+    const value = this.#commander.store.values.encode(input, `the input of ${type} '${name}'`)
+    // A signal may have the same name and deduplication id.
+    const number = derived(type, this.#workflow.numberOf(options))
+    return this.#valueOf(await this.#commander.ask(this.id, { type, name, value, number }, callOf(options)))
+  }
+
+  #valueOf({ state, value }: End): unknown {
     const { values } = this.#commander.store
-    const { state, value } = await this.#commander.awaitEnd(this.id, options)
     if (state === 'completed') return values.decode(value)
     throw values.decodeError(value, this.#workflow.definition?.options.errors)
   }
@@ -155,7 +217,8 @@ class Run implements RunHandle {
   async history(options: CallOptions = NO_OPTIONS): Promise<readonly RunEvent[]> {
     checkCall('run.history', options, CALL_OPTIONS)
     const { store } = this.#commander
-    return eventsOf((await readRun(store, this.id, options)).records, store.values)
+    const { head, records } = await readRun(store, this.id, options)
+    return eventsOf([...records, ...head.notes], store.values)
   }
 
   cancel(options: CallOptions = NO_OPTIONS): Promise<boolean> {
@@ -163,7 +226,10 @@ class Run implements RunHandle {
   }
 
   kill(options: CallOptions = NO_OPTIONS): Promise<boolean> {
-    return this.#order('kill', options)
+    return this.#order('kill', options).catch((error: unknown) => {
+      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
+      return this.#commander.killDamaged(this.id, options)
+    })
   }
 
   resume(options: CallOptions = NO_OPTIONS): Promise<boolean> {
@@ -172,11 +238,11 @@ class Run implements RunHandle {
 
   async fork(options: ForkOptions): Promise<RunHandle> {
     checkCall('run.fork', options, FORK_OPTIONS)
-    const { from, count = 1, id = this.#workflow.newId() } = options
+    const { from, count = 1, id = this.#workflow.newId(), labels = {} } = options
     checkLabel('from', from)
     checkInteger('count', count, 1)
     checkRunId(id)
-    await fork(this.#commander, { origin: this.id, id, from, count }, callOf(options))
+    await fork(this.#commander, { origin: this.id, id, from, count, labels: checkedLabels(labels) }, callOf(options))
     return new Run(this.#workflow, id)
   }
 

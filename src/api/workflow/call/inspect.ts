@@ -9,6 +9,23 @@ import type { Head } from '../history/head.ts'
 import { type HistoryRecord, isOutcome, parseCall } from '../history/record.ts'
 import type { RunStore } from '../history/store.ts'
 import type { RunValues } from '../history/values.ts'
+import { answerOf } from '../run/requests.ts'
+
+const EVENTS: readonly RunEvent['type'][] = [
+  'start',
+  'done',
+  'retry',
+  'failed',
+  'spawn',
+  'signal',
+  'cancel',
+  'resume',
+  'recovered',
+  'end',
+  'update',
+  'answer',
+  'fork',
+]
 
 export interface StoredRun {
   readonly head: Head
@@ -34,17 +51,25 @@ export function statusOf({ workflow, values }: RunStore, id: string, head: Head)
     steps,
     waitsFor,
     progress: progress.length === 0 ? undefined : values.decode(progress),
+    labels: Object.fromEntries(head.labels.map(({ name, value }) => [name, value])),
+    unread: Object.fromEntries(head.unread),
     parent: parent && { workflow: parent.workflow, id: parent.id },
     traceId: trace.split('-')[1],
   }
 }
 
 export function eventsOf(records: readonly HistoryRecord[], values: RunValues): RunEvent[] {
+  const updates = new Set(records.filter(({ type }) => type === 'update').map(({ number }) => number))
   return records.flatMap((record) => {
-    const { type, at, subject, value } = record
-    if (type === 'ask' || type === 'permit' || type === 'release' || type === 'seen') return []
+    const { at, subject, value } = record
+    const type = EVENTS.find((each) => each === record.type)
+    if (type === undefined || (type === 'answer' && !updates.has(record.number))) return []
     const isError =
-      type === 'retry' || type === 'failed' || type === 'cancel' || (type === 'end' && subject !== 'completed')
+      type === 'retry' ||
+      type === 'failed' ||
+      type === 'cancel' ||
+      (type === 'end' && subject !== 'completed') ||
+      (type === 'answer' && answerOf(record).state === 'failed')
     const content = isError
       ? { error: value.length > 0 ? failureRecord(values.decodeError(value)) : undefined }
       : { value: value.length > 0 ? values.decode(value) : undefined }
@@ -54,7 +79,7 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
 
 function subjectOf(record: HistoryRecord): Record<string, unknown> {
   const { type, subject, number, began } = record
-  if (type === 'signal') return { name: subject }
+  if (type === 'signal' || type === 'update' || type === 'answer') return { name: subject }
   if (!isOutcome(record) && type !== 'spawn') return {}
   const { kind, name, count } = parseCall(subject)
   return { kind, name: name || undefined, count, attempt: number || undefined, began: began || undefined }

@@ -9,16 +9,18 @@ import {
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { compareKeys } from '../../../base/key/key-order.ts'
-import type { CallOptions, KeyRange } from '../../../contract/contract.ts'
+import type { CallOptions, KeyRange, ScanOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkSignal } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
 import { orderlyEnd } from '../../data/stream.ts'
 import { checkOwnership } from '../../entity/call/router.ts'
 import { checkWorkflowName } from '../definition/define.ts'
 import type { RunFilter, RunListOptions, RunState, RunSummary, RunWatchOptions } from '../definition/handle.ts'
-import { checkRunId } from '../definition/limits.ts'
+import { checkLabel, checkRunId } from '../definition/limits.ts'
 import { RUN_STATES } from '../history/head.ts'
-import { INDEX, indexPrefix, summaryOf } from '../history/index-entry.ts'
+import { INDEX, indexPrefix, LABEL_INDEX, summaryOf } from '../history/index-entry.ts'
+import { checkedLabels, type Label, labelPrefix } from '../history/labels.ts'
+import { RunStore } from '../history/store.ts'
 import type { WorkflowParts } from '../run/host.ts'
 
 const LIST_OPTIONS: ReadonlySet<string> = new Set([
@@ -29,11 +31,20 @@ const LIST_OPTIONS: ReadonlySet<string> = new Set([
   'until',
   'after',
   'limit',
+  'labels',
 ])
 const WATCH_OPTIONS: ReadonlySet<string> = new Set(['workflow', 'state', 'signal', 'onStanding'])
 
 type Parts = Pick<WorkflowParts, 'driver' | 'ending'>
 type Position = NonNullable<RunListOptions['after']>
+
+/** The entries of all runs, or of those with one label. */
+interface Index {
+  readonly map: string
+  readonly prefix: string
+}
+
+const ALL_RUNS: Index = { map: INDEX, prefix: '' }
 
 /** Throws `UNSUPPORTED` unless the engine can run workflows. */
 export function checkEngine({ driver }: Parts): void {
@@ -42,35 +53,69 @@ export function checkEngine({ driver }: Parts): void {
   void driver.expiry
 }
 
-export async function* listRuns(parts: Parts, options: RunListOptions): AsyncGenerator<RunSummary> {
+export async function* listRuns(parts: WorkflowParts, options: RunListOptions): AsyncGenerator<RunSummary> {
   checkCall('workflows.list', options, LIST_OPTIONS)
   const states = statesOf(options)
   const { workflow, after, limit = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('limit', limit, 0)
   for (const name of ['from', 'until'] as const) if (options[name] !== undefined) checkTime(name, options[name])
   if (after !== undefined) checkPosition(after)
+  const [label, ...others] = labelsOf(options)
   checkEngine(parts)
   const call = callOf(options)
-  const names = workflow === undefined ? await workflowNames(parts, call) : [workflow]
+  const index = label === undefined ? ALL_RUNS : { map: LABEL_INDEX, prefix: labelPrefix(label) }
+  const scanned = { ...call, reverse: true, limit: others.length === 0 ? limit : Number.POSITIVE_INFINITY }
+  const names = workflow === undefined ? await workflowNames(parts, call, index) : [workflow]
   const ranges = names.flatMap((name) => states.map((state) => rangeOf(name, state, options)))
   const scans = ranges
     .filter(({ from, until }) => compareKeys(from, until) < 0)
-    .map((range) => parts.driver.maps.scan(INDEX, range, { ...call, reverse: true, limit })[Symbol.asyncIterator]())
+    .map((range) => scanRuns(parts, index, range, scanned))
   const next = async (scan: (typeof scans)[number]): Promise<{ scan: typeof scan; run: RunSummary }[]> => {
     const { done, value } = await scan.next()
-    return done === true ? [] : [{ scan, run: summaryOf(value) }]
+    return done === true ? [] : [{ scan, run: value }]
   }
   try {
     const heads = (await Promise.all(scans.map(next))).flat()
-    for (let left = limit; left > 0; left--) {
+    for (let left = limit; left > 0; ) {
       const newest = heads.sort((one, other) => compareRuns(one.run, other.run)).pop()
       if (newest === undefined) return
-      yield newest.run
+      if (others.length === 0 || (await hasLabels(parts, newest.run, others, call))) {
+        left--
+        yield newest.run
+      }
       heads.push(...(await next(newest.scan)))
     }
   } finally {
-    await Promise.allSettled(scans.map(async (scan) => scan.return?.()))
+    await Promise.allSettled(scans.map((scan) => scan.return(undefined)))
   }
+}
+
+async function* scanRuns(
+  { driver }: Parts,
+  { map, prefix }: Index,
+  range: KeyRange,
+  options: ScanOptions,
+): AsyncGenerator<RunSummary> {
+  const until = range.until === '' ? endOfPrefix(prefix) : prefix + range.until
+  for await (const { key, value } of driver.maps.scan(map, { from: prefix + range.from, until }, options))
+    yield summaryOf({ key: key.slice(prefix.length), value })
+}
+
+function labelsOf({ labels = {} }: RunListOptions): Omit<Label, 'salt'>[] {
+  return checkedLabels(labels).map(([name, value]) => {
+    checkLabel(`label '${name}'`, value as string)
+    return { name, value: value as string }
+  })
+}
+
+async function hasLabels(
+  parts: WorkflowParts,
+  run: RunSummary,
+  labels: readonly Omit<Label, 'salt'>[],
+  options: CallOptions,
+): Promise<boolean> {
+  const { head } = await new RunStore(run.workflow, parts).readHead(run.id, options)
+  return labels.every(({ name, value }) => head?.labels.some((own) => own.name === name && own.value === value))
 }
 
 export function watchRuns(parts: Parts, options: RunWatchOptions): AsyncIterable<RunSummary> {
@@ -123,13 +168,13 @@ export async function countRuns(
 }
 
 /** Reads the first key of each workflow, and skips its others. */
-export async function workflowNames({ driver }: Parts, options: CallOptions): Promise<string[]> {
+export async function workflowNames(parts: Parts, options: CallOptions, index: Index = ALL_RUNS): Promise<string[]> {
   const names: string[] = []
   for (let known = -1; known < names.length; ) {
     known = names.length
     const from = known === 0 ? '' : `${names.at(-1)}!`
-    for await (const entry of driver.maps.scan(INDEX, { from, until: '' }, { ...options, reverse: false, limit: 1 }))
-      names.push(summaryOf(entry).workflow)
+    for await (const run of scanRuns(parts, index, { from, until: '' }, { ...options, reverse: false, limit: 1 }))
+      names.push(run.workflow)
   }
   return names
 }

@@ -1,6 +1,7 @@
 /** Takes the messages of a workflow: starts runs, brings commands to their owners, and serves the gates. */
 
-import { isTroupeError } from '../../../base/error.ts'
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { messageOf } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { FIRING_HEADER } from '../../../contract/model/rules.ts'
@@ -9,11 +10,16 @@ import { QueueHandle } from '../../message/queue/queue-handle.ts'
 import type { QueueMessage } from '../../message/queue.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
 import { isRefusal } from '../definition/define.ts'
-import { checkRunId } from '../definition/limits.ts'
+import { checkRunId, STARTED_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
+import type { End } from '../history/changes.ts'
+import { notFound } from '../history/commands.ts'
+import { type Head, hasEnded, type Parent } from '../history/head.ts'
 import { alarmDelay, type Command, type Mail, mailOf } from '../history/mail.ts'
+import { callTitle, parseCall } from '../history/record.ts'
+import { endOf, READING_MS } from '../history/store.ts'
+import { derived } from '../history/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
-import { STARTED_KEEP_MS } from '../run/execution.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { Commander } from './commander.ts'
 
@@ -60,11 +66,17 @@ export class MailWorker {
   }
 
   /** All messages of a schedule have the same key, so their runs are named after the schedule and the time. */
-  async #start({ id, key, value, headers }: QueueMessage<unknown>): Promise<void> {
+  async #start({ id, key, value, headers, sentAt }: QueueMessage<unknown>): Promise<void> {
     const run = headers[FIRING_HEADER] ?? (key || id)
     checkRunId(run)
     const input = this.#commander.store.values.encode(value, 'the input of a run')
-    await this.#commander.start(run, { type: 'start', input, keep: STARTED_KEEP_MS, isUnchecked: true }, NO_OPTIONS)
+    // A restore may deliver the message again, and the run then has the same idempotency keys.
+    const nonce = derived(this.#definition.name, run, id, sentAt)
+    await this.#commander.start(
+      run,
+      { type: 'start', input, nonce, keep: STARTED_KEEP_MS, isUnchecked: true },
+      NO_OPTIONS,
+    )
   }
 
   async #take(key: string, mail: Mail, context: HandlerContext): Promise<void> {
@@ -73,14 +85,21 @@ export class MailWorker {
       return new Gate(this.#definition, this.#commander.store, key, context).take(mail)
     if (mail.type === 'wake' && mail.alarm > (await this.#commander.store.time(key, NO_OPTIONS)) + EARLY_MS)
       return this.#postpone(key, mail.alarm, context)
-    const hasApplied = await this.#commander.tellOwner(key, mail, NO_OPTIONS).catch((error: unknown) => {
+    if (mail.type === 'wake' && mail.fork !== undefined) return this.#sweep(key, mail.fork)
+    if (mail.type === 'start' && mail.isReport === true) return this.#notApplied(key, mail, context)
+    try {
+      if (!(await this.#commander.tellOwner(key, mail, NO_OPTIONS))) await this.#notApplied(key, mail, context)
+      else if (mail.type === 'signal') report(mail.parent, { state: 'completed', value: NO_BYTES }, context)
+    } catch (error) {
       if (!isRefusal(error)) throw error
-      this.#refused(key, mail, error, context)
-      return false
-    })
-    if (hasApplied === true || mail.type !== 'permit') return
-    const { id, gates } = mail.ticket
-    for (const gate of gates) context.emit(mailOf(this.#definition.name), { type: 'leave', ticket: id }, { key: gate })
+      await this.#refused(key, mail, error, context)
+    }
+  }
+
+  /** Deletes the pages of a fork that has failed. */
+  async #sweep(id: string, fork: Pick<Head, 'nonce' | 'pages'>): Promise<void> {
+    const { store } = this.#commander
+    if ((await store.readHead(id, NO_OPTIONS)).head?.nonce !== fork.nonce) await store.expirePages(fork, READING_MS)
   }
 
   /** Sends an early alarm again if its run still needs it. The run stays asleep. */
@@ -91,17 +110,39 @@ export class MailWorker {
     context.emit(mailOf(this.#definition.name), { type: 'wake', alarm }, { key: id, delay })
   }
 
-  /** Tells a parent that its child could not start. The parent of a detached child does not listen. */
-  #refused(id: string, command: Command, error: unknown, context: HandlerContext): void {
-    if (command.type !== 'start') return
-    const { parent } = command
+  /** Handles a command that has come after the end of its run or its call. */
+  async #notApplied(id: string, command: Command, context: HandlerContext): Promise<void> {
     const { store } = this.#commander
-    if (parent !== undefined) {
-      const value = store.values.encodeError(error)
-      context.emit(mailOf(parent.workflow), { type: 'outcome', parent, isDone: false, value }, { key: parent.id })
-    } else if (isTroupeError(error)) {
-      const message = `the detached ${store.nameOf(id)} has not started: ${error.message}`
-      this.#parts.log?.add({ level: 'warn', module: `workflow:${store.workflow}`, code: error.code, message })
+    if (command.type === 'permit') {
+      const leave = { type: 'leave', ticket: command.ticket.id } as const
+      for (const key of command.ticket.gates) context.emit(mailOf(store.workflow), leave, { key })
+    } else if (command.type === 'start') {
+      const { head } = await store.readHead(id, NO_OPTIONS)
+      const end = head && hasEnded(head) ? endOf(head) : this.#failureOf(notFound(store.nameOf(id)))
+      report(command.parent, end, context)
+    } else if (command.type === 'outcome' && !command.isDone && parseCall(command.parent.call).kind === 'send') {
+      const why = messageOf(store.values.decodeError(command.value))
+      const message = `${store.nameOf(id)} has not awaited ${callTitle(command.parent.call)}, which was refused: ${why}`
+      this.#parts.log?.add({ level: 'warn', module: `workflow:${store.workflow}`, code: 'SIGNAL_UNREAD', message })
     }
   }
+
+  /** Nobody listens for a detached start. It goes to the workflow's queue, whose worker makes it a dead letter. */
+  async #refused(id: string, command: Command, error: unknown, context: HandlerContext): Promise<void> {
+    if (command.type !== 'start' && command.type !== 'signal') return this.#notApplied(id, command, context)
+    if (command.type === 'start' && command.parent === undefined)
+      context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), { key: id })
+    else report(command.parent, this.#failureOf(error), context)
+  }
+
+  #failureOf(error: unknown): End {
+    return { state: 'failed', value: this.#commander.store.values.encodeError(error) }
+  }
+}
+
+/** Tells another run how its call has ended. */
+function report(parent: Parent | undefined, { state, value }: End, context: HandlerContext): void {
+  if (parent === undefined) return
+  const isDone = state === 'completed'
+  context.emit(mailOf(parent.workflow), { type: 'outcome', parent, isDone, value }, { key: parent.id })
 }

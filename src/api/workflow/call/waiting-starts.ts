@@ -4,28 +4,32 @@ import { isTroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { startsOf } from '../definition/define.ts'
 import { type Mail, mailOf } from '../history/mail.ts'
+import { RunStore } from '../history/store.ts'
 import type { WorkflowParts } from '../run/host.ts'
 
 const QUEUE = /^troupe\/workflow\/(?:start|mail)\/([^@]+)/
 /** The most messages that a count reads. The starts of children share their queue with timers and commands. */
 const MOST_READ = 1000
 
-type Parts = Pick<WorkflowParts, 'driver' | 'codec'>
-
 /** Names the workflows that have a queue. */
-export function workflowsWithQueues({ driver }: Parts, options: CallOptions): Promise<string[]> {
+export function workflowsWithQueues({ driver }: WorkflowParts, options: CallOptions): Promise<string[]> {
   return ifSupported([], async () =>
     (await driver.queueAdmin.queues(options)).flatMap(({ name }) => QUEUE.exec(name)?.[1] ?? []),
   )
 }
 
-export function countStarts({ driver, codec }: Parts, workflow: string, options: CallOptions): Promise<number> {
+export function countStarts(parts: WorkflowParts, workflow: string, options: CallOptions): Promise<number> {
+  const { driver, codec } = parts
+  const store = new RunStore(workflow, parts)
   return ifSupported(0, async () => {
-    let { waiting } = await driver.queueAdmin.stats(startsOf(workflow).name, options)
+    const { waiting } = await driver.queueAdmin.stats(startsOf(workflow).name, options)
     const mail = driver.messages.peek(mailOf(workflow).name, 'waiting', { ...options, limit: MOST_READ })
-    for await (const { payload } of mail)
-      if (payload.length > 0 && (codec.decode(payload) as Mail).type === 'start') waiting++
-    return waiting
+    const ids = new Set<string>()
+    for await (const { key, payload } of mail)
+      if (payload.length > 0 && (codec.decode(payload) as Mail).type === 'start') ids.add(key)
+    // A parent that knows of no program has stored its child already.
+    const stored = await Promise.all([...ids].map((id) => store.readHead(id, options)))
+    return waiting + stored.filter(({ head }) => head === undefined).length
   })
 }
 

@@ -52,6 +52,7 @@ export class Workflows {
         store,
         parts,
         observer: new RunObserver(store, parts),
+        runsOf: (workflow: WorkflowDefinition) => this.#remembered(workflow),
         parking: new Parking<Resident>(),
       }
       executed.set(carrierOf(store, definition.options.version), ports)
@@ -72,9 +73,13 @@ export class Workflows {
   handle(workflow: WorkflowDefinition | string): TroupeWorkflow {
     if (typeof workflow === 'string') return new WorkflowHandle(this.commanderOf(workflow), undefined)
     checkDefinition('definition', workflow, 'workflow')
-    const commander = this.commanderOf(workflow.name)
-    this.#commanders.set(workflow.name, commander)
-    return new WorkflowHandle(commander, workflow)
+    return new WorkflowHandle(this.#remembered(workflow), workflow)
+  }
+
+  #remembered({ name }: WorkflowDefinition): Commander {
+    const commander = this.commanderOf(name)
+    this.#commanders.set(name, commander)
+    return commander
   }
 
   /** Tools ask for any names, so this program remembers a name only with its definition, or once it has called an owner. */

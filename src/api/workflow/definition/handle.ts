@@ -3,7 +3,8 @@
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
-import type { AnySignals } from './workflow.ts'
+import type { RunRequest } from './request.ts'
+import type { AnySignals, RunLabels } from './workflow.ts'
 
 /**
  * The state of a run.
@@ -50,6 +51,10 @@ export interface RunStatus extends RunSummary {
   readonly waitsFor: readonly string[]
   /** The latest value of `run.progress`. */
   readonly progress: unknown
+  /** The labels of the run. */
+  readonly labels: RunLabels
+  /** How many signals of each name the code has not read. They are the latest of their name in the history. */
+  readonly unread: Readonly<Record<string, number>>
   /** The run whose child this one is. */
   readonly parent: { readonly workflow: string; readonly id: string } | undefined
   /** The id of the run's trace, if it is traced. */
@@ -61,13 +66,27 @@ export interface RunEvent {
   /**
    * The kind of the event. `'done'`, `'retry'` and `'failed'` end an attempt or a wait: `'retry'` is a failure that
    * another attempt follows. `'spawn'` starts a child. `'recovered'`: another program has taken the run over.
+   * `'answer'` ends an `'update'`. `'fork'` follows the events that a fork has copied.
    */
-  readonly type: 'start' | 'done' | 'retry' | 'failed' | 'spawn' | 'signal' | 'cancel' | 'resume' | 'recovered' | 'end'
+  readonly type:
+    | 'start'
+    | 'done'
+    | 'retry'
+    | 'failed'
+    | 'spawn'
+    | 'signal'
+    | 'cancel'
+    | 'resume'
+    | 'recovered'
+    | 'end'
+    | 'update'
+    | 'answer'
+    | 'fork'
   /** When the event happened. */
   readonly at: WallMillis
   /** The call of the code to which the event belongs. */
-  readonly kind?: 'step' | 'undo' | 'sleep' | 'signal' | 'child'
-  /** The name of the step, the signal or the child's workflow. */
+  readonly kind?: 'step' | 'undo' | 'sleep' | 'signal' | 'child' | 'until' | 'send'
+  /** The name of the step, the signal, the update or the child's workflow. */
   readonly name?: string
   /** Which use of this name it is, 1 for the first. */
   readonly count?: number
@@ -85,13 +104,42 @@ export interface RunEvent {
 export interface StartOptions extends CallOptions {
   /** The id of the run, 1 to 1,024 bytes. A second start with the same id and input starts nothing. Default: a random id. */
   readonly id?: string
+  /** The labels of the run. A run that exists keeps its own, and a fork also has those of its origin. */
+  readonly labels?: RunLabels
 }
 
-/** Options of a signal. */
+/** An entry of the stream of a run. */
+export interface RunStreamEntry<Value = unknown> {
+  /** The position in the stream, from 0. */
+  readonly offset: number
+  /** `'repeat'` says that the step begins again: discard its earlier values. */
+  readonly type: 'value' | 'repeat'
+  /** The name of the step that has written the entry. */
+  readonly step: string
+  /** Tells this call of the step from all others, also from those with the same name. All its attempts share it. */
+  readonly call: string
+  /** The value that the step has written; undefined for `'repeat'`. */
+  readonly value: Value | undefined
+}
+
+/** Options of `run.stream`. */
+export interface RunStreamOptions {
+  /** The offset of the first entry. Default 0. */
+  readonly from?: number
+  /** Makes the loop throw the signal's reason when it aborts. */
+  readonly signal?: AbortSignal
+}
+
+/** The input and the options of a query. A query whose input may be undefined needs neither. */
+export type QueryArguments<Input> = undefined extends Input
+  ? [input?: Input, options?: CallOptions]
+  : [input: Input, options?: CallOptions]
+
+/** Options of a signal or an update. */
 export interface RunSignalOptions extends CallOptions {
   /**
    * The run takes only one of the signals that have this name and this deduplication id. A fresh history knows the ids
-   * of the latest 1,000 signals of the minute before it.
+   * of the latest 1,000 signals of the minute before it. The same holds for updates, whose repeats get the first answer.
    */
   readonly deduplicate?: string
 }
@@ -120,6 +168,21 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
   result(options?: CallOptions): Promise<Result>
   /** Stores a signal, which the run keeps until it asks for it. Rejects with `CONFLICT` if the run has ended. */
   signal<Name extends keyof Signals & string>(name: Name, ...rest: SignalArguments<Signals[Name]>): Promise<void>
+  /**
+   * Sends an update, and resolves with its answer. Rejects with the error of its validator or handler, and with
+   * `CONFLICT` if the run does not take the update now. After `OUTCOME_UNKNOWN`, repeat it with the same `deduplicate`.
+   */
+  update<Input = unknown, Answer = unknown>(
+    update: RunRequest<'update', Input, Answer> | string,
+    ...rest: SignalArguments<NoInfer<Input>>
+  ): Promise<Answer>
+  /** Asks the code of the run for its present state. It sees all signals and updates that were confirmed before. */
+  query<Input = unknown, Answer = unknown>(
+    query: RunRequest<'query', Input, Answer> | string,
+    ...rest: QueryArguments<NoInfer<Input>>
+  ): Promise<Answer>
+  /** Yields the values that steps have written, and waits for further ones until the run has ended. */
+  stream<Value = unknown>(options?: RunStreamOptions): AsyncIterable<RunStreamEntry<Value>>
   /** Reads the state of the run. Resolves with undefined if the run does not exist. */
   status(options?: CallOptions): Promise<RunStatus | undefined>
   /** Reads the events of the run, the oldest first. */
@@ -131,7 +194,7 @@ export interface RunHandle<Result = unknown, Signals = AnySignals> {
   /** Lets a paused or stuck run try again. Resolves with false if it is in another state. */
   resume(options?: CallOptions): Promise<boolean>
   /**
-   * Starts a new run with the history of this one up to a step. This run stays as it is. Rejects with
+   * Starts a new run with the history of this one up to a step. The fork never undoes the copied steps. Rejects with
    * `INVALID_ARGUMENT` if this run has undone an earlier step, which the fork would count as done.
    */
   fork(options: ForkOptions): Promise<RunHandle<Result, Signals>>
@@ -170,6 +233,8 @@ export interface RunFilter {
 
 /** Options of `workflows.list`. */
 export interface RunListOptions extends RunFilter, CallOptions {
+  /** Only the runs that have all these labels. The list reads the runs with the first one, so put the rarest first. */
+  readonly labels?: RunLabels
   /** Only the runs that were started at this time or later. */
   readonly from?: WallMillis
   /** Only the runs that were started before this time. */

@@ -21,6 +21,19 @@ export const OPEN_CALLS_LIMIT = 10_000
 export const STEP_EFFECTS_LIMIT = 1000
 /** How often in a row a run may lose its program without any progress. Its step may be what ends these programs. */
 export const RECOVERIES_LIMIT = 20
+/** So many failed attempts of a step stay in the history. Of the later ones, only the latest does. */
+export const KEPT_ATTEMPTS = 10
+/** How long a cancellation waits for a step that ignores its signal, or for a child that nobody executes. */
+export const GRACE_MS: Millis = 20_000
+/** The most runs that wait for the result of a run, beside its own parent. */
+export const WATCHERS_LIMIT = 256
+export const CHECKPOINT_LIMIT_BYTES = 16_384
+export const STREAM_VALUE_LIMIT_BYTES = 65_536
+export const STREAM_LIMIT_BYTES: number = 64 * 1024 * 1024
+export const RUN_LABELS_LIMIT = 10
+export const RUN_LABEL_NAME_LIMIT_BYTES = 64
+/** How long a finished child is kept at least, so that a repeat of the message that has started it starts no second one. */
+export const STARTED_KEEP_MS: Millis = 600_000
 export const CONCURRENCY_LIMIT = 10_000
 export const DEFAULT_KEEP_MS: Millis = 7 * 24 * 3_600_000
 
@@ -28,9 +41,9 @@ export function checkRunId(id: string): void {
   checkText('the id of a run', id, ID_LIMIT_BYTES)
 }
 
-/** Checks the name of a step or a signal, or the key of a run. */
-export function checkLabel(what: string, label: string): void {
-  checkText(what, label, LABEL_LIMIT_BYTES)
+/** Checks the name of a step or a signal, or the key or a label of a run. */
+export function checkLabel(what: string, label: string, limit: number = LABEL_LIMIT_BYTES): void {
+  checkText(what, label, limit)
 }
 
 function checkText(what: string, text: string, limit: number): void {

@@ -6,6 +6,8 @@ import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
 import type { QueueDefinition } from '../../message/queue.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { Transaction } from '../../message/transaction-run.ts'
+import type { RunRequest } from './request.ts'
+import type { Stored } from './stored.ts'
 
 /** The signals of a workflow by name: a schema for the value, or `true` for any value. */
 export type SignalSchemas = Readonly<Record<string, StandardSchema | true>>
@@ -22,6 +24,9 @@ export type ReceivedSignals<Schemas> = {
 
 /** The signals of a workflow that declares none: any name, with any value. */
 export type AnySignals = Readonly<Record<string, unknown>>
+
+/** Texts by which lists find a run: at most 10, with names of up to 64 bytes and values of up to 256 bytes. */
+export type RunLabels = Readonly<Record<string, string>>
 
 /** A class of errors. */
 export type ErrorClass = abstract new (...input: never[]) => Error
@@ -90,6 +95,21 @@ export interface StepContext extends Transaction {
   readonly attempt: number
   /** Aborts when the attempt's `timeout` has passed, when the run is cancelled or has ended, and when it moves. */
   readonly signal: AbortSignal
+  /** The latest checkpoint that `heartbeat` has stored for this step; undefined if there is none. */
+  readonly checkpoint: unknown
+  /**
+   * Says that the attempt is alive, and starts its `heartbeatTimeout` again. A checkpoint of at most 16 KiB is stored
+   * for the next attempt: within a second, and before a failure.
+   */
+  heartbeat(this: void, checkpoint?: unknown): void
+  /** Appends a value of at most 64 KiB to the stream of the run. Readers get it at once, also if the step fails later. */
+  write(this: void, value: unknown): void
+}
+
+/** The access of an `undo` to its attempt. */
+export interface UndoContext extends StepContext {
+  /** Why the step is undone: the error that the code has thrown, or one with the code `CANCELLED` or `TIMEOUT`. */
+  readonly cause: unknown
 }
 
 /** Options of a step. */
@@ -100,19 +120,49 @@ export interface StepOptions<Result = unknown> {
   readonly retry?: RetryPolicy
   /** How long an attempt may take, in milliseconds. Then it has failed with `TIMEOUT`. Default: no limit. */
   readonly timeout?: Millis
+  /** How long an attempt may go without a `heartbeat`, in milliseconds. Then it has failed with `TIMEOUT`. Default: no limit. */
+  readonly heartbeatTimeout?: Millis
   /**
    * Reverses the finished step if the run fails or is cancelled later. It gets the step's result. It is a durable step
    * too, with the same `retry` and `timeout`, and at least 3 attempts.
    */
-  undo?(this: void, result: Result, context: StepContext): unknown
+  undo?(this: void, result: Stored<Result>, context: UndoContext): unknown
   /** Whether the step runs to its end although the run is cancelled. Use it in `catch` and `finally`. */
   readonly uncancellable?: boolean
 }
 
 /** Options of a child. */
 export interface ChildRunOptions {
-  /** The id of the child. Default: one that begins with the id of its parent. */
+  /**
+   * The id of the child. Default: one that begins with the id of its parent. If a run with this id and the same input
+   * exists, the parent takes its result, and never cancels it.
+   */
   readonly id?: string
+  /** The labels of the child. */
+  readonly labels?: RunLabels
+}
+
+/** The value of a signal, which can be left out if it may be undefined. */
+export type SignalValue<Value> = undefined extends Value ? [value?: Value] : [value: Value]
+
+/** The result of a child, and a handle on it. */
+export interface ChildRun<Result = unknown, Signals = AnySignals> extends Promise<Result> {
+  /** The id of the child. */
+  readonly id: string
+  /** Sends the child a signal, like {@link WorkflowRun.send}. */
+  signal<Name extends keyof Signals & string>(
+    this: void,
+    name: Name,
+    ...value: SignalValue<Signals[Name]>
+  ): Promise<void>
+  /** Cancels the child. Its result then rejects with `CANCELLED`, unless the child has ended before. */
+  cancel(this: void): void
+}
+
+/** The result of a part of a run, and a handle on it. */
+export interface RunScope<Result = unknown> extends Promise<Result> {
+  /** Cancels the calls of the scope and undoes its steps, unless it has ended. Its result then rejects with `CANCELLED`. */
+  cancel(this: void): void
 }
 
 /** The input and the options of a child. An input that may be undefined can be left out. */
@@ -133,6 +183,8 @@ export interface Continuation {
  * `Signals` has the values of the signals by their names, and `Input` is the input of `continueAsNew`.
  */
 export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
+  /** The name of the run's workflow. */
+  readonly workflow: string
   /** The id of the run. */
   readonly id: string
   /** The `version` of the workflow with which this run began. Branch on it to change the steps for new runs only. */
@@ -148,25 +200,71 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
     name: string,
     work: (context: StepContext) => Result | PromiseLike<Result>,
     options?: StepOptions<NoInfer<Result>>,
-  ): Promise<Result>
+  ): Promise<Stored<Result>>
   /** Waits for this many milliseconds, or until a `Date`. The wait survives restarts. */
   sleep(this: void, time: Millis | { getTime(): WallMillis }): Promise<void>
   /**
    * Resolves with the value of the next signal with this name, which may have come before the call. Rejects with
-   * `TIMEOUT` if none comes within `timeout` milliseconds. A call that has lost a `Promise.race` takes no signal.
+   * `TIMEOUT` if none comes within `timeout` milliseconds, or resolves with `otherwise` if that is given. A call that
+   * has lost a `Promise.race` takes no signal.
    */
-  signal<Name extends keyof Signals & string>(
+  signal<Name extends keyof Signals & string, const Otherwise = never>(
     this: void,
     name: Name,
-    options?: { readonly timeout?: Millis },
-  ): Promise<Signals[Name]>
-  /** Runs another workflow, and settles as it does. The child is cancelled if this run ends before it. */
-  child<Given, Result>(
+    options?: { readonly timeout?: Millis; readonly otherwise?: Otherwise },
+  ): Promise<Signals[Name] | NoInfer<Otherwise>>
+  /**
+   * Resolves with true once a condition holds, or with false after `timeout` milliseconds. Troupe checks the condition
+   * after each event of the run. It may only read variables of the code.
+   */
+  until(this: void, condition: () => boolean, options?: { readonly timeout?: Millis }): Promise<boolean>
+  /**
+   * Answers an update from now on. The handler is code of the run: it may change variables, and await calls of `run`.
+   * Its result or error goes to the caller. `validate` refuses an update by throwing, before anything is stored. It
+   * must not be asynchronous or change anything.
+   */
+  handle<Given, Answer>(
     this: void,
-    workflow: WorkflowDefinition<Given, Result>,
+    update: RunRequest<'update', Given, Answer>,
+    handler: (input: Given) => NoInfer<Answer> | PromiseLike<NoInfer<Answer>>,
+    options?: { readonly validate?: (input: Given) => void },
+  ): void
+  /** Answers a query from now on, also after the end of the run. The handler must not be asynchronous or change anything. */
+  handle<Given, Answer>(
+    this: void,
+    query: RunRequest<'query', Given, Answer>,
+    handler: (input: Given) => NoInfer<Answer>,
+  ): void
+  /** How many handlers of updates have not ended. Their updates fail if the code returns before them. */
+  unanswered(this: void): number
+  /**
+   * Runs a part of the code that can be cancelled by itself. The calls of the `run` that `part` gets belong to the
+   * scope. With `uncancellable`, the part runs to its end although the run is cancelled or fails.
+   */
+  scope<Result>(
+    this: void,
+    part: (run: WorkflowRun<Signals, never>) => PromiseLike<Result>,
+    options?: { readonly uncancellable?: boolean },
+  ): RunScope<Result>
+  /**
+   * Sends a signal to another run, exactly once. Resolves when that run has stored it, and rejects as `signal` of a
+   * handle does.
+   */
+  send<Sent = AnySignals, Name extends keyof Sent & string = keyof Sent & string>(
+    this: void,
+    to: { readonly workflow: WorkflowDefinition<unknown, unknown, Sent> | string; readonly id: string },
+    name: Name,
+    ...value: SignalValue<Sent[Name]>
+  ): Promise<void>
+  /** Sets labels of the run, by which lists find it. An undefined value removes its label. */
+  label(this: void, labels: Readonly<Record<string, string | undefined>>): void
+  /** Runs another workflow, and settles as it does. The child is cancelled if this run ends before it. */
+  child<Given, Result, Sent = unknown>(
+    this: void,
+    workflow: WorkflowDefinition<Given, Result, Sent>,
     ...rest: ChildArguments<NoInfer<Given>>
-  ): Promise<Result>
-  /** Starts another workflow, which goes on by itself. Resolves with its id. */
+  ): ChildRun<Result, Sent>
+  /** Starts another workflow, which goes on by itself. Resolves with its id. A refused start becomes a dead letter. */
   detach<Given>(
     this: void,
     workflow: WorkflowDefinition<Given>,

@@ -2,17 +2,20 @@
 
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { type Random, randomId } from '../../../base/random.ts'
-import type { WallMillis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState } from '../definition/handle.ts'
 import { DEFAULT_KEEP_MS } from '../definition/limits.ts'
 import type { Draft } from './draft.ts'
-import { type Head, hasEnded } from './head.ts'
+import { type Head, hasEnded, NONE, type Parent, type Unread } from './head.ts'
 import { CANCELS, KILLS, RUN_TICKET } from './history.ts'
 import { alarmDelay, type Ticket } from './mail.ts'
 import type { HistoryRecord } from './record.ts'
 import type { RunValues } from './values.ts'
+
+/** The most names in `Head.unread`. The signals of further names count under `OTHER_NAMES`. */
+const UNREAD_NAMES = 8
+const OTHER_NAMES = '…'
 
 /** The value of a `spawn`. */
 export interface Child {
@@ -26,12 +29,12 @@ export interface End {
   readonly value: Uint8Array
 }
 
-export function newHead(now: WallMillis, random: Random): Head {
+export function newHead(now: WallMillis, nonce: number): Head {
   return {
     state: 'queued',
     version: 0,
-    nonce: randomId(random),
-    seed: randomId(random),
+    nonce,
+    seed: nonce,
     inputHash: 0,
     startedAt: now,
     changedAt: now,
@@ -46,11 +49,40 @@ export function newHead(now: WallMillis, random: Random): Head {
     error: NO_BYTES,
     progress: NO_BYTES,
     tail: NO_BYTES,
+    timeout: 0,
+    givenHash: 0,
+    unread: NONE,
+    labels: NONE,
+    stream: undefined,
+    notes: NONE,
+    noted: 0,
   }
 }
 
 export function cancelledError(name: string, verb: 'cancelled' | 'killed'): TroupeError {
   return new TroupeError('CANCELLED', `${name} was ${verb}`, { details: { state: verb } })
+}
+
+/** Cancels a run whose `timeout` has passed. Returns whether it has done that now. */
+export function cancelIfLate(draft: Draft, values: RunValues, timeout: Millis = draft.head?.timeout ?? 0): boolean {
+  const { head, workflow, id, now } = draft
+  if (head === undefined || hasEnded(head) || timeout === 0 || now < head.startedAt + timeout) return false
+  const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${timeout} ms`
+  return draft.add({ type: 'cancel', value: values.encodeError(new TroupeError('TIMEOUT', message)) })
+}
+
+/** Adds up counts of unread signals. */
+export function unreadOf(counts: Iterable<Unread[number]>): Unread {
+  const sums = new Map<string, number>()
+  for (const [name, count] of counts) {
+    const shown = sums.has(name) || sums.size < UNREAD_NAMES ? name : OTHER_NAMES
+    sums.set(shown, (sums.get(shown) ?? 0) + count)
+  }
+  return [...sums]
+}
+
+export function watchersOf({ history, records }: Draft): HistoryRecord[] {
+  return history.records.concat(records).filter(({ type }) => type === 'watcher')
 }
 
 /** Sends the message that wakes the run at this time. */
@@ -61,7 +93,7 @@ export function setAlarm(draft: Draft, alarm: WallMillis): void {
 
 /** Asks the first of these gates for a place. A step may ask several times, so its tickets have numbers. */
 export function ask(draft: Draft, name: string, gates: readonly string[], values: RunValues): void {
-  const position = draft.history.records.length + draft.records.length
+  const position = draft.history.records.length + draft.records.length + (draft.head?.noted ?? 0)
   const ticket: Ticket = { run: draft.id, id: `${draft.head?.nonce.toString(36)} ${position}`, name, gates }
   if (draft.history.tickets.has(name)) return
   const number = name === RUN_TICKET ? 0 : position
@@ -116,8 +148,11 @@ export function finish(draft: Draft, { state, value }: End, values: RunValues): 
   const isDone = state === 'completed'
   release(draft, RUN_TICKET, values)
   draft.add({ type: 'end', subject: state, value })
-  draft.change({ state, waitsFor: [], alarm: 0, error: isDone ? NO_BYTES : values.summaryOf(value) })
+  draft.change({ state, waitsFor: [], alarm: 0, notes: NONE, error: isDone ? NO_BYTES : values.summaryOf(value) })
   if (draft.head?.version === 0) draft.change({ keep: DEFAULT_KEEP_MS })
+  // One commit could not hold a large result for each watcher.
+  for (const { subject } of watchersOf(draft))
+    draft.post(draft.id, { type: 'start', input: NO_BYTES, parent: JSON.parse(subject) as Parent, isReport: true })
   const parent = draft.head?.parent
   if (parent !== undefined)
     draft.letters.push({ workflow: parent.workflow, key: parent.id, mail: { type: 'outcome', parent, isDone, value } })

@@ -1,11 +1,14 @@
 /** Carries out commands on the log of a run: in the program that executes it, or in any other while there is none. */
 
 import { TroupeError } from '../../../base/error.ts'
-import { STEPS_LIMIT } from '../definition/limits.ts'
-import { cancelledError, finish, newHead } from './changes.ts'
+import { randomId } from '../../../base/random.ts'
+import { STEPS_LIMIT, WATCHERS_LIMIT } from '../definition/limits.ts'
+import { cancelIfLate, cancelledError, finish, newHead, unreadOf, watchersOf } from './changes.ts'
 import type { Draft } from './draft.ts'
-import { type Head, hasEnded } from './head.ts'
-import type { Command, Order, SentSignal, Ticket } from './mail.ts'
+import { type Head, hasEnded, NONE, type Parent } from './head.ts'
+import { relabelled } from './labels.ts'
+import type { Command, Order, SentSignal, Start, Ticket } from './mail.ts'
+import { FOLLOWS_RACES, type NewRecord } from './record.ts'
 import type { Change } from './run-log.ts'
 import type { RunStore } from './store.ts'
 import { fingerprintOf } from './values.ts'
@@ -38,7 +41,7 @@ function apply(command: Command, draft: Draft, store: RunStore): boolean {
   if (head === undefined) throw notFound(store.nameOf(draft.id))
   switch (command.type) {
     case 'signal':
-      return signal(command.signal, draft, store)
+      return signal(signalRecord(command.signal, command.parent !== undefined), draft, store)
     case 'outcome':
       return !hasEnded(head) && head.nonce === command.parent.nonce && outcome(command, draft, store)
     case 'permit':
@@ -52,44 +55,73 @@ function apply(command: Command, draft: Draft, store: RunStore): boolean {
   }
 }
 
-function start(command: Extract<Command, { type: 'start' }>, draft: Draft, store: RunStore): boolean {
-  const { input, parent, trace = '', keep = 0 } = command
+/** Returns false if a further parent asks for the result of a run that has ended, so that the run cannot send it. */
+function start(command: Start, draft: Draft, store: RunStore): boolean {
+  const { input, parent, trace = '', keep = 0, givenHash = 0 } = command
   const { head } = draft
-  const inputHash = fingerprintOf(input)
   if (head === undefined) {
-    draft.begin(Object.assign(newHead(draft.now, store.parts.random), { inputHash, parent, trace, keep }))
-    draft.add({ type: 'start', value: input })
-  } else if (command.signal === undefined) {
-    const isOfOtherParent =
-      parent !== undefined && (head.parent?.nonce !== parent.nonce || head.parent.call !== parent.call)
-    const first = draft.history.records[0] ?? draft.records[0]
-    const isRepeat =
-      head.inputHash === inputHash ||
-      (first !== undefined && head.inputHash === fingerprintOf(first.value) && store.values.isSame(first.value, input))
-    if (isOfOtherParent || !isRepeat)
-      throw new TroupeError(
-        'CONFLICT',
-        `${store.nameOf(draft.id)} exists with another ${isOfOtherParent ? 'parent' : 'input'}: choose another id`,
-        { details: { state: head.state } },
-      )
+    const fresh = newHead(draft.now, command.nonce ?? randomId(store.parts.random))
+    const labels = relabelled(NONE, command.labels ?? NONE)
+    draft.begin(Object.assign(fresh, { inputHash: fingerprintOf(input), givenHash, parent, trace, keep, labels }))
+    draft.add({ type: 'start', number: FOLLOWS_RACES, value: input })
   }
-  return command.signal === undefined || signal(command.signal, draft, store)
+  if (command.signal !== undefined) return signal(signalRecord(command.signal), draft, store)
+  const isOwnParent = parent !== undefined && head?.parent?.nonce === parent.nonce && head.parent.call === parent.call
+  if (head === undefined || isOwnParent) return true
+  const isItself = parent?.workflow === draft.workflow && parent.id === draft.id
+  if (isItself || !hasInput(command, head, draft, store))
+    throw new TroupeError(
+      'CONFLICT',
+      `${store.nameOf(draft.id)} ${isItself ? 'cannot be its own child' : 'exists with another input'}: choose another id`,
+      { details: { state: head.state } },
+    )
+  if (parent === undefined) return true
+  if (!hasEnded(head) && watch(parent, draft, store)) draft.change({ keep: Math.max(head.keep, keep) })
+  return !hasEnded(head)
 }
 
-function signal({ name, value, number }: SentSignal, draft: Draft, store: RunStore): boolean {
-  const record = { type: 'signal', subject: name, number, value } as const
-  const { head, history, id } = draft
+function hasInput({ input, givenHash }: Start, head: Head, draft: Draft, { values }: RunStore): boolean {
+  if (head.givenHash === givenHash || head.inputHash === fingerprintOf(input)) return true
+  const first = draft.history.records[0] ?? draft.records[0]
+  return first !== undefined && head.inputHash === fingerprintOf(first.value) && values.isSame(first.value, input)
+}
+
+function watch(parent: Parent, draft: Draft, store: RunStore): boolean {
+  const record = { type: 'watcher', subject: JSON.stringify(parent) } as const
+  if (draft.has(record) || watchersOf(draft).length < WATCHERS_LIMIT) return draft.add(record)
+  throw new TroupeError(
+    'TOO_LARGE',
+    `${WATCHERS_LIMIT} runs wait for ${store.nameOf(draft.id)}, which is the limit: start this child again when it has ended`,
+  )
+}
+
+/** The message with a signal of another run may come again at any time, so its record never counts as old. */
+export function signalRecord({ name, value, number }: SentSignal, isMailed = false): NewRecord {
+  return { type: 'signal', subject: name, number, value, began: isMailed ? Number.POSITIVE_INFINITY : 0 }
+}
+
+function signal(record: NewRecord, draft: Draft, store: RunStore): boolean {
+  const { head } = draft
   if (head === undefined || draft.has(record)) return true
-  if (hasEnded(head))
-    throw new TroupeError('CONFLICT', `${store.nameOf(id)} is ${head.state}, and takes no signal '${name}' any more`, {
-      details: { state: head.state },
-    })
-  if (history.fullness >= 1)
-    throw new TroupeError(
-      'TOO_LARGE',
-      `${store.nameOf(id)} takes no signal, because its history has reached ${STEPS_LIMIT} steps or 64 MiB: let it use \`run.continueAsNew\``,
-    )
+  checkRoom(record, head, draft, store)
+  cancelIfLate(draft, store.values)
+  draft.change({ unread: unreadOf([...head.unread, [record.subject ?? '', 1]]) })
   return draft.add(record)
+}
+
+/** Throws unless the history can take this signal or update. */
+export function checkRoom(record: NewRecord, head: Head, { id, history }: Draft, store: RunStore): void {
+  if (hasEnded(head)) throw tooLate(record, store.nameOf(id), head)
+  if (history.fullness < 1) return
+  throw new TroupeError(
+    'TOO_LARGE',
+    `${store.nameOf(id)} takes no ${record.type}, because its history has reached ${STEPS_LIMIT} steps or 64 MiB: let it use \`run.continueAsNew\``,
+  )
+}
+
+export function tooLate({ type, subject }: NewRecord, name: string, { state }: Head): TroupeError {
+  const message = `${name} is ${hasEnded({ state }) ? state : 'ending'}, and takes no ${type} '${subject}' any more`
+  return new TroupeError('CONFLICT', message, { details: { state } })
 }
 
 /** A full history takes no results, because thousands of children may still send theirs. */
@@ -99,6 +131,7 @@ function outcome(
   store: RunStore,
 ): boolean {
   const subject = parent.call
+  cancelIfLate(draft, store.values)
   if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value })
   const error = new TroupeError('TOO_LARGE', 'the child has ended, but the history of its parent is full')
   return draft.add({ type: 'failed', subject, value: store.values.encodeError(error) })

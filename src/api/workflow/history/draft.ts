@@ -2,7 +2,7 @@
 
 import type { WallMillis } from '../../../base/time.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
-import { copyOf, type Head } from './head.ts'
+import { copyOf, type Head, NONE } from './head.ts'
 import { History } from './history.ts'
 import type { Letter } from './mail.ts'
 import { type HistoryRecord, identityOf, type NewRecord, recordOf, sizeOf } from './record.ts'
@@ -10,6 +10,8 @@ import { type HistoryRecord, identityOf, type NewRecord, recordOf, sizeOf } from
 /** A commit takes no further changes from these sizes on. A transaction has at most 1,023 effects. */
 const MOST_RECORDS = 300
 const MOST_BYTES = 8192
+/** Further notes become records of the history. */
+const MOST_NOTE_BYTES = 256 * 1024
 
 export class Draft {
   readonly workflow: string
@@ -20,6 +22,8 @@ export class Draft {
   /** The committed records, which `records` will follow. */
   history: History
   records: HistoryRecord[] = []
+  /** The next entries of the stream. */
+  entries: readonly HistoryRecord[] = NONE
   readonly letters: Letter[] = []
   /** The writes and messages of a step. */
   effects: readonly TransactionEffect[] = []
@@ -48,11 +52,32 @@ export class Draft {
   add(record: NewRecord): boolean {
     if (this.has(record)) return false
     const added = recordOf(record, this.now)
-    this.records.push(added)
     this.#identities ??= new Set()
     this.#identities.add(identityOf(added))
     this.#bytes += sizeOf(added)
+    const { notes = NONE } = this.head ?? {}
+    const isEnd = ({ type, subject }: HistoryRecord): boolean =>
+      (type === 'done' || type === 'failed') && subject === added.subject
+    if (this.history.isNote(added) && !this.records.some(isEnd)) this.#note(added)
+    else this.records.push(added)
+    if (notes.length > 0 && isEnd(added))
+      this.change({ notes: notes.filter(({ subject }) => subject !== added.subject) })
     return true
+  }
+
+  #note(note: HistoryRecord): void {
+    const { notes: former = NONE, noted = 0 } = this.head ?? {}
+    const isOfStep = ({ subject }: HistoryRecord): boolean => subject === note.subject
+    const notes = [...former.filter((other) => !isOfStep(other) || other.type !== note.type), note]
+    const hasRoom = notes.reduce((sum, each) => sum + sizeOf(each), 0) <= MOST_NOTE_BYTES
+    if (!hasRoom) this.records.push(...notes.filter(isOfStep))
+    this.change({ notes: hasRoom ? notes : notes.filter((other) => !isOfStep(other)), noted: noted + 1 })
+  }
+
+  /** Appends entries to the stream of the run. */
+  stream(entries: readonly HistoryRecord[]): void {
+    this.entries = this.entries.concat(entries)
+    for (const entry of entries) this.#bytes += sizeOf(entry)
   }
 
   change(changes: Partial<Head>): void {

@@ -5,6 +5,8 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { lossOf } from '../../../base/value/lost-value.ts'
 import type { RunState } from '../definition/handle.ts'
+import type { Label } from './labels.ts'
+import { type HistoryRecord, readRecords, writeRecord } from './record.ts'
 
 /** The position in this list is the stored number of a state. The states of ended runs come last. */
 export const RUN_STATES: readonly RunState[] = [
@@ -30,6 +32,24 @@ export interface Parent {
   readonly nonce: number
   readonly call: string
 }
+
+/** Records in pages that never change, and the latest ones in the head. */
+export interface PagedLog {
+  readonly nonce: number
+  readonly pages: number
+  readonly tail: Uint8Array
+}
+
+/** The stream of a run. The number of each record is its offset. */
+export interface Stream extends PagedLog {
+  readonly length: number
+  readonly bytes: number
+}
+
+/** How many signals of each name the code has not read. */
+export type Unread = readonly (readonly [name: string, count: number])[]
+
+export const NONE: readonly never[] = Object.freeze([])
 
 export interface Head {
   readonly state: RunState
@@ -61,6 +81,17 @@ export interface Head {
   readonly progress: Uint8Array
   /** The latest records, encoded. */
   readonly tail: Uint8Array
+  /** The `timeout` with which the run began; 0 while it is unknown. */
+  readonly timeout: Millis
+  /** Like `inputHash`, for the input before its schema; 0 for none. */
+  readonly givenHash: number
+  readonly unread: Unread
+  readonly labels: readonly Label[]
+  readonly stream: Stream | undefined
+  /** Records of unfinished steps, which the next one of their type replaces. The code never sees their order. */
+  readonly notes: readonly HistoryRecord[]
+  /** How many notes the run has had. */
+  readonly noted: number
 }
 
 export type OpenHead = { -readonly [Field in keyof Head]: Head[Field] }
@@ -86,6 +117,13 @@ export function copyOf(head: Head): OpenHead {
     error: head.error,
     progress: head.progress,
     tail: head.tail,
+    timeout: head.timeout,
+    givenHash: head.givenHash,
+    unread: head.unread,
+    labels: head.labels,
+    stream: head.stream,
+    notes: head.notes,
+    noted: head.noted,
   }
 }
 
@@ -109,8 +147,35 @@ export function encodeHead(head: Head, writer: ByteWriter): Uint8Array {
   for (const wait of head.waitsFor) writer.text(wait)
   writer.blob(head.error)
   writer.blob(head.progress)
+  writeAdditions(head, writer)
   writer.u32(end)
   return writer.copy()
+}
+
+/** Version 0.3.0 neither reads nor writes these fields. */
+function writeAdditions({ timeout, givenHash, noted, unread, labels, stream, notes }: Head, writer: ByteWriter): void {
+  for (const number of [timeout, givenHash, noted]) writer.f64(number)
+  writer.u8(unread.length)
+  for (const [name, count] of unread) {
+    writer.text(name)
+    writer.u32(count)
+  }
+  writer.u8(labels.length)
+  for (const { name, value, salt } of labels) {
+    writer.text(name)
+    writer.text(value)
+    writer.u32(salt)
+  }
+  writer.u8(stream === undefined ? 0 : 1)
+  if (stream !== undefined) {
+    for (const number of [stream.nonce, stream.pages, stream.length, stream.bytes]) writer.f64(number)
+    writer.blob(stream.tail)
+  }
+  for (const note of notes) writeRecord(writer, note)
+}
+
+function readStream(reader: ByteReader): Stream {
+  return { nonce: reader.f64(), pages: reader.f64(), length: reader.f64(), bytes: reader.f64(), tail: reader.blob() }
 }
 
 /** Returns the records in the encoded head, as a view. */
@@ -126,6 +191,8 @@ export function decodeHead(bytes: Uint8Array): Head {
   const reader = new ByteReader(bytes, end)
   const state = RUN_STATES[reader.u8()]
   if (state === undefined) throw malformed('a run has an unknown state')
+  const has = (): boolean => reader.remaining > 4
+  const list = <Item>(read: () => Item): Item[] => Array.from({ length: has() ? reader.u8() : 0 }, read)
   // Read the fields in this order, which is that of the format.
   return {
     state,
@@ -142,10 +209,17 @@ export function decodeHead(bytes: Uint8Array): Head {
     alarm: reader.f64(),
     parent: parentOf(reader.text()),
     trace: reader.text(),
-    waitsFor: Array.from({ length: reader.u8() }, () => reader.text()),
+    waitsFor: list(() => reader.text()),
     error: reader.blob(),
     progress: reader.blob(),
     tail: tailOf(bytes, end - 2),
+    timeout: has() ? reader.f64() : 0,
+    givenHash: has() ? reader.f64() : 0,
+    noted: has() ? reader.f64() : 0,
+    unread: list(() => [reader.text(), reader.u32()]),
+    labels: list(() => ({ name: reader.text(), value: reader.text(), salt: reader.u32() })),
+    stream: has() && reader.u8() === 1 ? readStream(reader) : undefined,
+    notes: has() ? readRecords(reader.raw(reader.remaining - 4)) : NONE,
   }
 }
 

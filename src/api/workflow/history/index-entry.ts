@@ -4,16 +4,19 @@
  */
 
 import { LATEST_MS } from '../../../base/argument.ts'
-import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
+import { ByteReader, type ByteWriter, equalBytes } from '../../../base/binary/bytes.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { lossOf } from '../../../base/value/lost-value.ts'
-import type { Shards } from '../../../contract/contract.ts'
+import type { Shards, TransactionEffect } from '../../../contract/contract.ts'
 import { decodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState, RunSummary } from '../definition/handle.ts'
-import type { Head } from './head.ts'
+import type { Draft } from './draft.ts'
+import { type Head, hasEnded, type OpenHead } from './head.ts'
+import { labelPrefix } from './labels.ts'
 import { PLACEMENT } from './mail.ts'
 
 export const INDEX: string = `troupe/workflow/index@${PLACEMENT}`
+export const LABEL_INDEX: string = `troupe/workflow/label@${PLACEMENT}`
 
 export function indexPrefix(workflow: string, state: RunState, time?: WallMillis): string {
   const prefix = `${workflow} ${state} `
@@ -27,20 +30,53 @@ export function indexPrefix(workflow: string, state: RunState, time?: WallMillis
 }
 
 /** The zero ends the id, so that runs with the same time are in the order of their ids. */
-export function indexKey(workflow: string, id: string, head: Pick<Head, 'state' | 'startedAt' | 'salt'>): string {
+function indexKey(workflow: string, id: string, head: Pick<Head, 'state' | 'startedAt' | 'salt'>): string {
   return `${indexPrefix(workflow, head.state, head.startedAt)} ${id}\0${head.salt}`
 }
 
-/** Finds the ending with which a run's key in the index lies in the run's own shard. That only makes commits faster. */
-export function saltOf(workflow: string, id: string, head: Head, shards: Shards): number {
-  const shard = shards.shardOf(id)
+/** The commit that changes the entries of a run. */
+interface Indexing {
+  readonly former: Head | undefined
+  readonly draft: Pick<Draft, 'workflow' | 'id' | 'now'>
+  readonly shards: Shards
+  readonly writer: ByteWriter
+}
+
+/** Adds the changes of the indexes to `effects`, and notes the endings of their keys in the head. */
+export function index({ former, draft, shards, writer }: Indexing, head: OpenHead, effects: TransactionEffect[]): void {
+  const { workflow, id, now } = draft
+  const isMoved = former?.state !== head.state
+  const isChanged = isMoved || !equalBytes(former.error, head.error)
+  if (!isChanged && former.labels === head.labels) return
   const stem = indexKey(workflow, id, { state: head.state, startedAt: head.startedAt, salt: 0 }).slice(0, -1)
+  if (isChanged) head.changedAt = now
+  if (isMoved) head.salt = saltOf(stem, id, shards)
+  const value = indexValue(head, writer)
+  const set = (map: string, key: string): void => {
+    const entry = { type: 'set', map, key, value } as const
+    effects.push(hasEnded(head) ? Object.assign(entry, { ttl: head.keep }) : entry)
+  }
+  if (isMoved && former !== undefined) effects.push({ type: 'delete', map: INDEX, key: indexKey(workflow, id, former) })
+  if (isChanged) set(INDEX, stem + head.salt)
+  if (head.labels.length + (former?.labels.length ?? 0) === 0) return
+  head.labels = head.labels.map((label) => ({ ...label, salt: saltOf(labelPrefix(label) + stem, id, shards) }))
+  const keysOf = ({ labels, state, startedAt }: Head): string[] =>
+    labels.map((label) => labelPrefix(label) + indexKey(workflow, id, { state, startedAt, salt: label.salt }))
+  const keys = keysOf(head)
+  for (const key of former === undefined ? [] : keysOf(former))
+    if (!keys.includes(key)) effects.push({ type: 'delete', map: LABEL_INDEX, key })
+  for (const key of keys) set(LABEL_INDEX, key)
+}
+
+/** Finds the ending with which a key of an index lies in the run's own shard. That only makes commits faster. */
+function saltOf(stem: string, id: string, shards: Shards): number {
+  const shard = shards.shardOf(id)
   for (let salt = 0; salt < 32 * shards.keys.length; salt++) if (shards.shardOf(stem + salt) === shard) return salt
   return 0
 }
 
 /** `[0 u8, changed f64, error]`. The first byte says that the value consists of plain bytes. */
-export function indexValue({ changedAt, error }: Head, writer: ByteWriter): Uint8Array {
+function indexValue({ changedAt, error }: Head, writer: ByteWriter): Uint8Array {
   writer.u8(0)
   writer.f64(changedAt)
   writer.raw(error)

@@ -6,6 +6,7 @@ import type { OutgoingMessage, TransactionEffect } from '../../../contract/contr
 import { outgoingMessage } from '../../message/outgoing.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
 import type { Head, Parent } from './head.ts'
+import type { LabelChange } from './labels.ts'
 
 /** All data of workflows has this placement, so that a run, its lock and its messages share a shard. */
 export const PLACEMENT = 'troupe/workflow'
@@ -49,14 +50,27 @@ export type Command =
       readonly trace?: string | undefined
       /** The least time for which the finished run is kept. */
       readonly keep?: Millis
+      /** The nonce of the run, if it follows from the call that starts it. */
+      readonly nonce?: number
+      /** See `Head.givenHash`. */
+      readonly givenHash?: number | undefined
+      readonly labels?: readonly LabelChange[] | undefined
+      /** Set if the run has ended, and `parent` waits for its result. The command then has no input. */
+      readonly isReport?: boolean
       readonly isUnchecked?: boolean
     }
-  | { readonly type: 'signal'; readonly signal: SentSignal; readonly isUnchecked?: boolean }
+  /** `parent` is the call of another run that has sent the signal. */
+  | { readonly type: 'signal'; readonly signal: SentSignal; readonly parent?: Parent; readonly isUnchecked?: boolean }
   | Order
   | { readonly type: 'outcome'; readonly parent: Parent; readonly isDone: boolean; readonly value: Uint8Array }
   | { readonly type: 'permit'; readonly ticket: Ticket }
-  /** With `alarm: 0`, another program has changed the run. */
-  | { readonly type: 'wake'; readonly alarm: WallMillis }
+  /** With `alarm: 0`, another program has changed the run. `fork` names pages that are left over unless the run has them. */
+  | { readonly type: 'wake'; readonly alarm: WallMillis; readonly fork?: Pick<Head, 'nonce' | 'pages'> }
+
+export type Start = Extract<Command, { type: 'start' }>
+
+/** No run has this alarm, so the command does nothing. It carries messages that version 0.3.0 must ignore. */
+export const NO_COMMAND = { type: 'wake', alarm: 1 } as const
 
 export type GateMail =
   | { readonly type: 'enter'; readonly ticket: Ticket }

@@ -25,10 +25,34 @@ const TYPES = [
   'seen',
 ] as const
 
+/**
+ * These types are stored as a `release` whose subject begins with a zero and the type. Version 0.3.0 ignores such a
+ * record, so both versions can execute a run during an upgrade.
+ */
+type LaterType =
+  /** The deadline of a wait, in `began`. */
+  | 'wait'
+  /** A request of a caller, and its answer with the same number. The answer has `began: 1` if it is an error. */
+  | 'update'
+  | 'answer'
+  /** A signal for another run is on its way. */
+  | 'sent'
+  /** In a fork: a child of the origin, and the end of the copied records. */
+  | 'adopt'
+  | 'fork'
+  /** Another run waits for the result of this one. */
+  | 'watcher'
+  /** The checkpoint of a step, and its latest write to the stream. */
+  | 'beat'
+  | 'wrote'
+
+/** The number of the `start` of a history whose lost races give their signals back; see `run/races.ts`. */
+export const FOLLOWS_RACES = 1
+
 export type CallKind = NonNullable<RunEvent['kind']>
 
 export interface HistoryRecord {
-  readonly type: (typeof TYPES)[number]
+  readonly type: (typeof TYPES)[number] | LaterType
   /** The key of a call (see {@link callKey}), the name of a signal, or the name of a ticket. */
   readonly subject: string
   /** The number of an attempt, or the random id of a command. */
@@ -51,6 +75,11 @@ export function recordOf(record: NewRecord, at: WallMillis): HistoryRecord {
 
 export function isOutcome({ type }: NewRecord): boolean {
   return type === 'done' || type === 'retry' || type === 'failed'
+}
+
+/** Whether the record only notes something that the code has done, and never continues it. */
+export function isInert({ type }: NewRecord): boolean {
+  return type === 'wait' || type === 'answer'
 }
 
 /** A history has each identity once, so a write that is repeated changes nothing. An attempt has only one outcome. */
@@ -77,8 +106,9 @@ export function callTitle(key: string): string {
 
 /** `[type u8, subject text, number u53, at f64, began f64, until f64 (only a retry), value blob]` */
 export function writeRecord(writer: ByteWriter, record: HistoryRecord): void {
-  writer.u8(TYPES.indexOf(record.type))
-  writer.text(record.subject)
+  const number = (TYPES as readonly string[]).indexOf(record.type)
+  writer.u8(number < 0 ? TYPES.indexOf('release') : number)
+  writer.text(number < 0 ? `\0${record.type} ${record.subject}` : record.subject)
   writer.u53(record.number)
   writer.f64(record.at)
   writer.f64(record.began)
@@ -94,9 +124,15 @@ export function readRecords(bytes: Uint8Array): HistoryRecord[] {
     if (type === undefined) throw malformed('the history of a run has a record of an unknown type')
     const [subject, number, at, began] = [reader.text(), reader.u53(), reader.f64(), reader.f64()]
     const until = type === 'retry' ? reader.f64() : 0
-    records.push({ type, subject, number, at, began, until, value: reader.blob() })
+    const record = { type, subject, number, at, began, until, value: reader.blob() }
+    records.push(type === 'release' && subject.startsWith('\0') ? withLaterType(record) : record)
   }
   return records
+}
+
+function withLaterType(record: HistoryRecord): HistoryRecord {
+  const end = record.subject.indexOf(' ')
+  return { ...record, type: record.subject.slice(1, end) as LaterType, subject: record.subject.slice(end + 1) }
 }
 
 /** About the stored size of a record. */

@@ -18,6 +18,8 @@ export interface Writer {
   /** Whether the log goes on trying. */
   readonly isHeld: boolean
   readonly options: CallOptions
+  /** Whether the log leaves out the pages that are lost. Only a kill may do that. */
+  readonly skipsDamage?: boolean
   /** Resolves with the revision of the last effect. */
   commit(id: string, effects: readonly TransactionEffect[]): Promise<Revision>
 }
@@ -31,6 +33,15 @@ export interface Change<Result> {
   readonly reads?: 'once' | 'again' | undefined
   /** The caller, who may have given up. */
   readonly caller?: { readonly isOver: boolean }
+  /** Set if the plan looks at the code of the run, which must have seen the records before this change. */
+  readonly code?: CodeView | undefined
+}
+
+export interface CodeView {
+  /** Resolves when the code has seen the committed records. */
+  catchUp(): Promise<void>
+  /** Whether the change may follow the others in this draft. */
+  mayJoin(draft: Draft): boolean
 }
 
 interface Pending {
@@ -108,8 +119,9 @@ export class RunLog {
     const { engineClock } = this.#store.parts
     const shards = this.#store.shards ?? (await this.#store.learnShards())
     if (engineClock.isStale) await engineClock.compare(this.#store.map, this.id, this.#writer.options)
-    const reads = this.#pending[0]?.change.reads
+    const { reads, code } = this.#pending[0]?.change ?? {}
     if (reads === 'again' || (reads === 'once' && !this.#isKnown)) await this.#read()
+    if (code !== undefined) await code.catchUp()
     const former = this.#stored
     const draft = new Draft(this, Math.floor(engineClock.wallTime()))
     this.#plan(draft, taken)
@@ -125,14 +137,15 @@ export class RunLog {
     this.#isKnown = true
     this.history = draft.history
     for (const record of draft.records) this.history.add(record)
+    this.history.note(head.notes)
     return !draft.isPartial
   }
 
   #plan(draft: Draft, taken: Pending[]): void {
     let count = 0
     for (const pending of this.#pending) {
-      const { plan, isAlone = false, reads, caller } = pending.change
-      if (count > 0 && (isAlone || draft.isFull || reads === 'again' || (reads === 'once' && !this.#isKnown))) break
+      const { plan, isAlone = false, caller } = pending.change
+      if (count > 0 && !this.#mayJoin(pending.change, draft)) break
       count++
       try {
         if (caller?.isOver === true && pending.doubt === undefined)
@@ -148,6 +161,11 @@ export class RunLog {
       if (isAlone) break
     }
     this.#pending.splice(0, count)
+  }
+
+  #mayJoin({ isAlone, reads, code }: Change<unknown>, draft: Draft): boolean {
+    if (isAlone === true || draft.isFull || draft.isPartial) return false
+    return reads !== 'again' && (reads !== 'once' || this.#isKnown) && code?.mayJoin(draft) !== false
   }
 
   /** Reads the run again, because it may have changed. Throws if the same commit would fail again. */
@@ -182,10 +200,12 @@ export class RunLog {
 
   async #adopt(stored: StoredHead): Promise<void> {
     const { head } = stored
-    const records = head === undefined ? [] : await this.#store.readRecords(this.id, head, this.#writer.options)
+    const { options, skipsDamage } = this.#writer
+    const records = head === undefined ? [] : await this.#store.readRecords(this.id, head, options, skipsDamage)
     const isContinued = head?.nonce === this.head?.nonce && records.length >= this.history.records.length
     if (!isContinued) this.history = new History()
     for (const record of records.slice(this.history.records.length)) this.history.add(record)
+    if (head !== undefined) this.history.note(head.notes)
     this.#stored = stored
   }
 }

@@ -1,6 +1,6 @@
 /** Reads the runs of a workflow from their maps, and turns the changes of a run into the effects of a commit. */
 
-import { ByteWriter, equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
@@ -12,12 +12,22 @@ import { differences } from '../../entity/state/difference.ts'
 import type { MessageParts } from '../../message/parts.ts'
 import type { End } from './changes.ts'
 import type { Draft } from './draft.ts'
-import { copyOf, decodeHead, encodeHead, type Head, hasEnded, type OpenHead, tailOf } from './head.ts'
+import {
+  copyOf,
+  decodeHead,
+  encodeHead,
+  type Head,
+  hasEnded,
+  type OpenHead,
+  type PagedLog,
+  type Stream,
+  tailOf,
+} from './head.ts'
 import { isCounted } from './history.ts'
-import { INDEX, indexKey, indexValue, saltOf } from './index-entry.ts'
-import { PLACEMENT, Post } from './mail.ts'
-import { type HistoryRecord, readRecords, writeRecord } from './record.ts'
-import { RunValues } from './values.ts'
+import { index } from './index-entry.ts'
+import { NO_COMMAND, PLACEMENT, Post } from './mail.ts'
+import { type HistoryRecord, readRecords, sizeOf, writeRecord } from './record.ts'
+import { derived, RunValues } from './values.ts'
 
 /** The records leave the head for a page of their own from this size on, so that a step never costs more. */
 const PAGE_BYTES = 4096
@@ -25,9 +35,11 @@ const PAGE_BYTES = 4096
 const CHUNK_BYTES = 16_384
 const PAGES_AT_ONCE = 32
 /** How long the pages of a replaced history stay for those who are reading them. */
-const READING_MS: Millis = 60_000
+export const READING_MS: Millis = 60_000
 /** How long the first change waits for the check of the nodes' version. */
 const CHECK_MS: Millis = 1000
+/** After this time, the pages of a fork are deleted unless the fork exists. */
+export const FORKING_MS: Millis = 3_600_000
 const PAGES = `troupe/workflow/page@${PLACEMENT}`
 
 export interface StoreParts extends Pick<MessageParts, 'driver' | 'codec' | 'clock' | 'scheduler' | 'random'> {
@@ -103,25 +115,41 @@ export class RunStore {
     return { head: decodeHead(found.value), revision: found.revision, bytes: found.value }
   }
 
-  async readRecords(id: string, head: Head, options: CallOptions): Promise<HistoryRecord[]> {
-    const pages: Uint8Array[] = []
-    await eachPage(head, async (key, number) => {
-      const { value } = await this.parts.driver.maps.get(PAGES, key, options)
-      if (value === undefined)
-        throw new TroupeError(
-          'DATA_DAMAGED',
-          `${this.nameOf(id)} lacks page ${number} of its history: restore a backup`,
-        )
-      const loss = lossOf(value)
-      if (loss !== undefined) throw loss
-      pages[number] = value.subarray(1)
+  async readRecords(id: string, head: Head, options: CallOptions, skipsDamage = false): Promise<HistoryRecord[]> {
+    const pages: HistoryRecord[][] = []
+    await eachPage(head, async (_, number) => {
+      pages[number] = await this.readPage(id, head, number, options).catch((error: unknown) => {
+        if (skipsDamage && isTroupeError(error, 'DATA_DAMAGED')) return []
+        throw error
+      })
     })
-    return [...pages, head.tail].flatMap(readRecords)
+    return pages.flat().concat(readRecords(head.tail))
   }
 
-  /** Writes records as the pages of a run that does not exist yet. Resolves with the number of pages. */
-  async writePages(nonce: number, records: readonly HistoryRecord[], options: CallOptions): Promise<number> {
+  /** Reads a page of the history or the stream. The tail counts as the last page. */
+  async readPage(id: string, log: PagedLog, number: number, options: CallOptions): Promise<HistoryRecord[]> {
+    if (number === log.pages) return readRecords(log.tail)
+    const { value } = await this.parts.driver.maps.get(PAGES, pageKey(log.nonce, number), options)
+    if (value === undefined) {
+      const message = `${this.nameOf(id)} lacks page ${number} of its history: restore a backup, or kill the run`
+      throw new TroupeError('DATA_DAMAGED', message)
+    }
+    const loss = lossOf(value)
+    if (loss !== undefined) throw loss
+    return readRecords(value.subarray(1))
+  }
+
+  /** Writes records as the pages of a run that does not exist yet, and may never exist. Resolves with their number. */
+  async writePages(
+    id: string,
+    nonce: number,
+    records: readonly HistoryRecord[],
+    options: CallOptions,
+  ): Promise<number> {
     const pages = chunksOf(NO_BYTES, records, new ByteWriter())
+    const mail = { ...NO_COMMAND, fork: { nonce, pages: pages.length } }
+    const sweep = this.#post.effectOf({ workflow: this.workflow, key: id, mail, delay: FORKING_MS })
+    await this.parts.driver.transactions.commit({ map: this.map, key: id }, [sweep], options)
     await eachPage({ nonce, pages: pages.length }, (key, number) =>
       this.parts.driver.maps.set(PAGES, key, pageOf(pages[number] ?? NO_BYTES), options),
     )
@@ -140,15 +168,14 @@ export class RunStore {
     const { id } = draft
     const effects = [...draft.effects]
     const head = copyOf(changed)
-    append(head, draft, effects, this.#tail)
-    this.#index({ former: former.head, draft, shards }, head, effects)
-    const gone = former.head !== undefined && former.head.nonce !== head.nonce ? former.head : undefined
+    // The last record of a run stays in its head, where those who wait for the result read it.
+    if (draft.records.length > 0) append(head, chunksOf(head.tail, draft.records, this.#tail), effects, hasEnded(head))
+    head.steps += draft.records.filter(isCounted).length
+    if (draft.entries.length > 0) head.stream = extended(head, draft.entries, effects)
+    index({ former: former.head, draft, shards, writer: this.#writer }, head, effects)
     const ttl = hasEnded(head) ? { ttl: head.keep } : undefined
-    const expired = gone ?? (ttl && head)
-    if (expired !== undefined && expired.pages > 0) {
-      const { nonce, pages } = expired
-      draft.post(id, { type: 'expire', nonce, pages, ttl: Math.min(TTL_LIMIT_MS, (ttl?.ttl ?? 0) + READING_MS) })
-    }
+    if (former.head?.nonce !== head.nonce) expire(draft, former.head, 0)
+    if (ttl !== undefined) for (const log of [head, head.stream]) expire(draft, log, head.keep)
     for (const letter of draft.letters) effects.push(this.#post.effectOf(letter))
     const bytes = encodeHead(head, this.#writer)
     const hunks = ttl === undefined ? differences(former.bytes, bytes) : undefined
@@ -157,28 +184,6 @@ export class RunStore {
     head.tail = tailOf(bytes, head.tail.length)
     return { effects, head, bytes }
   }
-
-  /** Adds the changes of the index. */
-  #index(
-    { former, draft, shards }: { readonly former: Head | undefined; readonly draft: Draft; readonly shards: Shards },
-    head: OpenHead,
-    effects: TransactionEffect[],
-  ): void {
-    const { workflow, id, now } = draft
-    const isMoved = former?.state !== head.state
-    if (!isMoved && equalBytes(former.error, head.error)) return
-    if (isMoved && former !== undefined)
-      effects.push({ type: 'delete', map: INDEX, key: indexKey(workflow, id, former) })
-    head.changedAt = now
-    if (isMoved) head.salt = saltOf(workflow, id, head, shards)
-    const entry = {
-      type: 'set',
-      map: INDEX,
-      key: indexKey(workflow, id, head),
-      value: indexValue(head, this.#writer),
-    } as const
-    effects.push(hasEnded(head) ? Object.assign(entry, { ttl: head.keep }) : entry)
-  }
 }
 
 /** Returns how a run has ended. */
@@ -186,15 +191,32 @@ export function endOf({ state, tail }: Head): End {
   return { state, value: readRecords(tail).at(-1)?.value ?? NO_BYTES }
 }
 
-/** Appends the new records. The last record of a run stays in its head, where those who wait for the result read it. */
-function append(head: OpenHead, { records }: Draft, effects: TransactionEffect[], writer: ByteWriter): void {
-  if (records.length === 0) return
-  const chunks = chunksOf(head.tail, records, writer)
-  const isKept = hasEnded(head) || (chunks.at(-1)?.length ?? 0) < PAGE_BYTES
-  head.tail = (isKept ? chunks.pop() : undefined) ?? NO_BYTES
-  head.steps += records.filter(isCounted).length
+function expire(draft: Draft, log: PagedLog | undefined, keep: Millis): void {
+  if (log === undefined || log.pages === 0) return
+  const ttl = Math.min(TTL_LIMIT_MS, keep + READING_MS)
+  draft.post(draft.id, { type: 'expire', nonce: log.nonce, pages: log.pages, ttl })
+}
+
+/** Replaces the tail of a log by these chunks. Those that are full become pages. */
+function append(
+  log: Pick<OpenHead, keyof PagedLog>,
+  chunks: Uint8Array[],
+  effects: TransactionEffect[],
+  keepsLast = false,
+): void {
+  const isKept = keepsLast || (chunks.at(-1)?.length ?? 0) < PAGE_BYTES
+  log.tail = (isKept ? chunks.pop() : undefined) ?? NO_BYTES
   for (const chunk of chunks)
-    effects.push({ type: 'set', map: PAGES, key: pageKey(head.nonce, head.pages++), value: pageOf(chunk) })
+    effects.push({ type: 'set', map: PAGES, key: pageKey(log.nonce, log.pages++), value: pageOf(chunk) })
+}
+
+/** Returns the stream of a run with further entries. */
+function extended(head: Head, entries: readonly HistoryRecord[], effects: TransactionEffect[]): Stream {
+  const stream = { nonce: derived(head.nonce, 'stream'), pages: 0, tail: NO_BYTES, length: 0, bytes: 0, ...head.stream }
+  const numbered = entries.map((entry) => ({ ...entry, number: stream.length++ }))
+  for (const entry of entries) stream.bytes += sizeOf(entry)
+  append(stream, chunksOf(stream.tail, numbered, new ByteWriter()), effects)
+  return stream
 }
 
 /** Encodes records behind `tail`, in parts that each fit into one value. The last part is a view of the writer. */

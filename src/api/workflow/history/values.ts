@@ -7,8 +7,11 @@ import { codecForErrors, ValueCodec } from '../../../base/value/codec.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import { RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
 import type { ErrorClass } from '../definition/workflow.ts'
+import { storableFields } from './error-fields.ts'
 
 const ERROR_LIMIT_BYTES = 65_536
+/** Leaves room for the message and the stack. */
+const FIELDS_LIMIT_BYTES = 56_000
 
 export class RunValues {
   readonly #values = new ValueCodec()
@@ -42,9 +45,17 @@ export class RunValues {
     try {
       return encode(thrown)
     } catch {
-      const fields = tried(() => plainFields(thrown))
-      return encode(Object.assign(new Error(message), fields, { name }, code && { code }))
+      const errorWith = (fields?: object): Error =>
+        Object.assign(new Error(message), fields, { name }, code && { code })
+      const fields = (): object => storableFields(thrown, this.#errors, FIELDS_LIMIT_BYTES)
+      return tried(() => encode(errorWith(fields()))) ?? encode(errorWith())
     }
+  }
+
+  /** Encodes only the name, the code and the beginning of the message. */
+  encodeBriefly(thrown: unknown): Uint8Array {
+    const { name, message, code } = failureRecord(thrown)
+    return this.#errors.encode([Object.assign(new Error(message), { name }, code && { code }), [], ''])
   }
 
   decodeError(bytes: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
@@ -67,7 +78,7 @@ export function hasCode(thrown: unknown, ...codes: ErrorCode[]): boolean {
 }
 
 /** Looks at a value whose getters or traps may throw. */
-function tried<Result>(look: () => Result): Result | undefined {
+export function tried<Result>(look: () => Result): Result | undefined {
   try {
     return look()
   } catch {
@@ -78,6 +89,11 @@ function tried<Result>(look: () => Result): Result | undefined {
 /** A hash with 52 bits. */
 export function fingerprintOf(bytes: Uint8Array): number {
   return (hashBytes(bytes, 1) >>> 12) * 2 ** 32 + (hashBytes(bytes, 2) >>> 0)
+}
+
+/** Returns the number that follows from these parts, such as the nonce of a child from its call. */
+export function derived(...parts: readonly (string | number)[]): number {
+  return fingerprintOf(new TextEncoder().encode(parts.join(' ')))
 }
 
 /** Copies arrays and plain objects, with sorted properties. Each is copied once, because a value may contain itself. */
@@ -95,15 +111,4 @@ function sorted(value: unknown, seen = new Map<object, number>()): unknown {
 function classNamesOf(thrown: unknown): string[] {
   const parent: unknown = thrown instanceof Error ? Object.getPrototypeOf(thrown) : undefined
   return parent instanceof Error ? [parent.constructor.name, ...classNamesOf(parent)] : []
-}
-
-/** Up to 32 own fields that are numbers, flags or short texts, such as `status`. */
-function plainFields(thrown: unknown): object {
-  if (typeof thrown !== 'object' || thrown === null) return {}
-  const isPlain = (value: unknown): boolean =>
-    typeof value === 'string' ? value.length <= 256 : typeof value === 'number' || typeof value === 'boolean'
-  const fields = Object.entries(Object.getOwnPropertyDescriptors(thrown))
-    .filter(([name, { value, enumerable }]) => enumerable === true && name.length <= 256 && isPlain(value))
-    .map(([name, { value }]): [string, unknown] => [name, value])
-  return Object.fromEntries(fields.slice(0, 32))
 }

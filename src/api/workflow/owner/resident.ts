@@ -2,15 +2,18 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import type { RunState } from '../definition/handle.ts'
-import { halt } from '../history/changes.ts'
-import { changeFor } from '../history/commands.ts'
+import { type End, halt } from '../history/changes.ts'
+import { changeFor, signalRecord, tooLate } from '../history/commands.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { Command } from '../history/mail.ts'
-import { RunLog, type Writer } from '../history/run-log.ts'
+import { isInert } from '../history/record.ts'
+import { type CodeView, RunLog, type Writer } from '../history/run-log.ts'
 import { activate } from '../run/activation.ts'
 import { Execution } from '../run/execution.ts'
 import type { RunHost } from '../run/host.ts'
+import type { Replay } from '../run/replay.ts'
+import { type Asked, answerQuery, isTooNew, offerUpdate } from './questions.ts'
 
 export interface Home extends RunHost {
   readonly writer: Writer
@@ -18,6 +21,10 @@ export interface Home extends RunHost {
   yieldToNewer(): void
   /** Called when a run has changed, or has nothing to do for now. */
   changed(resident: Resident): void
+}
+
+interface Caller {
+  readonly isOver: boolean
 }
 
 export class Resident {
@@ -48,7 +55,9 @@ export class Resident {
   }
 
   /** Resolves when the command is committed, with whether it has applied. */
-  command(command: Command, caller: { readonly isOver: boolean }): Promise<boolean> {
+  command(command: Command, caller: Caller): Promise<boolean> {
+    const sent = 'signal' in command ? command.signal : undefined
+    const signal = sent && signalRecord(sent)
     const change = changeFor(command, this.#home.store, (draft) => {
       this.#isRetried ||= command.type === 'cancel' || command.type === 'resume'
       this.#activate(draft)
@@ -56,9 +65,68 @@ export class Resident {
     const plan = (draft: Draft): boolean => {
       this.#see(draft)
       if (command.type === 'wake' && command.alarm === 0) this.#isRetried = true
+      if (signal !== undefined && draft.head !== undefined && !draft.has(signal)) {
+        if (this.#replay?.isDeaf === true) throw tooLate(signal, this.#home.store.nameOf(draft.id), draft.head)
+        if (this.#postpones(draft)) return false
+      }
       return change.plan(draft)
     }
-    return this.log.write({ plan, reads: change.reads, isAlone: change.isAlone === true, caller })
+    const code = signal && this.#view()
+    return this.log.write({ plan, reads: change.reads, isAlone: change.isAlone === true, caller, code })
+  }
+
+  /** Resolves with undefined when the update is stored; see `offerUpdate`. */
+  update(asked: Asked, caller: Caller): Promise<End | 'later' | undefined> {
+    return this.#ask(caller, (draft) => {
+      const { length } = draft.records
+      const outcome = offerUpdate(this.#home, asked, draft, this.#replay)
+      if (draft.records.length > length) this.#activate(draft)
+      return outcome
+    })
+  }
+
+  async query(asked: Asked, caller: Caller): Promise<End | undefined> {
+    // The log would drop a rejected promise if it planned the change again.
+    const [outcome] =
+      (await this.#ask(caller, (draft) => Promise.allSettled([answerQuery(this.#home, asked, draft, this.#replay)]))) ??
+      []
+    if (outcome?.status === 'rejected') throw outcome.reason
+    return outcome?.value
+  }
+
+  /** Plans a change when the code has seen everything that any program has stored. */
+  #ask<Result>(caller: Caller, answer: (draft: Draft) => Result): Promise<Result | undefined> {
+    const plan = (draft: Draft): Result | undefined => {
+      const { head } = draft
+      this.#see(draft)
+      if (head?.state === 'queued') this.#activate(draft)
+      draft.isPartial = draft.head !== head
+      return draft.isPartial || this.#postpones(draft) ? undefined : answer(draft)
+    }
+    return this.log.write({ plan, reads: 'again', caller, code: this.#view() })
+  }
+
+  /** Lets a deadline that has passed come first. Returns whether the change must be planned again after that. */
+  #postpones(draft: Draft): boolean {
+    draft.isPartial = this.isLive && this.#execution?.addOverdue(draft) === true
+    if (draft.isPartial) this.#activate(draft)
+    return draft.isPartial
+  }
+
+  /** Signals share their commits. One that follows the signal that ends the code stays unread. */
+  #view(): CodeView {
+    return {
+      catchUp: async () => {
+        this.#follow(true)
+        await this.#execution?.catchUp()
+      },
+      mayJoin: ({ records }) =>
+        this.#execution?.isCurrent !== false && records.every((record) => record.type === 'signal' || isInert(record)),
+    }
+  }
+
+  get #replay(): Replay | undefined {
+    return this.isLive ? this.#execution?.replay : undefined
   }
 
   /** Continues a run that was running or paused when this program took over its shard. */
@@ -88,15 +156,23 @@ export class Resident {
 
   #changed(): void {
     if (this.#isDropped) return
-    const { head, history } = this.log
+    const { head } = this.log
     if (head !== undefined && head.state !== (this.#state ?? head.state)) this.#home.observer.changed(this.log.id, head)
     this.#state = head?.state
-    const isActive = head !== undefined && !hasEnded(head)
+    this.#follow(false)
+    this.#home.changed(this)
+  }
+
+  /** @param isAsked whether a caller needs the code, although the run waits */
+  #follow(isAsked: boolean): void {
+    const { head, history } = this.log
+    const isActive = head !== undefined && !hasEnded(head) && !this.#isDropped
     if (this.isLive && (!isActive || this.#execution?.history !== history))
       this.#execution?.stop(this.#execution.isIdle ? undefined : hasEndedError(this.#home.store.nameOf(this.log.id)))
-    if (this.isLive) this.#execution?.poke()
-    else if (isActive && !this.#isHalting && this.#needsCode(head)) this.#execute(head)
-    this.#home.changed(this)
+    if (isAsked && head !== undefined && isTooNew(this.#home, head)) this.#home.yieldToNewer()
+    else if (this.isLive) this.#execution?.poke()
+    else if (isActive && !this.#isHalting && (this.#needsCode(head) || (isAsked && head.state === 'waiting')))
+      this.#execute(head)
   }
 
   #needsCode({ state }: Head): boolean {
@@ -111,7 +187,7 @@ export class Resident {
     this.#isRetried = false
     if (head.version <= version) {
       this.#execution = new Execution(home, this.log, head, {
-        isRecovery,
+        isRecovery: isRecovery && head.state !== 'waiting',
         done: () => home.changed(this),
         halted: (state, cause) => this.#halt(state, cause),
       })

@@ -6,13 +6,13 @@ import { onAbort } from '../../../call/aborts.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
-import { endOfPrefix } from '../../data/key.ts'
 import type { OwnedShard, Residents } from '../../entity/owner/owned-shard.ts'
 import { isFencedOut } from '../../entity/run/group-commit.ts'
 import type { Request } from '../../entity/run/request.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
+import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import { INDEX, indexPrefix, summaryOf } from '../history/index-entry.ts'
+import type { History } from '../history/history.ts'
 import type { Command } from '../history/mail.ts'
 import type { RunLog, Writer } from '../history/run-log.ts'
 import { endOf, type RunStore } from '../history/store.ts'
@@ -20,16 +20,20 @@ import { checked } from '../run/checked.ts'
 import type { WorkflowParts } from '../run/host.ts'
 import type { RunObserver } from '../run/observer.ts'
 import type { Parking } from './parking.ts'
+import { type Asked, answerTo, type Question } from './questions.ts'
+import { Recovery } from './recovery.ts'
 import { type Home, Resident } from './resident.ts'
 
-/** The calls that the owner of a shard answers. Both can be repeated. */
+/** The calls that the owner of a shard answers. Both can be repeated. A question follows `NO_COMMAND` as a second argument. */
 export const COMMAND = 'command'
 export const AWAIT_END = 'result'
 const AGAIN_MS: Millis = 1000
-/** How many interrupted runs are loaded at once. */
-const RECOVERED_AT_ONCE = 64
+
+/** Ends a call that waits for a change of its run. Returns false if the call goes on waiting. */
+type Look = (head: Head, history?: History) => boolean
 
 export interface ShardPorts {
+  readonly runsOf: Home['runsOf']
   readonly definition: WorkflowDefinition
   readonly store: RunStore
   readonly parts: WorkflowParts
@@ -42,16 +46,19 @@ export class ShardRuns implements Residents, Home {
   readonly store: RunStore
   readonly parts: WorkflowParts
   readonly observer: RunObserver
+  readonly runsOf: Home['runsOf']
   readonly writer: Writer
+  readonly #recovery: Recovery
   readonly #shard: OwnedShard
   readonly #parking: Parking<Resident>
   readonly #residents = new Map<string, Resident>()
-  /** The calls that wait for the end of a run. */
-  readonly #waiting = new Map<string, Set<Request>>()
+  /** The calls that wait for a change of a run. */
+  readonly #waiting = new Map<string, Map<Request, Look>>()
   readonly #unlisten: () => void
   #isYielding = false
 
-  constructor({ definition, store, parts, observer, parking }: ShardPorts, shard: OwnedShard) {
+  constructor({ definition, store, parts, observer, parking, runsOf }: ShardPorts, shard: OwnedShard) {
+    this.runsOf = runsOf
     this.definition = definition
     this.store = store
     this.parts = parts
@@ -66,7 +73,11 @@ export class ShardRuns implements Residents, Home {
       commit: (id, effects) => this.#commit(id, effects),
     }
     this.#unlisten = onAbort(parts.closed, () => this.close())
-    void this.#recoverAll()
+    this.#recovery = new Recovery(this, shard.number, {
+      has: (id) => this.#has(id),
+      load: (id) => this.#residentOf(id).recover(),
+    })
+    void this.#recovery.all()
   }
 
   get isIdle(): boolean {
@@ -79,8 +90,7 @@ export class ShardRuns implements Residents, Home {
   }
 
   add(request: Request): void {
-    const answer = request.handler === AWAIT_END ? this.#awaitEnd(request) : this.#command(request)
-    answer.catch((error: unknown) => {
+    this.#answer(request).catch((error: unknown) => {
       this.#forget(request)
       if (this.#has(request.id)) request.reject(error)
       else request.moved()
@@ -97,12 +107,12 @@ export class ShardRuns implements Residents, Home {
     for (const [id, waiting] of this.#waiting) {
       if (ids.has(id)) continue
       this.#waiting.delete(id)
-      for (const request of waiting) request.moved()
+      for (const request of waiting.keys()) request.moved()
     }
   }
 
   arrived(id: string): void {
-    void this.#recover(id)
+    void this.#recovery.one(id)
   }
 
   #has(id: string): boolean {
@@ -129,13 +139,16 @@ export class ShardRuns implements Residents, Home {
     this.observer.warn(id, 'RUN_INTERRUPTED', `a commit has failed, and the run tries again: ${messageOf(error)}`)
     this.#drop(resident, error)
     // Wait for the commands that the log still commits.
-    void Promise.allSettled([log.write({ plan: () => {} }), pause(this.parts, AGAIN_MS)]).then(() => this.#recover(id))
+    void Promise.allSettled([log.write({ plan: () => {} }), pause(this.parts, AGAIN_MS)]).then(() =>
+      this.#recovery.one(id),
+    )
   }
 
   changed(resident: Resident): void {
     const { id, head, history } = resident.log
     if (this.#residents.get(id) !== resident) return
-    if (head !== undefined && hasEnded(head)) this.#ended(id, head)
+    if (head !== undefined)
+      for (const [request, look] of this.#waiting.get(id) ?? []) if (look(head, history)) this.#forget(request)
     this.#parking.delete(resident)
     if (!resident.isIdle || head?.state === 'running') return
     if (resident.isLive) this.#parking.add(resident, history.bytes, () => this.#evict(resident))
@@ -164,33 +177,54 @@ export class ShardRuns implements Residents, Home {
     return resident
   }
 
-  async #command(request: Request): Promise<void> {
-    const [given] = request.input as [Command]
+  async #answer(request: Request): Promise<void> {
+    const { id, handler } = request
+    if (handler === AWAIT_END) return this.#await(request, (head) => (hasEnded(head) ? endOf(head) : undefined))
+    const [given, question] = request.input as [Command, Question?]
+    if (question?.type === 'entry')
+      return this.#await(request, (head) => hasEnded(head) || (head.stream?.length ?? 0) > question.offset || undefined)
+    if (question?.type === 'update') return this.#update(request, question)
+    if (question?.type === 'query') return request.resolve(await this.#residentOf(id).query(question, request))
     const command = 'isUnchecked' in given ? await checked(this.definition, given, this.store.values) : given
-    request.resolve(await this.#residentOf(request.id).command(command, request))
+    request.resolve(await this.#residentOf(id).command(command, request))
   }
 
-  async #awaitEnd(request: Request): Promise<void> {
+  async #update(request: Request, asked: Asked): Promise<void> {
+    const resident = this.#residentOf(request.id)
+    const outcome = await resident.update(asked, request)
+    const { head, history } = resident.log
+    if (typeof outcome === 'object') return request.resolve(outcome)
+    if (!this.#has(request.id)) throw this.#moved(request.id)
+    if (head === undefined) throw notFound(this.store.nameOf(request.id))
+    const again: Look = ({ nonce, state }) => {
+      const isOver = nonce !== head.nonce || state !== head.state
+      if (isOver) void Promise.resolve().then(() => this.add(request))
+      return isOver
+    }
+    const look = outcome === 'later' ? again : answering(request, (...run) => answerTo(this, asked, ...run))
+    if (!look(head, history)) this.#keep(request, look)
+  }
+
+  /** Answers a call as soon as `answerOf` has an answer; with undefined if the run does not exist. */
+  async #await(request: Request, answerOf: (head: Head) => unknown): Promise<void> {
     const { id } = request
-    this.#waiting.set(id, (this.#waiting.get(id) ?? new Set()).add(request))
-    request.begin({ abort: () => this.#forget(request) })
+    const look = answering(request, answerOf)
+    this.#keep(request, look)
     const head = this.#residents.get(id)?.log.head ?? (await this.store.readHead(id, NO_OPTIONS)).head
-    if (head === undefined) {
-      if (this.#forget(request)) request.resolve(undefined)
-    } else if (hasEnded(head)) this.#ended(id, head)
+    if (this.#waiting.get(id)?.has(request) !== true) return
+    if (head === undefined) request.resolve(undefined)
+    if (head === undefined || look(head)) this.#forget(request)
   }
 
-  #ended(id: string, head: Head): void {
-    for (const request of this.#waiting.get(id) ?? []) request.resolve(endOf(head))
-    this.#waiting.delete(id)
+  #keep(request: Request, look: Look): void {
+    if (request.isOver) return
+    this.#waiting.set(request.id, (this.#waiting.get(request.id) ?? new Map<Request, Look>()).set(request, look))
+    request.begin({ abort: () => this.#forget(request) })
   }
 
-  /** Returns whether the call was still waiting. */
-  #forget(request: Request): boolean {
+  #forget(request: Request): void {
     const waiting = this.#waiting.get(request.id)
-    const wasWaiting = waiting?.delete(request) === true
-    if (waiting?.size === 0) this.#waiting.delete(request.id)
-    return wasWaiting
+    if (waiting?.delete(request) === true && waiting.size === 0) this.#waiting.delete(request.id)
   }
 
   async #commit(id: string, effects: readonly TransactionEffect[]): Promise<bigint> {
@@ -202,47 +236,12 @@ export class ShardRuns implements Residents, Home {
       throw error
     }
   }
+}
 
-  /** Continues the runs that the former owner has left. A paused run gets another try, because this code may fit it. */
-  async #recoverAll(): Promise<void> {
-    const seen = new Set<string>()
-    while (this.writer.isHeld) {
-      const isWhole = await this.#recoverListed(seen).catch(() => false)
-      if (isWhole) return
-      await pause(this.parts, AGAIN_MS)
-    }
-  }
-
-  /** Returns false if some shard of the index has not answered. */
-  async #recoverListed(seen: Set<string>): Promise<boolean> {
-    const shards = await this.store.learnShards()
-    let isWhole = true
-    const onMissing = (): void => {
-      isWhole = false
-    }
-    const options = { reverse: false, limit: Number.POSITIVE_INFINITY, onMissing }
-    const loading = new Set<Promise<unknown>>()
-    for (const state of ['running', 'paused'] as const) {
-      const from = indexPrefix(this.definition.name, state)
-      for await (const entry of this.parts.driver.maps.scan(INDEX, { from, until: endOfPrefix(from) }, options)) {
-        const { id } = summaryOf(entry)
-        if (!this.writer.isHeld) return true
-        if (shards.shardOf(id) !== this.#shard.number || seen.has(id)) continue
-        seen.add(id)
-        const load: Promise<unknown> = this.#recover(id).then(() => loading.delete(load))
-        if (loading.add(load).size >= RECOVERED_AT_ONCE) await Promise.race(loading)
-      }
-    }
-    return isWhole
-  }
-
-  async #recover(id: string): Promise<void> {
-    try {
-      await this.#residentOf(id).recover()
-    } catch (error) {
-      if (!this.#has(id)) return
-      this.observer.warn(id, 'RUN_INTERRUPTED', `the run cannot be loaded: ${messageOf(error)}`)
-      void pause(this.parts, 60 * AGAIN_MS).then(() => this.#recover(id))
-    }
+function answering(request: Request, answerOf: (head: Head, history?: History) => unknown): Look {
+  return (head, history) => {
+    const answer = answerOf(head, history)
+    if (answer !== undefined) request.resolve(answer)
+    return answer !== undefined
   }
 }

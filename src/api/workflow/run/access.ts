@@ -13,41 +13,70 @@ import {
   refuseUnknownOptions,
   unknownName,
 } from '../../../base/argument.ts'
-import { SeededRandom } from '../../../base/random.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
 import { checkDefinition } from '../../data/name.ts'
 import { exponentialDelay } from '../../message/retry.ts'
+import { checkWorkflowName } from '../definition/define.ts'
 import { checkLabel, checkRunId, RUN_PROGRESS_LIMIT_BYTES } from '../definition/limits.ts'
+import type { RunRequest } from '../definition/request.ts'
 import type {
+  ChildRun,
   ChildRunOptions,
   Continuation,
+  RunScope,
   StepOptions,
   WorkflowDefinition,
   WorkflowRun,
 } from '../definition/workflow.ts'
-import type { Head } from '../history/head.ts'
+import { checkedLabels } from '../history/labels.ts'
 import type { CallKind } from '../history/record.ts'
 import type { RunValues } from '../history/values.ts'
-import type { Call, Work } from './call.ts'
+import { type CallDetails, DEFAULT_ATTEMPTS, type Work } from './call.ts'
+import type { Handler, RequestKind, Requests } from './requests.ts'
+import { Scope } from './scope.ts'
 
-export const DEFAULT_ATTEMPTS = 3
 const DEFAULT_RETRY = exponentialDelay({ jitter: 0.2 })
-const STEP_OPTIONS: ReadonlySet<string> = new Set(['maxAttempts', 'retry', 'timeout', 'undo', 'uncancellable'])
-const SIGNAL_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
-const CHILD_OPTIONS: ReadonlySet<string> = new Set(['id'])
+const STEP_OPTIONS: ReadonlySet<string> = new Set([
+  'maxAttempts',
+  'retry',
+  'timeout',
+  'heartbeatTimeout',
+  'undo',
+  'uncancellable',
+])
+const SIGNAL_OPTIONS: ReadonlySet<string> = new Set(['timeout', 'otherwise'])
+const UNTIL_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
+const CHILD_OPTIONS: ReadonlySet<string> = new Set(['id', 'labels'])
+const SCOPE_OPTIONS: ReadonlySet<string> = new Set(['uncancellable'])
+const HANDLE_OPTIONS: ReadonlySet<string> = new Set(['validate'])
 
 /** The replay, as the code reaches it. */
 export interface Calls {
   readonly definition: WorkflowDefinition
   readonly values: RunValues
+  readonly id: string
+  readonly version: number
   readonly now: WallMillis
+  readonly requests: Requests
+  /** The labels that the code has set or removed. */
+  readonly labels: Map<string, string | undefined>
   /** Whether the code has called `continueAsNew`. */
   isContinued: boolean
   show(progress: Uint8Array): void
+  /** Returns the run's next random number. */
+  draw(): number
   /** Returns whether the code may use its run now. Code that uses it at a wrong time is paused. */
-  isInTurn(method: string): boolean
-  call(kind: CallKind, name: string, details: Partial<Pick<Call, 'work' | 'child' | 'until'>>): Promise<unknown>
+  isInTurn(method: string, scope: Scope): boolean
+  call(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown>
+  /** Returns the default id of the next child of this workflow. A fork has the children of its origin. */
+  nextChild(workflow: string): { readonly id: string; readonly isAdopted: boolean }
+  /** Notes that an uncancellable scope begins or ends. */
+  protect(scope: Scope, isUnderWay: boolean): void
+  /** Tells the calls of a scope to stop. Returns the encoded error. */
+  mark(scope: Scope, what: string): Uint8Array
+  /** Like `mark`, but also rejects the calls. Rejects when the steps of the scope are undone. */
+  cancel(scope: Scope): Promise<never>
 }
 
 export class NextInput implements Continuation {
@@ -61,46 +90,98 @@ export class NextInput implements Continuation {
 
 /** The methods are bound, because code destructures its argument. */
 export class RunAccess implements WorkflowRun {
+  readonly workflow: string
   readonly id: string
   readonly version: number
   readonly #calls: Calls
-  readonly #seed: number
-  #random: SeededRandom | undefined
+  readonly #scope: Scope
 
-  constructor(calls: Calls, id: string, { version, seed }: Pick<Head, 'version' | 'seed'>) {
+  constructor(calls: Calls, scope: Scope) {
     this.#calls = calls
-    this.id = id
-    this.version = version
-    this.#seed = seed
+    this.#scope = scope
+    this.workflow = calls.definition.name
+    this.id = calls.id
+    this.version = calls.version
   }
 
   get step(): WorkflowRun['step'] {
     return (name, run, options = NO_OPTIONS) => {
       checkLabel('the name of a step', name)
-      return this.#calls.call('step', name, { work: workOf(run, options as StepOptions<never>) }) as Promise<never>
+      const work = workOf(run, options)
+      const scope = options.uncancellable === true ? new Scope(this.#scope, true) : this.#scope
+      return this.#calls.call('step', name, scope, { work }) as Promise<never>
     }
   }
 
   get sleep(): WorkflowRun['sleep'] {
-    return (time) => this.#calls.call('sleep', '', { until: this.#endOf(time) }) as Promise<void>
+    return (time) => this.#call('sleep', '', { until: this.#endOf(time), otherwise: { value: undefined } })
   }
 
   get signal(): WorkflowRun['signal'] {
     return (name, options = NO_OPTIONS) => {
       checkSignalName(this.#calls.definition, name)
       refuseUnknownOptions('run.signal', options, SIGNAL_OPTIONS)
-      const { timeout = Number.POSITIVE_INFINITY } = options
-      checkDurationOrInfinity('timeout', timeout)
-      return this.#calls.call('signal', name, { until: this.#calls.now + timeout })
+      const otherwise = 'otherwise' in options ? { value: options.otherwise } : undefined
+      return this.#call('signal', name, { until: this.#after(options.timeout), otherwise })
+    }
+  }
+
+  get until(): WorkflowRun['until'] {
+    return (condition, options = NO_OPTIONS) => {
+      checkFunction('the condition', condition)
+      refuseUnknownOptions('run.until', options, UNTIL_OPTIONS)
+      return this.#call('until', '', { condition, until: this.#after(options.timeout), otherwise: { value: false } })
+    }
+  }
+
+  get handle(): WorkflowRun['handle'] {
+    type Options = Partial<Pick<Handler, 'validate'>>
+    return (request: RunRequest<RequestKind, never, unknown>, answer: Handler['answer'], options: Options = {}) => {
+      if (request?.kind !== 'update' && request?.kind !== 'query')
+        throw badArgument('the request', 'the result of defineUpdate() or defineQuery()', request)
+      const { kind, name, input } = request
+      checkFunction(`the handler of ${kind} '${name}'`, answer)
+      refuseUnknownOptions('run.handle', options, kind === 'update' ? HANDLE_OPTIONS : new Set())
+      const { validate } = options
+      if (validate !== undefined) checkFunction('validate', validate)
+      if (this.#isInTurn('handle')) this.#calls.requests.set(kind, name, { input, answer, validate })
+    }
+  }
+
+  get unanswered(): WorkflowRun['unanswered'] {
+    return () => this.#calls.requests.unanswered
+  }
+
+  get scope(): WorkflowRun['scope'] {
+    return (part, options = NO_OPTIONS) => {
+      checkFunction('the function of a scope', part)
+      refuseUnknownOptions('run.scope', options, SCOPE_OPTIONS)
+      const { uncancellable = false } = options
+      checkFlag('uncancellable', uncancellable)
+      return this.#enter(part, uncancellable)
     }
   }
 
   get child(): WorkflowRun['child'] {
-    return (workflow, ...[input, options = NO_OPTIONS]) => this.#start(workflow, input, options, false)
+    return (workflow, ...[input, options = NO_OPTIONS]) => this.#start(workflow, input, options, false) as never
   }
 
   get detach(): WorkflowRun['detach'] {
     return (workflow, ...[input, options = NO_OPTIONS]) => this.#start(workflow, input, options, true)
+  }
+
+  get send(): WorkflowRun['send'] {
+    return (to, name, ...[value]) => {
+      if (typeof to !== 'object' || to === null) throw badArgument('the receiver', 'an object { workflow, id }', to)
+      return this.#send(to.workflow, to.id, name, value)
+    }
+  }
+
+  get label(): WorkflowRun['label'] {
+    return (labels) => {
+      const changes = checkedLabels(labels)
+      if (this.#isInTurn('label')) for (const [name, value] of changes) this.#calls.labels.set(name, value)
+    }
   }
 
   get progress(): WorkflowRun['progress'] {
@@ -133,9 +214,21 @@ export class RunAccess implements WorkflowRun {
 
   /** A replay skips the steps, so a number that a step draws would be drawn twice. */
   #draw(method: string): number {
-    this.#calls.isInTurn(method)
-    this.#random ??= new SeededRandom(this.#seed)
-    return this.#random.next()
+    this.#isInTurn(method)
+    return this.#calls.draw()
+  }
+
+  #isInTurn(method: string): boolean {
+    return this.#calls.isInTurn(method, this.#scope)
+  }
+
+  #call(kind: CallKind, name: string, details: CallDetails): Promise<never> {
+    return this.#calls.call(kind, name, this.#scope, details) as Promise<never>
+  }
+
+  #after(timeout: Millis = Number.POSITIVE_INFINITY): WallMillis {
+    checkDurationOrInfinity('timeout', timeout)
+    return this.#calls.now + timeout
   }
 
   #endOf(time: Parameters<WorkflowRun['sleep']>[0]): WallMillis {
@@ -147,14 +240,57 @@ export class RunAccess implements WorkflowRun {
     return this.#calls.now + (time as Millis)
   }
 
-  #start(workflow: WorkflowDefinition, input: unknown, options: ChildRunOptions, isDetached: boolean): Promise<never> {
-    checkDefinition('workflow', workflow, 'workflow')
+  #enter<Result>(part: (run: WorkflowRun) => PromiseLike<Result>, isUncancellable: boolean): RunScope<Result> {
+    const calls = this.#calls
+    const scope = new Scope(this.#scope, isUncancellable)
+    let settle: ((outcome: Promise<Result>) => void) | undefined
+    const result = new Promise<Result>((resolve) => (settle = resolve))
+    const end = (outcome: () => Promise<Result>): void => {
+      calls.protect(scope, false)
+      settle?.(outcome())
+      settle = undefined
+    }
+    if (this.#isInTurn('scope')) {
+      calls.protect(scope, isUncancellable)
+      const working = (async () => part(new RunAccess(calls, scope)))()
+      const ended = (): void => end(() => working)
+      working.then(ended, ended)
+    }
+    // The code may await the scope later, or never.
+    result.catch(() => {})
+    return Object.assign(result, { cancel: () => void (this.#isInTurn('scope') && end(() => calls.cancel(scope))) })
+  }
+
+  #start(
+    definition: WorkflowDefinition,
+    given: unknown,
+    options: ChildRunOptions,
+    isDetached: boolean,
+  ): ChildRun<never> {
+    checkDefinition('workflow', definition, 'workflow')
     refuseUnknownOptions(isDetached ? 'run.detach' : 'run.child', options, CHILD_OPTIONS)
-    const { id } = options
-    if (id !== undefined) checkRunId(id)
-    const encoded = this.#calls.values.encode(input, `the input of child '${workflow.name}'`)
-    const child = { id, isDetached, input: encoded, errors: workflow.options.errors ?? [] }
-    return this.#calls.call('child', workflow.name, { child }) as Promise<never>
+    const calls = this.#calls
+    const next = calls.nextChild(definition.name)
+    if (options.id !== undefined) checkRunId(options.id)
+    const id = next.isAdopted ? next.id : (options.id ?? next.id)
+    const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
+    const input = calls.values.encode(given, `the input of child '${definition.name}'`)
+    const child = { definition, id, input, labels, isDetached, isNamed: next.isAdopted || options.id !== undefined }
+    const scope = new Scope(this.#scope)
+    return Object.assign(calls.call('child', definition.name, scope, { child }) as Promise<never>, {
+      id,
+      signal: (name: string, value?: unknown) => this.#send(definition, id, name, value),
+      cancel: () => void (this.#isInTurn('child') && calls.mark(scope, 'a child')),
+    })
+  }
+
+  #send(to: WorkflowDefinition | string, id: string, name: string, given: unknown): Promise<void> {
+    if (typeof to === 'string') checkWorkflowName(to)
+    else checkDefinition('workflow', to, 'workflow')
+    checkRunId(id)
+    checkLabel('the name of a signal', name)
+    const value = this.#calls.values.encode(given, `signal '${name}'`)
+    return this.#call('send', name, { message: { workflow: typeof to === 'string' ? to : to.name, id, value } })
   }
 }
 
@@ -166,15 +302,16 @@ export function checkSignalName({ name: workflow, options }: WorkflowDefinition,
   throw invalidArgument(unknownName(`workflow '${workflow}' has no signal`, name, Object.keys(signals)))
 }
 
-function workOf(run: Work['run'], options: StepOptions<never>): Work {
+function workOf<Result>(run: Work['run'], options: StepOptions<Result>): Work {
   checkFunction('the function of a step', run)
   refuseUnknownOptions('run.step', options, STEP_OPTIONS)
   const { maxAttempts = DEFAULT_ATTEMPTS, retry = DEFAULT_RETRY, undo, uncancellable = false } = options
-  const { timeout = Number.POSITIVE_INFINITY } = options
+  const { timeout = Number.POSITIVE_INFINITY, heartbeatTimeout = Number.POSITIVE_INFINITY } = options
   checkIntegerOrInfinity('maxAttempts', maxAttempts, 1)
   if (typeof retry !== 'function') throw badArgument('retry', 'a function, such as fixedDelay(1_000)', retry)
   checkDurationOrInfinity('timeout', timeout, 1)
+  checkDurationOrInfinity('heartbeatTimeout', heartbeatTimeout, 1)
   if (undo !== undefined) checkFunction('undo', undo)
   checkFlag('uncancellable', uncancellable)
-  return { run, maxAttempts, retry, timeout, undo, isUncancellable: uncancellable, effect: '' }
+  return { run, maxAttempts, retry, timeout, heartbeatTimeout, undo, effect: '' }
 }

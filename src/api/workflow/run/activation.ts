@@ -2,21 +2,24 @@
 
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
-import { type Random, randomId } from '../../../base/random.ts'
-import type { Millis } from '../../../base/time.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { checkLabel, DEFAULT_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition, WorkflowLimit, WorkflowLimits } from '../definition/workflow.ts'
-import { ask, setAlarm, tidy } from '../history/changes.ts'
+import { ask, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
-import { RUN_TICKET } from '../history/history.ts'
-import type { HistoryRecord, NewRecord } from '../history/record.ts'
-import type { RunValues } from '../history/values.ts'
+import { type Head, NONE } from '../history/head.ts'
+import { type History, RUN_TICKET } from '../history/history.ts'
+import { FOLLOWS_RACES, type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
+import { derived, type RunValues } from '../history/values.ts'
+import { answerRecord, noAnswer } from './requests.ts'
 
 const RUN_ASK = { type: 'ask', subject: RUN_TICKET } as const
 const RUN_PERMIT = { type: 'permit', subject: RUN_TICKET } as const
-/** A fresh history recognises the repeats of so many signals that came in this time before it. */
+/** A fresh history recognises the repeats of so many signals and updates that came in this time before it. */
 const RECENT_SIGNALS = 1000
 const RECENT_MS: Millis = 60_000
+/** The most bytes of the answers to these updates that a fresh history keeps, beside the latest one. */
+const ANSWER_BYTES = 256 * 1024
 
 /** Names the gates that a run or its steps pass: first that of its key, so that a busy key holds no common place. */
 export function gatesOf({ options }: WorkflowDefinition, kind: 'runs' | 'steps', input: () => unknown): string[] {
@@ -43,28 +46,20 @@ function isLimit(limit: WorkflowLimit | undefined): boolean {
 export function activate(draft: Draft, definition: WorkflowDefinition, values: RunValues): void {
   const { head } = draft
   if (head?.state !== 'queued' && head?.state !== 'waiting') return
-  if (head.version === 0) {
-    const { version = 1, keep = DEFAULT_KEEP_MS } = definition.options
-    draft.change({ version, keep: Math.max(keep, head.keep) })
-  }
+  const { version = 1, keep = DEFAULT_KEEP_MS } = definition.options
+  const timeout = timeoutOf(head, definition)
+  if (head.version === 0) draft.change({ version, keep: Math.max(keep, head.keep), timeout })
+  else if (head.timeout === 0) draft.change({ timeout })
   if (head.state === 'queued' && !draft.has(RUN_ASK)) joinLine(draft, definition, values)
-  if (isInLine(draft)) {
-    const { timeout = Number.POSITIVE_INFINITY } = definition.options
-    const end = head.startedAt + timeout
-    if (end <= draft.now) draft.add(lateRecord(draft, timeout, values))
-    else if (end < Number.POSITIVE_INFINITY && end !== head.alarm) setAlarm(draft, end)
-  }
+  const end = head.startedAt + timeout
+  if (isInLine(draft) && !cancelIfLate(draft, values) && end < Number.POSITIVE_INFINITY && end !== head.alarm)
+    setAlarm(draft, end)
   if (!isInLine(draft)) draft.change({ state: 'running', waitsFor: [] })
 }
 
-/** The cancellation of a run whose `timeout` has passed. */
-export function lateRecord(
-  { workflow, id }: Pick<Draft, 'workflow' | 'id'>,
-  timeout: Millis,
-  values: RunValues,
-): NewRecord {
-  const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${timeout} ms`
-  return { type: 'cancel', value: values.encodeError(new TroupeError('TIMEOUT', message)) }
+/** A run keeps the `timeout` with which it began. */
+export function timeoutOf(head: Head, { options }: WorkflowDefinition): Millis {
+  return head.timeout || (options.timeout ?? Number.POSITIVE_INFINITY)
 }
 
 /** Whether a run waits for its place. */
@@ -92,18 +87,42 @@ export interface Renewal {
 }
 
 /** Replaces the history. The run keeps its place within its limits. */
-export function renew(draft: Draft, { input, signals, version }: Renewal, values: RunValues, random: Random): void {
+export function renew(draft: Draft, { input, signals, version }: Renewal, values: RunValues): void {
   const { head, history } = draft
   if (head === undefined || !tidy(draft, false, values)) return
   const place = history.tickets.get(RUN_TICKET)
-  const fresh = { nonce: randomId(random), seed: randomId(random), pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES }
+  const carried = [...watchersOf(draft), ...signals, ...repeatable(history, draft.now, values)]
+  const nonce = derived(head.nonce, 'next')
+  const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
-  draft.add({ type: 'start', value: input })
+  draft.add({ type: 'start', number: FOLLOWS_RACES, value: input })
   if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type })
-  for (const signal of signals) draft.add(signal)
-  const read = history.records.filter(({ type }) => type === 'signal' || type === 'seen').slice(-RECENT_SIGNALS)
-  for (const { type, subject, number, at, began } of read) {
-    const came = type === 'seen' ? began : at
-    if (draft.now - came < RECENT_MS) draft.add({ type: 'seen', subject, number, began: came })
+  for (const record of carried) draft.add(record)
+}
+
+/** Returns the records with which a fresh history recognises the signals and updates that may come again. */
+function repeatable(history: History, now: WallMillis, values: RunValues): NewRecord[] {
+  const all = history.records.filter(({ type }) => type === 'signal' || type === 'seen' || type === 'update')
+  // The messages of a run come one at a time, so only the last signal of another run can come again.
+  const mailed = all.findLast(({ began }) => began === Number.POSITIVE_INFINITY)
+  const records: NewRecord[] = mailed === undefined ? [] : [{ ...mailed, type: 'seen', value: NO_BYTES }]
+  let bytes = 0
+  for (const record of all.toReversed()) {
+    const { type, subject, number } = record
+    const answer = history.find({ type: 'answer', subject, number })
+    const came = record.began || (type === 'update' ? (answer?.at ?? now) : record.at)
+    const isAwaited = type === 'update' && answer === undefined
+    const isRecent = came < Number.POSITIVE_INFINITY && now - came < RECENT_MS && records.length < RECENT_SIGNALS
+    if (!isRecent && !isAwaited) continue
+    records.push({ type: 'seen', subject, number, began: came })
+    if (isAwaited) records.push(answerRecord(record, noAnswer(subject, values)))
+    else if (answer !== undefined) records.push(bytes < ANSWER_BYTES ? answer : forgotten(answer, values))
+    bytes += answer === undefined ? 0 : sizeOf(answer)
   }
+  return records.reverse()
+}
+
+function forgotten(answer: HistoryRecord, values: RunValues): NewRecord {
+  const error = new TroupeError('NOT_FOUND', 'the update has happened, but its answer has expired: use a query')
+  return answerRecord(answer, { state: 'failed', value: values.encodeBriefly(error) })
 }

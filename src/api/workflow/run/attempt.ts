@@ -2,24 +2,26 @@
 
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
-import type { Clock, Millis } from '../../../base/time.ts'
+import type { Clock, Millis, Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { decide } from '../../message/retry.ts'
 import { transactWith } from '../../message/transaction.ts'
 import type { Transaction, TransactionParts } from '../../message/transaction-run.ts'
-import { STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
-import type { StepContext } from '../definition/workflow.ts'
+import { GRACE_MS, KEPT_ATTEMPTS, STEP_EFFECTS_LIMIT } from '../definition/limits.ts'
+import type { UndoContext } from '../definition/workflow.ts'
 import { callTitle, type NewRecord } from '../history/record.ts'
-import { fingerprintOf, hasCode, type RunValues } from '../history/values.ts'
+import { derived, hasCode } from '../history/values.ts'
 import type { Call, Work } from './call.ts'
+import { Output, type OutputPorts } from './output.ts'
 
 const FULL_PAUSE_MS: Millis = 500
+/** An attempt fails when its function has lost so many conflicts, and so much time in them. Each counts as `leastMs` or more. */
+const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 
-export interface AttemptPorts {
+export interface AttemptPorts extends OutputPorts {
   readonly parts: TransactionParts & { readonly engineClock: Clock }
-  readonly values: RunValues
   /** The name of the workflow with the nonce of the history. */
   readonly source: string
   /** Whether a failure may be the result of this program's end, and must not be recorded. */
@@ -38,6 +40,16 @@ export class Attempt {
   #abortion: { readonly reason: unknown } | undefined
   #value = NO_BYTES
   #isFinal = false
+  #output: Output | undefined
+  /** Whether the function runs, and the attempt still waits for it. */
+  #isWorking = false
+  /** The error with which the attempt was given up, and the functions that reject the waits for it. */
+  #late: TroupeError | undefined
+  readonly #rejections: ((error: TroupeError) => void)[] = []
+  readonly #timers: Partial<Record<'timeout' | 'heartbeat' | 'grace', Timer>> = {}
+  #beatAt: Millis = 0
+  #runs = 0
+  #spentMs: Millis = 0
 
   constructor(ports: AttemptPorts, call: Call, work: Work) {
     this.#ports = ports
@@ -57,8 +69,36 @@ export class Attempt {
   }
 
   get idempotencyKey(): string {
-    const effect = new TextEncoder().encode(this.#work.effect || this.call.key)
-    return `${this.#ports.source}/${fingerprintOf(effect).toString(36)}`
+    return `${this.#ports.source}/${derived(this.#work.effect || this.call.key).toString(36)}`
+  }
+
+  get checkpoint(): unknown {
+    const { log, values } = this.#ports
+    const beat = log.history.latest('beat', this.call.key)
+    return beat && values.decode(beat.value)
+  }
+
+  /** Undefined once the function has ended or was given up, so that it cannot disturb the next attempt. */
+  get output(): Output | undefined {
+    if (!this.#isWorking) return undefined
+    this.#output ??= new Output(this.#ports, this.call.key)
+    return this.#output
+  }
+
+  heartbeat(checkpoint: unknown): void {
+    this.#beatAt = this.#ports.parts.clock.now()
+    if (checkpoint !== undefined) this.output?.save(checkpoint)
+  }
+
+  /** Aborts the attempt, and gives it up if it does not end soon. */
+  cancel(reason: () => unknown): void {
+    if (this.#timers.grace !== undefined) return
+    const what = `has ignored its cancellation for ${GRACE_MS} ms. It is not undone, but may still have its effect`
+    this.#timers.grace = this.#after(GRACE_MS, () => {
+      this.#isFinal = true
+      this.#ports.warn(this.#giveUp(what).message)
+    })
+    this.abort(reason())
   }
 
   abort(reason: unknown): void {
@@ -68,6 +108,20 @@ export class Attempt {
 
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
+    const { timeout } = this.#work
+    if (timeout < Number.POSITIVE_INFINITY)
+      this.#timers.timeout = this.#after(timeout, () =>
+        this.#giveUp(`did not finish within its \`timeout\` of ${timeout} ms`),
+      )
+    try {
+      return await this.#run()
+    } finally {
+      this.#timers.timeout?.cancel()
+      this.#timers.grace?.cancel()
+    }
+  }
+
+  async #run(): Promise<boolean> {
     const { parts } = this.#ports
     const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.engineClock.wallTime()) }
     const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
@@ -77,9 +131,10 @@ export class Attempt {
       isCommitted = true
     }
     try {
-      await transactWith(parts, (transaction) => this.#use(transaction), commit)
+      await this.#unlessLate(transactWith(parts, (transaction) => this.#use(transaction), commit))
     } catch (error) {
       this.failure = { error }
+      await this.#output?.flush()
       if (this.#ports.isLeaving()) return false
       if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
         this.#ports.warn(`${callTitle(this.call.key)} begins again: ${messageOf(error)}`)
@@ -101,6 +156,7 @@ export class Attempt {
       throw new TroupeError('TOO_LARGE', message)
     }
     for (;;) {
+      if (this.#late !== undefined) throw this.#late
       try {
         return await this.#ports.record(record, effects)
       } catch (error) {
@@ -113,10 +169,22 @@ export class Attempt {
 
   async #use(transaction: Transaction): Promise<void> {
     const { kind, key } = this.call
-    const context = new Context(this, transaction)
-    const working = this.#work.run(context)
-    const { timeout } = this.#work
-    const result = await (timeout === Number.POSITIVE_INFINITY ? working : this.#within(timeout, working))
+    const { parts, log } = this.#ports
+    this.#checkRepeat()
+    const began = parts.clock.now()
+    let result: unknown
+    this.#isWorking = true
+    this.#beatAt = began
+    if (this.#work.heartbeatTimeout < Number.POSITIVE_INFINITY) this.#watchHeart()
+    if (log.history.latest('wrote', key) !== undefined) this.output?.repeat()
+    try {
+      result = await this.#unlessLate(this.#work.run(new Context(this, transaction)))
+    } finally {
+      this.#isWorking = false
+      this.#spentMs += Math.max(LOST.leastMs, parts.clock.now() - began)
+      this.#timers.heartbeat?.cancel()
+      if (this.#output !== undefined) await this.#output.flush()
+    }
     if (kind === 'undo') return
     try {
       this.#value = this.#ports.values.encode(result, `the result of ${callTitle(key)}`)
@@ -127,34 +195,55 @@ export class Attempt {
     }
   }
 
-  #within(timeout: Millis, working: unknown): Promise<unknown> {
-    const { parts } = this.#ports
+  /** The function runs again after each conflict, but not for ever. */
+  #checkRepeat(): void {
+    if (this.#late !== undefined) throw this.#late
+    if (this.#runs++ < LOST.runs || this.#spentMs < LOST.ms) return
+    const message = `${callTitle(this.call.key)} has run ${this.#runs - 1} times, because others kept changing the keys that it reads: do its slow work in a step of its own`
+    throw new TroupeError('TIMEOUT', message)
+  }
+
+  #unlessLate(working: unknown): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const timer = atDeadline(parts, parts.clock.now() + timeout, () => {
-        const message = `${callTitle(this.call.key)} did not finish within its \`timeout\` of ${timeout} ms`
-        const late = new TroupeError('TIMEOUT', message, { outcome: 'unknown' })
-        reject(late)
-        this.abort(late)
-      })
-      void Promise.resolve(working)
-        .then(resolve, reject)
-        .then(() => timer.cancel())
+      this.#rejections.push(reject)
+      Promise.resolve(working).then(resolve, reject)
     })
+  }
+
+  #watchHeart(): void {
+    const { heartbeatTimeout } = this.#work
+    const beatAt = this.#beatAt
+    this.#timers.heartbeat = atDeadline(this.#ports.parts, beatAt + heartbeatTimeout, () => {
+      if (this.#beatAt > beatAt) this.#watchHeart()
+      else this.#giveUp(`had no heartbeat within its \`heartbeatTimeout\` of ${heartbeatTimeout} ms`)
+    })
+  }
+
+  #after(duration: Millis, task: () => void): Timer {
+    const { parts } = this.#ports
+    return atDeadline(parts, parts.clock.now() + duration, task)
+  }
+
+  #giveUp(what: string): TroupeError {
+    this.#late ??= new TroupeError('TIMEOUT', `${callTitle(this.call.key)} ${what}`, { outcome: 'unknown' })
+    this.#isWorking = false
+    for (const reject of this.#rejections.splice(0)) reject(this.#late)
+    this.abort(this.#late)
+    return this.#late
   }
 
   async #failureOf(error: unknown): Promise<NewRecord> {
     const { parts, values } = this.#ports
-    const value = values.encodeError(error)
     const isLast = this.#isFinal || this.number >= this.#work.maxAttempts
     const pause = isLast ? 'reject' : await decide(this.#work.retry, error, this.number, parts)
-    return pause === 'reject'
-      ? { type: 'failed', value }
-      : { type: 'retry', value, until: parts.engineClock.wallTime() + pause }
+    if (pause === 'reject') return { type: 'failed', value: values.encodeError(error) }
+    const value = this.number > KEPT_ATTEMPTS ? values.encodeBriefly(error) : values.encodeError(error)
+    return { type: 'retry', value, until: parts.engineClock.wallTime() + pause }
   }
 }
 
 /** The methods are bound, because functions destructure their argument. */
-class Context implements StepContext {
+class Context implements UndoContext {
   readonly attempt: number
   readonly #attempt: Attempt
   readonly #transaction: Transaction
@@ -171,6 +260,22 @@ class Context implements StepContext {
 
   get signal(): AbortSignal {
     return this.#attempt.signal
+  }
+
+  get cause(): unknown {
+    return this.#attempt.call.work?.cause
+  }
+
+  get checkpoint(): unknown {
+    return this.#attempt.checkpoint
+  }
+
+  get heartbeat(): UndoContext['heartbeat'] {
+    return (checkpoint) => this.#attempt.heartbeat(checkpoint)
+  }
+
+  get write(): UndoContext['write'] {
+    return (value) => this.#attempt.output?.write(value)
   }
 
   get get(): Transaction['get'] {

@@ -9,10 +9,17 @@
 type Handler<Value> = ((value: never) => Value | PromiseLike<Value>) | null | undefined
 
 /** For each resolving function, the functions that release the promises which can call it. */
-export type Races = WeakMap<object, (() => void)[]>
+export type Releases = WeakMap<object, (() => void)[]>
+
+/** The call from which a promise comes, directly or through `then`. */
+export interface Source {
+  readonly releases: Releases
+  /** Called when a combinator takes the promise, with the two functions that it passes. */
+  combined(promise: Awaitable, onValue: object, onError: object): void
+}
 
 export class Awaitable<Value = unknown> extends Promise<Value> {
-  #races: Races | undefined
+  #source: Source | undefined
   #changed: ((isAwaited: boolean) => void) | undefined
   /** How many `await`s, undecided combinators and derived promises depend on this one. */
   #takers = 0
@@ -22,10 +29,15 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
   #isAnnounced = false
 
   /** @param changed called when the code stops awaiting the promise, and when it awaits the promise again */
-  watch(races: Races | undefined, changed: (isAwaited: boolean) => void): this {
-    this.#races = races
+  watch(source: Source | undefined, changed: (isAwaited: boolean) => void): this {
+    this.#source = source
     this.#changed = changed
     return this
+  }
+
+  /** Whether the latest taker is an `await`. */
+  get hasAwait(): boolean {
+    return this.#isAnnounced
   }
 
   static {
@@ -46,7 +58,10 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     onError?: ((error: unknown) => Caught | PromiseLike<Caught>) | null,
   ): Promise<Next | Caught> {
     const isMember = isResolving(onValue) && isResolving(onError)
-    if (isMember && this.#isAnnounced) this.#takers--
+    if (isMember && this.#isAnnounced) {
+      this.#takers--
+      this.#source?.combined(this, onValue, onError)
+    }
     let isReleased = false
     const release = (): void => {
       if (!isReleased) this.#count(-1)
@@ -58,7 +73,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     this.#isAnnounced = false
     if (isMember) return next
     const derived = new Awaitable<Next | Caught>((resolve) => resolve(next))
-    return derived.watch(this.#races, (isAwaited) => this.#count(isAwaited ? 1 : -1))
+    return derived.watch(this.#source, (isAwaited) => this.#count(isAwaited ? 1 : -1))
   }
 
   /** The language's own method would pass resolving functions to `then`, which would look like a race. */
@@ -71,8 +86,8 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
 
   /** The first call of a resolving function decides its race, and so releases all members. */
   #joined<Input, Output>(resolve: (input: Input) => Output, release: () => void): (input: Input) => Output {
-    const members = this.#races?.get(resolve) ?? []
-    if (members.push(release) === 1) this.#races?.set(resolve, members)
+    const members = this.#source?.releases.get(resolve) ?? []
+    if (members.push(release) === 1) this.#source?.releases.set(resolve, members)
     return (input) => {
       for (const member of members.splice(0)) member()
       return resolve(input)

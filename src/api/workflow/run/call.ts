@@ -1,50 +1,80 @@
 /** A call of a workflow's code that has no outcome in the history yet. */
 
+import type { HeapEntry } from '../../../base/collection/heap.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
-import type { ErrorClass, StepContext } from '../definition/workflow.ts'
+import type { UndoContext, WorkflowDefinition } from '../definition/workflow.ts'
+import type { LabelChange } from '../history/labels.ts'
 import { type CallKind, callKey } from '../history/record.ts'
-import { Awaitable, type Races } from './awaitable.ts'
+import { Awaitable, type Releases, type Source } from './awaitable.ts'
+import type { Scope } from './scope.ts'
+
+export const DEFAULT_ATTEMPTS = 3
 
 /** The function of a step or an `undo`, with its rules. */
 export interface Work {
-  readonly run: (context: StepContext) => unknown
+  readonly run: (context: UndoContext) => unknown
   readonly maxAttempts: number
   readonly retry: RetryPolicy
   readonly timeout: Millis
-  readonly undo: ((result: never, context: StepContext) => unknown) | undefined
-  readonly isUncancellable: boolean
+  readonly heartbeatTimeout: Millis
+  readonly undo: ((result: never, context: UndoContext) => unknown) | undefined
   /** Names the effect in the idempotency key. */
   readonly effect: string
+  /** Why an `undo` runs. */
+  readonly cause?: unknown
 }
 
 export interface ChildStart {
-  readonly id: string | undefined
+  readonly definition: WorkflowDefinition
+  readonly id: string
   readonly input: Uint8Array
+  readonly labels: readonly LabelChange[] | undefined
   readonly isDetached: boolean
-  readonly errors: readonly ErrorClass[]
+  /** Whether a run with this id may exist already. */
+  readonly isNamed: boolean
 }
 
-interface Caller {
-  readonly races: Races
+/** A signal for another run. */
+export interface Message {
+  readonly workflow: string
+  readonly id: string
+  readonly value: Uint8Array
+}
+
+export type CallDetails = Partial<Pick<Call, 'work' | 'child' | 'message' | 'until' | 'otherwise' | 'condition'>>
+
+export interface Caller {
+  readonly releases: Releases
   /** Called when the code stops awaiting a call, and when it awaits the call again. */
   awaits(call: Call, isAwaited: boolean): void
+  /** @param isBare whether the combinator has the call's own promise, and not one from its `then` */
+  combined(call: Call, isBare: boolean, onValue: object, onError: object): void
 }
 
-export class Call {
+export class Call implements Source {
   readonly key: string
   readonly kind: CallKind
   readonly name: string
   readonly count: number
-  readonly promise: Promise<unknown>
+  readonly scope: Scope
+  readonly promise: Awaitable
   resolve: (value: unknown) => void = ignore
   work: Work | undefined
   child: ChildStart | undefined
+  message: Message | undefined
+  /** The result of a wait whose time is over. Without it, the wait fails. */
+  otherwise: { readonly value: unknown } | undefined
+  condition: (() => boolean) | undefined
+  /** The place of an open wait among those whose deadlines the history has. */
+  deadline: HeapEntry<Call> | undefined
+  /** Whether the deadline of a wait is stored, or about to be. */
+  isStored = false
   /** The time of the run when the code made the call. */
   began: WallMillis = 0
   /** How often the code had been continued by then. */
   turn = 0
-  /** When the sleep or the wait for the signal ends, or when the next attempt may begin. */
+  /** When the wait ends, when the next attempt may begin, or when a cancelled child needs the next look. */
   until: WallMillis = 0
   /** How many attempts have failed. */
   attempts = 0
@@ -53,8 +83,11 @@ export class Call {
   /** Whether a program that has ended may have begun the next attempt. */
   mayHaveBegun = false
   #reject: (error: unknown) => void = ignore
+  readonly #caller: Caller
 
-  constructor(kind: CallKind, count: number, name: string, caller: Caller) {
+  constructor({ kind, count, name, scope }: Pick<Call, 'kind' | 'count' | 'name' | 'scope'>, caller: Caller) {
+    this.scope = scope
+    this.#caller = caller
     this.key = callKey(kind, count, name)
     this.kind = kind
     this.name = name
@@ -63,11 +96,19 @@ export class Call {
       this.resolve = resolve
       this.#reject = reject
     }
-    this.promise = new Awaitable(keep).watch(caller.races, (isAwaited) => caller.awaits(this, isAwaited))
+    this.promise = new Awaitable(keep).watch(this, (isAwaited) => caller.awaits(this, isAwaited))
   }
 
   get isWait(): boolean {
-    return this.kind === 'sleep' || this.kind === 'signal'
+    return this.kind === 'sleep' || this.kind === 'signal' || this.kind === 'until'
+  }
+
+  get releases(): Releases {
+    return this.#caller.releases
+  }
+
+  combined(promise: Awaitable, onValue: object, onError: object): void {
+    this.#caller.combined(this, promise === this.promise, onValue, onError)
   }
 
   reject(error: unknown): void {

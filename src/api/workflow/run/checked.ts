@@ -5,7 +5,7 @@ import { validate } from '../../data/schema.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { Command, SentSignal } from '../history/mail.ts'
-import { hasCode, type RunValues } from '../history/values.ts'
+import { fingerprintOf, hasCode, type RunValues } from '../history/values.ts'
 import { checkSignalName } from './access.ts'
 
 /** Returns the input as the schema makes it; a promise only if the schema is asynchronous. */
@@ -28,7 +28,8 @@ export async function checked(definition: WorkflowDefinition, command: Command, 
   if (command.type === 'signal') return { ...command, signal: await signalOf(command.signal) }
   if (command.type !== 'start') return command
   const input = await checkedInput(definition, command.input, values)
-  return { ...command, input, signal: command.signal && (await signalOf(command.signal)) }
+  const givenHash = definition.options.input && fingerprintOf(command.input)
+  return { ...command, input, givenHash, signal: command.signal && (await signalOf(command.signal)) }
 }
 
 export async function checkedInput(

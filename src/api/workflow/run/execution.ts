@@ -7,31 +7,29 @@ import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import type { RunState } from '../definition/handle.ts'
 import { RECOVERIES_LIMIT, STEPS_LIMIT, WARNING_SHARE } from '../definition/limits.ts'
-import { ask, type End, finish, release, releaseSteps, setAlarm, stopChild } from '../history/changes.ts'
+import { ask, cancelIfLate, type End, finish, release, releaseSteps, setAlarm, unreadOf } from '../history/changes.ts'
 import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
-import { CANCELS, type History, RUN_TICKET } from '../history/history.ts'
-import { callTitle, type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
+import { type History, RUN_TICKET } from '../history/history.ts'
+import { relabelled } from '../history/labels.ts'
+import { callTitle, type HistoryRecord, isInert, type NewRecord, sizeOf } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { NextInput } from './access.ts'
-import { activate, gatesOf, hasLimits, lateRecord, renew } from './activation.ts'
+import { activate, gatesOf, hasLimits, renew, timeoutOf } from './activation.ts'
 import { Attempt, type AttemptPorts } from './attempt.ts'
-import type { Call, ChildStart, Work } from './call.ts'
+import type { Call, Work } from './call.ts'
 import { checkedInput } from './checked.ts'
-import { enter, type RunHost, settled } from './host.ts'
+import { Children, givenUp } from './children.ts'
+import { advance, enter, type RunHost, settled } from './host.ts'
 import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
 const AGAIN_MS: Millis = 200
-/** How many records a replay takes before it lets the program do other work. */
-const SLICE = 1000
 const SHOWN_WAITS = 10
 /** The most bytes of the unread signals that one commit carries into a fresh history. */
 const CARRIED_BYTES = 4 * 1024 * 1024
 /** How much longer than its limits a history may become while the run is undone. */
 const STOPPING_FULLNESS = 3
-/** How long a finished child is kept at least, so that a repeat of the message that has started it starts no second one. */
-export const STARTED_KEEP_MS: Millis = 600_000
 
 /** The findings of one look at the open calls. */
 interface Survey {
@@ -40,6 +38,8 @@ interface Survey {
   isActive: boolean
   /** The earliest time at which a call needs attention. */
   wakeAt: WallMillis
+  /** The wait whose time was over first. Its record also ends the others. */
+  due?: Call
 }
 
 interface ExecutionPorts {
@@ -58,13 +58,15 @@ export class Execution {
   readonly #host: RunHost
   readonly #log: RunLog
   readonly #head: Head
-  readonly #replay: Replay
+  readonly replay: Replay
   readonly #ports: AttemptPorts
+  #served: Children | undefined
   readonly #attempts = new Map<Call, Attempt>()
   readonly #done: () => void
   readonly #halted: ExecutionPorts['halted']
   #isRecovery: boolean
   #isPumping = false
+  #pumped: Promise<void> | undefined
   /** Whether a change of the whole run is being committed. */
   #isConcluding = false
   #hasWarned = false
@@ -84,7 +86,7 @@ export class Execution {
     const guarded = <Result>(work: () => Result): Result => enter(host, id, work)
     // A step may cause this while the execution looks at the open calls.
     const strayed = (): void => void Promise.resolve().then(() => this.poke())
-    this.#replay = new Replay({
+    this.replay = new Replay({
       definition,
       values,
       id,
@@ -97,6 +99,8 @@ export class Execution {
     this.#ports = {
       parts,
       values,
+      log,
+      change: (plan) => this.#change(plan),
       source: `${definition.name}/${head.nonce.toString(36)}`,
       isLeaving: () => this.isOver || parts.ending.aborted,
       record: (record, effects) => this.#record(record, effects),
@@ -111,7 +115,40 @@ export class Execution {
 
   /** Lets the code take the new records, and does what follows from them. */
   poke(): void {
-    if (!this.#isPumping && !this.isOver) this.#pump().catch((error: unknown) => this.#halt('stuck', error))
+    if (!this.#isPumping && !this.isOver)
+      this.#pumped = this.#pump().catch((error: unknown) => this.#halt('stuck', error))
+  }
+
+  /** Whether the code has got all records, or gets none any more. */
+  get isCurrent(): boolean {
+    return this.isOver || !(this.#isPumping || this.replay.isBehind)
+  }
+
+  /** Resolves when the code has got all records. */
+  async catchUp(): Promise<void> {
+    if (this.replay.isBehind) this.poke()
+    while (this.#isPumping && !this.isOver) await this.#pumped
+  }
+
+  /** Adds the record of a deadline that has passed, and that the code has not seen. Returns whether there was one. */
+  addOverdue(draft: Draft): boolean {
+    const { replay } = this
+    const due = replay.calls.dueAt(draft.now)
+    return due === undefined
+      ? !replay.hasCodeEnded && cancelIfLate(draft, replay.values)
+      : draft.add(replay.expiryOf(due))
+  }
+
+  get #children(): Children {
+    this.#served ??= new Children({
+      host: this.#host,
+      log: this.#log,
+      head: this.#head,
+      change: (plan) => this.#change(plan),
+      during: (call, work) => this.#during(call, work),
+      fail: (call, error) => this.#fail(call, error),
+    })
+    return this.#served
   }
 
   stop(reason: unknown): void {
@@ -121,16 +158,12 @@ export class Execution {
   }
 
   async #pump(): Promise<void> {
-    const replay = this.#replay
-    const { scheduler } = this.#host.parts
+    const { replay } = this
     this.#isPumping = true
-    while (replay.isBehind && !this.isOver) {
-      await replay.advance()
-      const isDue = replay.position % SLICE === 0 || replay.ending instanceof NextInput
-      if (isDue && scheduler.isFaked !== true) await new Promise<void>((resolve) => scheduler.defer(resolve))
-    }
+    while (replay.isBehind && !this.isOver) await advance(replay, this.#host.parts)
     this.#isPumping = false
     if (this.isOver) return
+    replay.takeNotes()
     if (this.#isRecovery) for (const call of replay.open.values()) call.mayHaveBegun = call.until <= this.#now()
     this.#isRecovery = false
     if (!this.#isConcluding) this.#act()
@@ -138,15 +171,17 @@ export class Execution {
   }
 
   #act(): void {
-    const { divergence, ending } = this.#replay
+    const { divergence, ending, owed } = this.replay
+    for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))
     const obstacle = this.#obstacle()
     if (divergence !== undefined) this.#halt('paused', divergence)
     else if (ending !== undefined) this.#end(ending)
     else if (obstacle !== undefined) this.#halt('stuck', obstacle)
     else {
-      const survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
+      const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
       if (this.#isLate(survey) || this.#hasStaleTickets()) return
-      for (const call of this.#replay.open.values()) this.#serve(call, survey)
+      for (const call of this.replay.open.values()) this.#serve(call, survey)
+      if (survey.due?.isBusy === false) this.#during(survey.due, this.#record(this.replay.expiryOf(survey.due)))
       this.#arm(survey)
       this.#report(survey)
     }
@@ -169,31 +204,31 @@ export class Execution {
   }
 
   get #isStopping(): boolean {
-    return this.#replay.cancellation !== undefined || this.#replay.failure !== undefined
+    return this.replay.cancellation !== undefined || this.replay.failure !== undefined
   }
 
   #serve(call: Call, survey: Survey): void {
-    const { work, child } = call
-    if (work !== undefined) this.#serveStep(call, work, survey)
-    else if (child !== undefined) this.#serveChild(call, child)
-    else this.#serveWait(call, survey)
+    if (call.work !== undefined) this.#serveStep(call, call.work, survey)
+    else if (call.isWait) this.#serveWait(call, survey)
+    else survey.wakeAt = Math.min(survey.wakeAt, this.#children.serve(call, this.replay.stopOf(call), survey.now))
     survey.isActive ||= call.isBusy
   }
 
   #serveWait(call: Call, survey: Survey): void {
-    if (call.isBusy) return
-    if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
-    else if (call.kind === 'sleep') this.#settle(call, { type: 'done' })
-    else {
-      const message = `${callTitle(call.key)} did not come within its \`timeout\` of ${call.until - call.began} ms`
-      this.#fail(call, new TroupeError('TIMEOUT', message, { details: { signal: call.name } }))
-    }
+    const { key: subject, until } = call
+    if (!call.isStored && until < Number.POSITIVE_INFINITY)
+      void this.#change((draft) => draft.add({ type: 'wait', subject, began: until }))
+    call.isStored = true
+    if (until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, until)
+    else if (until < (survey.due?.until ?? Number.POSITIVE_INFINITY)) survey.due = call
+    survey.isActive ||= until <= survey.now
   }
 
   #serveStep(call: Call, work: Work, survey: Survey): void {
-    const isStopped = this.#isStopping && !work.isUncancellable
+    const isStopped = this.replay.stopOf(call) !== undefined
     if (call.isBusy) survey.isActive = true
-    else if (isStopped && !(call.mayHaveBegun && this.#hasPlace(call))) this.#fail(call, notBegun(call))
+    else if (isStopped && !(call.mayHaveBegun && this.#hasPlace(call)))
+      this.#during(call, this.#fail(call, givenUp(call)))
     else if (call.until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, call.until)
     else if (!this.#hasPlace(call)) this.#askForPlace(call)
     else {
@@ -201,13 +236,13 @@ export class Execution {
       if (!this.#host.mayBegin()) survey.wakeAt = Math.min(survey.wakeAt, survey.now + AGAIN_MS)
       else if (this.#log.head?.state === 'running') this.#attempt(call, work).catch((error) => this.#broke(error))
     }
-    const { cancellation, values } = this.#replay
-    if (isStopped && cancellation !== undefined) this.#attempts.get(call)?.abort(values.decodeError(cancellation))
+    const { cancellation } = call.scope
+    if (cancellation !== undefined) this.#attempts.get(call)?.cancel(() => this.replay.errorOf(cancellation.error))
   }
 
   /** Releases the places of unfinished steps that a deploy has renamed or removed. Returns whether there are any. */
   #hasStaleTickets(): boolean {
-    const { open, values } = this.#replay
+    const { open, values } = this.replay
     const { tickets } = this.history
     const stale = tickets.size === 0 ? [] : [...tickets.keys()].filter((name) => name !== RUN_TICKET && !open.has(name))
     if (stale.length > 0) this.#conclude((draft) => releaseSteps(draft, values, stale), true)
@@ -222,8 +257,11 @@ export class Execution {
 
   #askForPlace(call: Call): void {
     if (this.history.tickets.has(call.key)) return
-    const gates = gatesOf(this.#host.definition, 'steps', () => this.#replay.input)
-    this.#prepare(call, (draft) => ask(draft, call.key, gates, this.#replay.values))
+    const gates = gatesOf(this.#host.definition, 'steps', () => this.replay.input)
+    this.#during(
+      call,
+      this.#write((draft) => ask(draft, call.key, gates, this.replay.values)),
+    )
   }
 
   async #attempt(call: Call, work: Work): Promise<void> {
@@ -245,55 +283,25 @@ export class Execution {
     this.poke()
   }
 
-  #serveChild(call: Call, child: ChildStart): void {
-    if (call.isBusy) return
-    const spawn = this.history.children.get(call.key)
-    const isStopped = this.history.has({ type: 'release', subject: call.key, number: CANCELS })
-    if (spawn === undefined && this.#isStopping) this.#fail(call, notBegun(call))
-    else if (spawn === undefined) this.#prepare(call, (draft) => this.#spawn(draft, call, child))
-    else if (this.#isStopping && !isStopped)
-      this.#prepare(call, (draft) => stopChild(draft, spawn, false, this.#replay.values))
-  }
-
-  #spawn(draft: Draft, { key, name, count }: Call, child: ChildStart): void {
-    const { nonce, trace } = this.#head
-    const { workflow } = draft
-    const {
-      input,
-      isDetached,
-      id = `${draft.id.slice(0, 200).toWellFormed()}/${name}-${count}-${nonce.toString(36)}`,
-    } = child
-    const value = this.#replay.values.encode(isDetached ? id : { workflow: name, id }, 'a child')
-    if (!draft.add({ type: isDetached ? 'done' : 'spawn', subject: key, value })) return
-    const parent = isDetached ? undefined : { workflow, id: draft.id, nonce, call: key }
-    const mail = { type: 'start', input, parent, trace, keep: STARTED_KEEP_MS, isUnchecked: true } as const
-    draft.letters.push({ workflow: name, key: id, mail })
-  }
-
-  /** Commits a change for a call that stays open. */
-  #prepare(call: Call, plan: (draft: Draft) => void): void {
+  /** Counts a call as busy until this work has ended. */
+  #during(call: Call, work: Promise<unknown>): void {
     call.isBusy = true
-    const prepared = (): void => {
+    const ended = (): void => {
       call.isBusy = false
       this.poke()
     }
-    this.#write(plan).then(prepared, (error: unknown) => this.#broke(error))
+    work.then(ended, (error: unknown) => this.#broke(error))
   }
 
-  #fail(call: Call, error: TroupeError): void {
-    this.#settle(call, { type: 'failed', value: this.#replay.values.encodeError(error) })
-  }
-
-  /** Commits the outcome of a call that has no attempt. */
-  #settle(call: Call, outcome: NewRecord): void {
-    call.isBusy = true
-    const number = call.work === undefined ? 0 : call.attempts + 1
-    this.#record({ ...outcome, subject: call.key, number, began: call.began }).catch((error) => this.#broke(error))
+  /** Commits the failure of a call that has no attempt. */
+  #fail({ key: subject, work, attempts, began }: Call, error: TroupeError): Promise<void> {
+    const value = this.replay.values.encodeError(error)
+    return this.#record({ type: 'failed', subject, number: work === undefined ? 0 : attempts + 1, began, value })
   }
 
   #record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void> {
     const { definition } = this.#host
-    const { values } = this.#replay
+    const { values } = this.replay
     const plan = (draft: Draft): void => {
       if (!draft.add(record)) return
       if (effects !== undefined) draft.effects = effects
@@ -307,7 +315,28 @@ export class Execution {
   #write(plan: (draft: Draft) => void, isAlone = false): Promise<void> {
     const isCurrent = ({ head, history }: Draft): boolean =>
       !this.isOver && history === this.history && head !== undefined && !hasEnded(head)
-    return this.#log.write({ plan: (draft) => void (isCurrent(draft) && plan(draft)), isAlone })
+    const planned = (draft: Draft): void => {
+      if (!isCurrent(draft)) return
+      if (this.history.hasSignals) this.#countUnread(draft)
+      plan(draft)
+    }
+    return this.#log.write({ plan: planned, isAlone })
+  }
+
+  #change(plan: (draft: Draft) => void): Promise<void> {
+    return this.#write(plan).catch((error: unknown) => this.#broke(error))
+  }
+
+  /** The head counts the unread signals, so that people see them also after a kill. */
+  #countUnread(draft: Draft): void {
+    const { calls, position } = this.replay
+    const unseen = this.#recordsFrom(position, draft).filter(({ type }) => type === 'signal')
+    const unread = unreadOf([...calls.inbox.counts, ...unseen.map(({ subject }) => [subject, 1] as const)])
+    if (String(unread) !== String(draft.head?.unread)) draft.change({ unread })
+  }
+
+  #recordsFrom(position: number, draft?: Draft): HistoryRecord[] {
+    return this.history.records.slice(position).concat(draft?.records ?? [])
   }
 
   /** Commits a change of the whole run. The execution does nothing else meanwhile. */
@@ -322,20 +351,21 @@ export class Execution {
 
   /** Ends the history, unless a cancellation has come that the code has not seen. */
   #endHistory(plan: (draft: Draft) => void): void {
-    const { cancellation, progress } = this.#replay
+    const { cancellation, progress } = this.replay
+    const labels = this.#labels()
     this.#conclude((draft) => {
       if (cancellation === undefined && draft.has({ type: 'cancel' })) return
       if (progress.length > 0) draft.change({ progress })
+      if (labels !== undefined) draft.change({ labels })
       plan(draft)
     }, true)
   }
 
-  /** Detached children start first, because the code need not await that. */
   #end(ending: End | NextInput): void {
-    const { open, values } = this.#replay
-    const detached = open.size === 0 ? [] : [...open.values()].filter(({ child }) => child?.isDetached === true)
-    for (const call of detached) this.#serveChild(call, call.child as ChildStart)
-    if (detached.length > 0) return
+    const { open, values } = this.replay
+    const owed = open.size === 0 ? [] : [...open.values()].filter((call) => this.#children.isOwed(call))
+    for (const call of owed) this.#children.serve(call, undefined, this.#now())
+    if (owed.length > 0) return
     if (ending instanceof NextInput) this.#check(ending)
     else this.#endHistory((draft) => finish(draft, ending, values))
   }
@@ -343,17 +373,17 @@ export class Execution {
   /** A next input that does not fit is a fault of the code, so the run is paused until a deploy corrects that. */
   #check({ input }: NextInput): void {
     this.#isConcluding = true
-    checkedInput(this.#host.definition, input, this.#replay.values)
+    checkedInput(this.#host.definition, input, this.replay.values)
       .then((valid) => this.#continue(valid))
       .catch((error: unknown) => this.#halt('paused', error))
   }
 
   #continue(input: Uint8Array): void {
-    const { inbox, values } = this.#replay
-    const { definition, parts } = this.#host
+    const { calls, values } = this.replay
+    const { definition } = this.#host
     const unread = (): HistoryRecord[] => [
-      ...inbox.unread,
-      ...this.history.records.slice(this.#replay.position).filter(({ type }) => type === 'signal'),
+      ...calls.inbox.unread,
+      ...this.#recordsFrom(this.replay.position).filter(({ type }) => type === 'signal'),
     ]
     if (unread().reduce((sum, signal) => sum + sizeOf(signal), 0) > CARRIED_BYTES) {
       const message = '`run.continueAsNew` carries at most 4 MiB of unread signals: read them first'
@@ -361,17 +391,21 @@ export class Execution {
       return
     }
     this.#endHistory((draft) => {
-      renew(draft, { input, signals: unread(), version: definition.options.version ?? 1 }, values, parts.random)
+      renew(draft, { input, signals: unread(), version: definition.options.version ?? 1 }, values)
     })
   }
 
   /** Cancels a run whose `timeout` has passed. Returns whether it has. */
   #isLate(survey: Survey): boolean {
-    const { timeout } = this.#host.definition.options
-    if (timeout === undefined || this.#isStopping) return false
-    const end = this.#head.startedAt + timeout
+    const { definition, store } = this.#host
+    const timeout = timeoutOf(this.#head, definition)
+    if (this.replay.cancellation !== undefined || this.replay.undoing.isStuck) return false
+    const end = Math.ceil(this.#head.startedAt + timeout)
+    const cancel = (draft: Draft): void => {
+      if (cancelIfLate(draft, store.values, timeout)) activate(draft, definition, store.values)
+    }
     if (end > survey.now) survey.wakeAt = end
-    else this.#record(lateRecord(this.#log, timeout, this.#replay.values)).catch((error: unknown) => this.#broke(error))
+    else this.#conclude(cancel, false)
     return end <= survey.now
   }
 
@@ -386,32 +420,49 @@ export class Execution {
   /** Stores the status if it has changed. A run begins to wait only if no record has come meanwhile. */
   #report({ now, isActive, wakeAt }: Survey): void {
     const { head } = this.#log
-    const { position, open } = this.#replay
+    const { position, open } = this.replay
     if (head === undefined) return
-    const progress = this.#replay.progress.length > 0 ? this.#replay.progress : head.progress
+    const progress = this.replay.progress.length > 0 ? this.replay.progress : head.progress
     const state = this.#stateOf(isActive)
     const error = this.#error()
     const waitsFor = state === 'waiting' ? firstOf(open.keys(), SHOWN_WAITS).map(callTitle) : []
     const needsAlarm = ({ alarm }: Head): boolean =>
       state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && (alarm <= now || alarm > wakeAt)
     const isSame = state === head.state && equalBytes(error, head.error) && equalBytes(progress, head.progress)
-    if (isSame && !needsAlarm(head)) return
+    const labels = this.#labels()
+    if (isSame && !needsAlarm(head) && labels === undefined) return
     this.#conclude((draft) => {
-      if (state !== 'running' && this.history.records.length + draft.records.length > position) return
+      const hasNews = draft.head?.noted !== head.noted || !this.#recordsFrom(position, draft).every(isInert)
+      if (state !== 'running' && hasNews) return
+      if (labels !== undefined) draft.change({ labels })
       draft.change({ state, error, progress, waitsFor })
       // The former alarm may have rung since the look at the calls.
       if (needsAlarm(draft.head ?? head)) setAlarm(draft, wakeAt)
     }, false)
   }
 
+  /** The labels of the run, if the code has changed them. Too many make the run stuck, unless it is being undone. */
+  #labels(): Head['labels'] | undefined {
+    const { labels: changes } = this.replay
+    const former = this.#log.head?.labels
+    if (changes.size === 0 || former === undefined) return undefined
+    try {
+      const labels = relabelled(former, changes)
+      return labels === former ? undefined : labels
+    } catch (error) {
+      if (this.#isStopping) return undefined
+      throw error
+    }
+  }
+
   #stateOf(isActive: boolean): RunState {
     if (isActive) return 'running'
-    return this.#replay.resume === undefined ? 'waiting' : 'stuck'
+    return this.replay.undoing.isStuck ? 'stuck' : 'waiting'
   }
 
   #error(): Uint8Array {
-    const { trouble, failure, cancellation, values } = this.#replay
-    const error = trouble?.value ?? failure ?? cancellation
+    const { trouble, failure, cancellation, values } = this.replay
+    const error = trouble?.value ?? (failure ?? cancellation)?.error
     return error === undefined ? NO_BYTES : values.summaryOf(error)
   }
 
@@ -428,10 +479,6 @@ export class Execution {
   #now(): WallMillis {
     return this.#host.parts.engineClock.wallTime()
   }
-}
-
-function notBegun({ key }: Call): TroupeError {
-  return new TroupeError('CANCELLED', `${callTitle(key)} was given up, because its run is being undone`)
 }
 
 function firstOf<Item>(items: Iterable<Item>, most: number): Item[] {

@@ -1,16 +1,30 @@
 /** The surroundings in which runs execute. */
 
 import type { TimePorts } from '../../../base/time.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
 import type { EntityParts } from '../../entity/call/entities.ts'
 import { failureRecord } from '../../message/failure-record.ts'
 import type { TransactionParts } from '../../message/transaction-run.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
+import type { Command } from '../history/mail.ts'
 import type { RunLog } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
 import { hasCode } from '../history/values.ts'
 import type { RunObserver } from './observer.ts'
+import type { Replay } from './replay.ts'
+
+/** How many records a replay takes before it lets the program do other work. */
+const SLICE = 1000
 
 export type WorkflowParts = EntityParts & TransactionParts
+
+/** The runs of another workflow. */
+export interface OtherRuns {
+  readonly store: RunStore
+  /** How many programs execute the workflow. */
+  readonly programs: number
+  send(id: string, command: Command, options: CallOptions): Promise<boolean>
+}
 
 /** The shard of a run, in the program that owns it. */
 export interface RunHost {
@@ -18,6 +32,7 @@ export interface RunHost {
   readonly store: RunStore
   readonly parts: WorkflowParts
   readonly observer: RunObserver
+  readonly runsOf: (workflow: WorkflowDefinition) => OtherRuns
   /** Whether steps may begin. They may not while the shard is handed over. */
   mayBegin(): boolean
   /** Called when a change of a run has failed. The run is loaded again a moment later. */
@@ -30,6 +45,13 @@ export function settled({ scheduler }: TimePorts): Promise<void> {
     if (scheduler.afterPromises === undefined) scheduler.defer(resolve)
     else scheduler.afterPromises(resolve)
   })
+}
+
+/** Gives the code its next record. Now and then, and before a fresh history, the program does other work first. */
+export async function advance(replay: Replay, { scheduler }: TimePorts): Promise<void> {
+  await replay.advance()
+  const isDue = replay.position % SLICE === 0 || replay.isRenewing
+  if (isDue && scheduler.isFaked !== true) await new Promise<void>((resolve) => scheduler.defer(resolve))
 }
 
 /** Runs code of the application in an empty async context. A promise that it forgets does not end the process. */

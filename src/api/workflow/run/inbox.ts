@@ -3,7 +3,7 @@
 import type { HistoryRecord } from '../history/record.ts'
 import type { Call } from './call.ts'
 
-interface Unread {
+export interface Unread {
   readonly signal: HistoryRecord
   readonly position: number
 }
@@ -15,12 +15,20 @@ interface Box {
 }
 
 export class Inbox {
+  /** How many signals of each name no call has taken. */
+  readonly counts: Map<string, number> = new Map()
   readonly #boxes = new Map<string, Box>()
   /** The boxes that have both a signal and a call. */
   readonly #matches = new Set<Box>()
 
-  get hasMatch(): boolean {
-    return this.#matches.size > 0
+  /** The oldest signal for which a call waits. */
+  get next(): HistoryRecord | undefined {
+    return this.#matches.size === 0 ? undefined : this.#oldest?.unread[0]?.signal
+  }
+
+  get #oldest(): Box | undefined {
+    const ageOf = ({ unread }: Box): number => unread[0]?.position ?? 0
+    return [...this.#matches].sort((one, other) => ageOf(one) - ageOf(other))[0]
   }
 
   /** The signals that no call has taken, the oldest first. */
@@ -29,8 +37,11 @@ export class Inbox {
     return all.sort((one, other) => one.position - other.position).map(({ signal }) => signal)
   }
 
-  put(signal: HistoryRecord, position: number): void {
-    this.#change(signal.subject, ({ unread }) => unread.push({ signal, position }))
+  /** Adds a signal, which may be one that a call gives back. */
+  put(added: Unread): void {
+    this.#change(added.signal.subject, ({ unread }) =>
+      unread.splice(unread.findLastIndex(({ position }) => position < added.position) + 1, 0, added),
+    )
   }
 
   wait(call: Call): void {
@@ -46,21 +57,22 @@ export class Inbox {
    * Takes the oldest signal for which a call waits. The latest turn of the code comes first, because a call of an earlier
    * one may belong to an async function that has lost a race.
    */
-  take(): { readonly call: Call; readonly signal: HistoryRecord } | undefined {
-    const ageOf = ({ unread }: Box): number => unread[0]?.position ?? 0
-    const [box] = [...this.#matches].sort((one, other) => ageOf(one) - ageOf(other))
+  take(): { readonly call: Call; readonly taken: Unread } | undefined {
+    const box = this.#oldest
     const latest = box?.waiting.at(-1)?.turn
     const call = box?.waiting.find(({ turn }) => turn === latest)
-    const signal = box?.unread.shift()?.signal
-    if (call === undefined || signal === undefined) return undefined
+    const taken = box?.unread.shift()
+    if (call === undefined || taken === undefined) return undefined
     this.remove(call)
-    return { call, signal }
+    return { call, taken }
   }
 
   #change(name: string, change: (box: Box) => unknown): void {
     const box = this.#boxes.get(name) ?? { unread: [], waiting: [] }
     this.#boxes.set(name, box)
     change(box)
+    if (box.unread.length > 0) this.counts.set(name, box.unread.length)
+    else this.counts.delete(name)
     if (box.unread.length > 0 && box.waiting.length > 0) this.#matches.add(box)
     else this.#matches.delete(box)
   }

@@ -13,7 +13,13 @@ import type { Attempt } from './attempt.ts'
 /** A deploy may pause all runs at once. So each kind of warning comes once in this time, and lists show the others. */
 const QUIET_MS: Millis = 10_000
 
-export type RunWarning = 'RUN_LONG' | 'RUN_PAUSED' | 'RUN_STUCK' | 'RUN_INTERRUPTED' | 'PROMISE_FORGOTTEN'
+export type RunWarning =
+  | 'RUN_LONG'
+  | 'RUN_PAUSED'
+  | 'RUN_STUCK'
+  | 'RUN_INTERRUPTED'
+  | 'PROMISE_FORGOTTEN'
+  | 'SIGNAL_UNREAD'
 
 export class RunObserver {
   readonly #store: RunStore
@@ -52,6 +58,8 @@ export class RunObserver {
     if (!hasEnded(head))
       this.warn(id, state === 'paused' ? 'RUN_PAUSED' : 'RUN_STUCK', `it is ${state}: ${error?.message}`)
     else {
+      const unread = head.unread.map(([name, count]) => `${count} of '${name}'`).join(', ')
+      if (unread !== '') this.warn(id, 'SIGNAL_UNREAD', `it is ${state}, and its history has unread signals: ${unread}`)
       const attributes = { 'troupe.run.id': id, 'troupe.run.state': state }
       const failure = error && Object.assign(new Error(error.message), { name: error.code ?? error.name })
       this.#begin(head, `run ${workflow}`, attributes, clock.now() - (changedAt - startedAt))?.end(failure)

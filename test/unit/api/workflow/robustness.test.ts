@@ -9,7 +9,6 @@ import { Draft } from '../../../../src/api/workflow/history/draft.ts'
 import { History } from '../../../../src/api/workflow/history/history.ts'
 import type { RunStore } from '../../../../src/api/workflow/history/store.ts'
 import { RunValues } from '../../../../src/api/workflow/history/values.ts'
-import { SeededRandom } from '../../../../src/base/random.ts'
 import { defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/index.ts'
 import { failing, HOUR, never, Stage, statesOf } from './stage.ts'
 
@@ -152,7 +151,7 @@ test('the schema checks and completes the input of `continueAsNew`, and a fix co
 
 test('a full history stores no further results of children', () => {
   const history = Object.assign(new History(), { bytes: HISTORY_LIMIT_BYTES })
-  const head = newHead(0, new SeededRandom(1))
+  const head = newHead(0, 1)
   const draft = new Draft({ workflow: 'w', id: 'a', head, history }, 0)
   const values = new RunValues()
   const parent = { workflow: 'w', id: 'a', nonce: head.nonce, call: 'child 1 c' }

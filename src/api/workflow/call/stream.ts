@@ -1,0 +1,70 @@
+/** Reads the stream of a run from any offset, and follows it to the run's end. */
+
+import { pause } from '../../../call/pause.ts'
+import type { CallOptions } from '../../../contract/contract.ts'
+import { AGAIN_MS, isTransient } from '../../data/waiting.ts'
+import type { RunStreamEntry } from '../definition/handle.ts'
+import { notFound } from '../history/commands.ts'
+import { hasEnded } from '../history/head.ts'
+import { type HistoryRecord, parseCall } from '../history/record.ts'
+import { derived, type RunValues } from '../history/values.ts'
+import type { Commander } from './commander.ts'
+
+export async function* readStream(
+  commander: Commander,
+  id: string,
+  from: number,
+  options: Pick<CallOptions, 'signal'>,
+): AsyncGenerator<RunStreamEntry> {
+  const { store } = commander
+  const patiently = <Result>(read: () => Promise<Result>): Promise<Result> =>
+    read().catch(async (error: unknown) => {
+      if (!isTransient(error)) throw error
+      await pause(store.parts, AGAIN_MS, options.signal)
+      return patiently(read)
+    })
+  for (let [offset, page] = [from, 0]; ; await commander.awaitEntry(id, offset, options)) {
+    const { head } = await patiently(() => store.readHead(id, options))
+    if (head === undefined) throw notFound(store.nameOf(id))
+    const { stream } = head
+    if (stream !== undefined && offset < stream.length) {
+      const read = (number: number): Promise<HistoryRecord[]> =>
+        patiently(() => store.readPage(id, stream, number, options))
+      if (offset === from && from > 0) page = await pageWith(offset, stream.pages, read)
+      for (; page <= stream.pages; page++)
+        yield* (await read(page))
+          .filter(({ number }) => number >= offset)
+          .map((record) => entryOf(record, store.values))
+      page = stream.pages
+      offset = stream.length
+    }
+    if (hasEnded(head)) return
+  }
+}
+
+/** Searches the page that has an offset. */
+async function pageWith(
+  offset: number,
+  last: number,
+  read: (page: number) => Promise<HistoryRecord[]>,
+): Promise<number> {
+  let [low, high] = [0, last]
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2)
+    const [first] = await read(middle)
+    if (first !== undefined && first.number <= offset) low = middle
+    else high = middle - 1
+  }
+  return low
+}
+
+function entryOf({ type, subject, number, began, value }: HistoryRecord, values: RunValues): RunStreamEntry {
+  const isValue = type === 'done'
+  return {
+    offset: number,
+    type: isValue ? 'value' : 'repeat',
+    step: parseCall(subject).name,
+    call: derived(began, subject).toString(36),
+    value: isValue ? values.decode(value) : undefined,
+  }
+}

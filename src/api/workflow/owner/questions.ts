@@ -1,0 +1,88 @@
+/** Answers the calls that need the code or the next change of a run: updates, queries, and waits for its stream. */
+
+import { TroupeError } from '../../../base/error.ts'
+import type { End } from '../history/changes.ts'
+import { checkRoom, notFound, tooLate } from '../history/commands.ts'
+import type { Draft } from '../history/draft.ts'
+import { type Head, hasEnded } from '../history/head.ts'
+import type { History } from '../history/history.ts'
+import type { SentSignal } from '../history/mail.ts'
+import { advance, enter, type RunHost, settled } from '../run/host.ts'
+import { Replay } from '../run/replay.ts'
+import { answerOf, noAnswer, type RequestKind } from '../run/requests.ts'
+
+export interface Asked extends SentSignal {
+  readonly type: RequestKind
+}
+
+/** A wait for the entry of the stream with this offset, or for the end of the run. */
+export type Question = Asked | { readonly type: 'entry'; readonly offset: number }
+
+/**
+ * Adds an update that the code accepts. Returns a refusal of the application, or `'later'` while the history is replaced.
+ *
+ * @param replay the code of the run, which has seen all records; undefined if it is not in memory
+ */
+export function offerUpdate(host: RunHost, asked: Asked, draft: Draft, replay?: Replay): End | 'later' | undefined {
+  const { store } = host
+  const { head, id } = draft
+  const record = { type: 'update', subject: asked.name, number: asked.number } as const
+  if (head === undefined) throw notFound(store.nameOf(id))
+  if (draft.has(record) || draft.has({ ...record, type: 'answer' })) return undefined
+  checkRoom(record, head, draft, store)
+  if (replay?.hasBegun !== true || head.state === 'stuck') throw notNow(host, asked, id, head)
+  if (replay.isRenewing) return 'later'
+  if (replay.hasCodeEnded || replay.cancellation !== undefined) throw tooLate(record, store.nameOf(id), head)
+  const verdict = enter(host, id, () => replay.requests.consider('update', asked.name, asked.value))
+  if (verdict.state === 'failed') return verdict
+  draft.add({ ...record, value: verdict.value })
+  return undefined
+}
+
+/** Returns the answer to a stored update; undefined while there is none. */
+export function answerTo({ store }: RunHost, { name, number }: Asked, head: Head, history?: History): End | undefined {
+  const answer = history?.find({ type: 'answer', subject: name, number })
+  if (answer !== undefined) return answerOf(answer)
+  return hasEnded(head) ? noAnswer(name, store.values) : undefined
+}
+
+/** A run whose code is not in memory, such as one that has ended, is replayed for the query. */
+export async function answerQuery(host: RunHost, asked: Asked, draft: Draft, live?: Replay): Promise<End> {
+  const { head, id } = draft
+  if (head === undefined) throw notFound(host.store.nameOf(id))
+  if (head.state === 'queued' || isTooNew(host, head)) throw notNow(host, asked, id, head)
+  const replay = live ?? (await replayOf(host, head, draft))
+  if (replay.divergence !== undefined) throw replay.divergence
+  if (!replay.hasBegun) throw notNow(host, asked, id, head)
+  return enter(host, id, () => replay.requests.consider('query', asked.name, asked.value))
+}
+
+export function isTooNew({ definition }: RunHost, { version }: Head): boolean {
+  return version > (definition.options.version ?? 1)
+}
+
+async function replayOf(host: RunHost, head: Head, { id, history }: Draft): Promise<Replay> {
+  const { definition, store, parts } = host
+  const ignore = (): void => {}
+  const replay = new Replay({
+    definition,
+    values: store.values,
+    id,
+    head,
+    history,
+    settled: () => settled(parts),
+    enter: (work) => parts.contexts.run(undefined, work, ignore),
+    strayed: ignore,
+  })
+  while (replay.isBehind) await advance(replay, parts)
+  return replay
+}
+
+function notNow(host: RunHost, { type, name }: Asked, id: string, head: Head): TroupeError {
+  const { state, version } = head
+  const run = host.store.nameOf(id)
+  if (isTooNew(host, head) && state !== 'paused')
+    return new TroupeError('UNREACHABLE', `${run} waits for a program with version ${version}: deploy that code`)
+  const message = `${run} is ${state}, and takes no ${type} '${name}': read its status, and try again when it runs`
+  return new TroupeError('CONFLICT', message, { details: { state } })
+}

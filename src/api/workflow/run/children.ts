@@ -1,0 +1,138 @@
+/** Serves the calls of a run that concern other runs: starts and stops children, and sends signals. */
+
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
+import { GRACE_MS, STARTED_KEEP_MS } from '../definition/limits.ts'
+import { stopChild } from '../history/changes.ts'
+import type { Draft } from '../history/draft.ts'
+import { type Head, hasEnded, type Parent } from '../history/head.ts'
+import { CANCELS } from '../history/history.ts'
+import type { Start } from '../history/mail.ts'
+import { callTitle } from '../history/record.ts'
+import type { RunLog } from '../history/run-log.ts'
+import { derived } from '../history/values.ts'
+import type { Call, ChildStart, Message } from './call.ts'
+import { checked } from './checked.ts'
+import type { RunHost } from './host.ts'
+import type { Cancellation } from './scope.ts'
+
+/** The longest pause between two looks at a cancelled child that has not ended. */
+const LOOK_MS: Millis = 3_600_000
+const NEVER = Number.POSITIVE_INFINITY
+
+export interface ChildPorts {
+  readonly host: RunHost
+  readonly log: RunLog
+  readonly head: Head
+  change(plan: (draft: Draft) => void): Promise<void>
+  /** Counts a call as busy until this work has ended. */
+  during(call: Call, work: Promise<unknown>): void
+  fail(call: Call, error: TroupeError): Promise<void>
+}
+
+export class Children {
+  readonly #ports: ChildPorts
+
+  constructor(ports: ChildPorts) {
+    this.#ports = ports
+  }
+
+  /** Whether the run must serve this call before its end, although the code need not await it. */
+  isOwed({ child, message, key }: Call): boolean {
+    if (message === undefined) return child?.isDetached === true
+    return !this.#ports.log.history.has({ type: 'sent', subject: key })
+  }
+
+  /** Returns when the call needs attention again. */
+  serve(call: Call, stop: Cancellation | undefined, now: WallMillis): WallMillis {
+    const ports = this.#ports
+    const { history } = ports.log
+    const { child, message, key } = call
+    const spawn = history.children.get(key)
+    if (call.isBusy) return NEVER
+    if (message !== undefined && this.isOwed(call)) ports.during(call, this.#send(call, message))
+    else if (spawn === undefined && stop !== undefined) ports.during(call, ports.fail(call, givenUp(call)))
+    else if (child === undefined) return NEVER
+    else if (spawn === undefined) ports.during(call, this.#spawn(call, child))
+    else if (stop === undefined) return NEVER
+    else if (!history.has({ type: 'release', subject: key, number: CANCELS }))
+      ports.during(
+        call,
+        ports.change((draft) => stopChild(draft, spawn, false, ports.host.store.values)),
+      )
+    else return this.#awaitStop(call, child, now - stop.at, now)
+    return NEVER
+  }
+
+  #send({ key, name }: Call, { workflow, id, value }: Message): Promise<void> {
+    const signal = { name, value, number: derived(this.#ports.head.nonce, key) }
+    const mail = { type: 'signal', signal, parent: this.#parentOf(key), isUnchecked: true } as const
+    return this.#ports.change((draft) => {
+      if (draft.add({ type: 'sent', subject: key })) draft.letters.push({ workflow, key: id, mail })
+    })
+  }
+
+  async #spawn({ key, name }: Call, child: ChildStart): Promise<void> {
+    const { host, log } = this.#ports
+    const { id, isDetached } = child
+    const value = host.store.values.encode(isDetached ? id : { workflow: name, id }, 'a child')
+    const record = { type: isDetached ? 'done' : 'spawn', subject: key, value } as const
+    const mail = { ...this.#startOf(key, child), isUnchecked: true }
+    const { history } = log
+    await this.#ports.change((draft) => draft.add(record) && draft.letters.push({ workflow: name, key: id, mail }))
+    if (history.has(record) && host.runsOf(child.definition).programs === 0) await this.#store(key, child)
+  }
+
+  /** Stores a child whose message no program takes, so that people can list and kill it. The message reports a refusal. */
+  async #store(key: string, child: ChildStart): Promise<void> {
+    const runs = this.#ports.host.runsOf(child.definition)
+    await checked(child.definition, this.#startOf(key, child), runs.store.values)
+      .then((start) => runs.send(child.id, start, NO_OPTIONS))
+      .catch(() => {})
+  }
+
+  /** The nonce follows from the call, so the child has the same idempotency keys if a restore repeats its start. */
+  #startOf(key: string, { input, labels, isDetached }: ChildStart): Start {
+    const { nonce, trace } = this.#ports.head
+    const parent = isDetached ? undefined : this.#parentOf(key)
+    return { type: 'start', input, labels, parent, trace, keep: STARTED_KEEP_MS, nonce: derived(nonce, key) }
+  }
+
+  #parentOf(call: string): Parent {
+    const { log, head } = this.#ports
+    return { workflow: log.workflow, id: log.id, nonce: head.nonce, call }
+  }
+
+  #awaitStop(call: Call, child: ChildStart, waitedMs: Millis, now: WallMillis): WallMillis {
+    const lookAt = call.until || (child.isNamed ? now : now - waitedMs + GRACE_MS)
+    if (lookAt > now) return lookAt
+    call.until = now + Math.min(LOOK_MS, Math.max(GRACE_MS, waitedMs))
+    this.#ports.during(call, this.#look(call, child, waitedMs >= GRACE_MS))
+    return NEVER
+  }
+
+  /** Gives up a cancelled child that will not end: it belongs to another parent, or no program executes it. */
+  async #look(call: Call, child: ChildStart, isOverdue: boolean): Promise<void> {
+    const { nonce } = this.#ports.head
+    const runs = this.#ports.host.runsOf(child.definition)
+    const isAlone = isOverdue && runs.programs === 0
+    if (isAlone) {
+      // A program that comes later must not begin a step of the child.
+      await this.#store(call.key, child)
+      await runs.send(child.id, { type: 'cancel', number: 0, by: nonce }, NO_OPTIONS).catch(() => {})
+    }
+    const { head } = (await runs.store.readHead(child.id, NO_OPTIONS).catch(() => undefined)) ?? {}
+    const isOfOther = head !== undefined && head.parent?.nonce !== nonce
+    const hasReported = head !== undefined && !isOfOther && hasEnded(head)
+    if (isOfOther || (isAlone && !hasReported) || (isOverdue && head?.state === 'paused'))
+      await this.#ports.fail(call, givenUp(call))
+  }
+}
+
+export function givenUp({ key }: Call): TroupeError {
+  return new TroupeError(
+    'CANCELLED',
+    `${callTitle(key)} was given up, because it is cancelled or its run is being undone`,
+  )
+}

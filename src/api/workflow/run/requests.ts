@@ -1,0 +1,115 @@
+/** The handlers of a run's updates and queries. */
+
+import { invalidArgument } from '../../../base/argument.ts'
+import { TroupeError } from '../../../base/error.ts'
+import { type StandardSchema, validate } from '../../data/schema.ts'
+import { isPromise } from '../../data/waiting.ts'
+import type { End } from '../history/changes.ts'
+import type { HistoryRecord, NewRecord } from '../history/record.ts'
+import type { RunValues } from '../history/values.ts'
+
+export type RequestKind = 'update' | 'query'
+
+export interface Handler {
+  readonly input: StandardSchema | undefined
+  readonly answer: (input: never) => unknown
+  readonly validate: ((input: never) => unknown) | undefined
+}
+
+export interface RequestPorts {
+  readonly values: RunValues
+  /** The name of the run in messages. */
+  readonly name: string
+  /** Calls code that must not use its run. */
+  read<Result>(look: () => Result): Result
+  answered(answer: NewRecord): void
+}
+
+export class Requests {
+  unanswered = 0
+  readonly #ports: RequestPorts
+  readonly #handlers = new Map<string, Handler>()
+
+  constructor(ports: RequestPorts) {
+    this.#ports = ports
+  }
+
+  set(kind: RequestKind, name: string, handler: Handler): void {
+    this.#handlers.set(`${kind} '${name}'`, handler)
+  }
+
+  /** Returns the answer to a query, or the input that an update stores. Either may be an error of the application. */
+  consider(kind: RequestKind, name: string, given: Uint8Array): End {
+    const { values } = this.#ports
+    const title = `${kind} '${name}'`
+    const handler = this.#handlers.get(title)
+    if (handler === undefined) throw this.#unhandled(title)
+    const what = `the input of ${title}`
+    const sent = values.decode(given)
+    const input = handler.input ? synchronous(validate(handler.input, sent, what), `the schema for ${what}`) : sent
+    const look = (): Uint8Array => {
+      if (kind === 'query')
+        return values.encode(
+          synchronous(handler.answer(input as never), `the handler of ${title}`),
+          `the answer to ${title}`,
+        )
+      const stored = values.encode(input, what)
+      if (synchronous(handler.validate?.(input as never), `the validator of ${title}`) === false)
+        throw new TroupeError('VALIDATION', `the validator of ${title} has returned false: change the input`)
+      return stored
+    }
+    try {
+      return { state: 'completed', value: this.#ports.read(look) }
+    } catch (error) {
+      return { state: 'failed', value: values.encodeError(error) }
+    }
+  }
+
+  /** Gives a stored update to its handler. Returns false if the code has none. */
+  take(update: HistoryRecord): boolean {
+    const handler = this.#handlers.get(`update '${update.subject}'`)
+    if (handler !== undefined) void this.#answer(update, handler)
+    return handler !== undefined
+  }
+
+  async #answer(update: HistoryRecord, { answer }: Handler): Promise<void> {
+    const { values } = this.#ports
+    let end: End
+    this.unanswered++
+    try {
+      const result = await answer(values.decode(update.value) as never)
+      end = { state: 'completed', value: values.encode(result, `the answer to update '${update.subject}'`) }
+    } catch (error) {
+      end = { state: 'failed', value: values.encodeError(error) }
+    }
+    this.unanswered--
+    this.#ports.answered(answerRecord(update, end))
+  }
+
+  #unhandled(title: string): TroupeError {
+    const known = [...this.#handlers.keys()].slice(0, 20).join(', ')
+    const message = `${this.#ports.name} has no handler for ${title}${known && `, only for ${known}`}: call \`run.handle\` before the first \`await\``
+    return new TroupeError('CONFLICT', message)
+  }
+}
+
+export function answerRecord({ subject, number }: HistoryRecord, { state, value }: End): NewRecord {
+  return { type: 'answer', subject, number, value, began: state === 'completed' ? 0 : 1 }
+}
+
+export function answerOf({ began, value }: HistoryRecord): End {
+  return { state: began === 0 ? 'completed' : 'failed', value }
+}
+
+/** The answer to an update whose history has ended before its handler. */
+export function noAnswer(name: string, values: RunValues): End {
+  const message = `the history of the run has ended before the handler of update '${name}': let the code wait until \`run.unanswered()\` is 0`
+  return { state: 'failed', value: values.encodeBriefly(new TroupeError('ABORTED', message)) }
+}
+
+/** Refuses the result of an asynchronous function, whose timing a replay could not repeat. */
+export function synchronous<Result>(result: Result, what: string): Result {
+  if (!isPromise(result)) return result
+  result.then(undefined, () => {})
+  throw invalidArgument(`${what} is asynchronous: use a synchronous one`)
+}

@@ -1,0 +1,34 @@
+/** A part of a run that is cancelled as a whole: the run itself, a `run.scope`, or a single call. */
+
+import type { WallMillis } from '../../../base/time.ts'
+
+export interface Cancellation {
+  /** The encoded error. */
+  readonly error: Uint8Array
+  readonly at: WallMillis
+}
+
+export class Scope {
+  /** The cancellation of this very scope. */
+  own: Cancellation | undefined
+  readonly #parent: Scope | undefined
+  readonly #isUncancellable: boolean
+
+  constructor(parent?: Scope, isUncancellable = false) {
+    this.#parent = parent
+    this.#isUncancellable = isUncancellable
+  }
+
+  get cancellation(): Cancellation | undefined {
+    return this.own ?? (this.#isUncancellable ? undefined : this.#parent?.cancellation)
+  }
+
+  /** Whether its calls go on although the run fails. */
+  get isProtected(): boolean {
+    return this.#isUncancellable || this.#parent?.isProtected === true
+  }
+
+  isIn(other: Scope): boolean {
+    return this === other || this.#parent?.isIn(other) === true
+  }
+}

@@ -1,0 +1,91 @@
+/** Undoes the finished steps of a scope, the latest first. */
+
+import type { RunValues } from '../history/values.ts'
+import { type Call, DEFAULT_ATTEMPTS, type Work } from './call.ts'
+import { Scope } from './scope.ts'
+
+/** A step that is done, and has an `undo`. */
+interface Undoable {
+  readonly call: Call
+  readonly work: Work
+  readonly value: Uint8Array
+}
+
+interface UndoPorts {
+  readonly values: RunValues
+  readonly open: ReadonlyMap<string, Call>
+  beginUndo(name: string, scope: Scope, work: Work): Promise<unknown>
+  errorOf(value: Uint8Array): unknown
+}
+
+export class Undoing {
+  /** The scopes that are being undone. Each that waits for its calls has the function that lets it begin. */
+  readonly scopes: Map<Scope, (() => void) | undefined> = new Map()
+  readonly #ports: UndoPorts
+  #undoable: Undoable[] = []
+  readonly #stuck: (() => void)[] = []
+
+  constructor(ports: UndoPorts) {
+    this.#ports = ports
+  }
+
+  /** Whether an `undo` has failed for good. */
+  get isStuck(): boolean {
+    return this.#stuck.length > 0
+  }
+
+  resume(): void {
+    for (const goOn of this.#stuck.splice(0)) goOn()
+  }
+
+  done(call: Call, value: Uint8Array): void {
+    if (call.work?.undo !== undefined) this.#undoable.push({ call, work: call.work, value })
+  }
+
+  /** Forgets the steps so far, which belong to the origin of a fork. */
+  disown(): void {
+    this.#undoable = []
+  }
+
+  /** Lets one scope begin in which no call is open, and no other scope is undone. Returns whether there was one. */
+  beginNext(): boolean {
+    for (const [scope, begin] of this.scopes) {
+      if (begin === undefined || !this.#isQuiet(scope)) continue
+      this.scopes.set(scope, undefined)
+      begin()
+      return true
+    }
+    return false
+  }
+
+  async undo(scope: Scope, cause: Uint8Array): Promise<void> {
+    await new Promise<void>((resolve) => this.scopes.set(scope, resolve))
+    const steps = this.#undoable.filter(({ call }) => call.scope.isIn(scope))
+    this.#undoable = this.#undoable.filter(({ call }) => !call.scope.isIn(scope))
+    for (const step of steps.toReversed())
+      while (!(await this.#undo(step, scope, cause))) await new Promise<void>((resolve) => this.#stuck.push(resolve))
+    this.scopes.delete(scope)
+  }
+
+  #isQuiet(scope: Scope): boolean {
+    for (const call of this.#ports.open.values()) if (call.scope.isIn(scope)) return false
+    for (const other of this.scopes.keys()) if (other !== scope && other.isIn(scope)) return false
+    return true
+  }
+
+  #undo({ call, work, value }: Undoable, scope: Scope, cause: Uint8Array): Promise<boolean> {
+    const undone = this.#ports.beginUndo(call.name, new Scope(scope, true), {
+      ...work,
+      run: (context) => work.undo?.(this.#ports.values.decode(value) as never, context),
+      maxAttempts: Math.max(work.maxAttempts, DEFAULT_ATTEMPTS),
+      heartbeatTimeout: Number.POSITIVE_INFINITY,
+      undo: undefined,
+      effect: `undo ${call.key}`,
+      cause: this.#ports.errorOf(cause),
+    })
+    return undone.then(
+      () => true,
+      () => false,
+    )
+  }
+}
