@@ -241,7 +241,7 @@ test('the result of a step has the type of its copy', () => {
 test('generic helpers, and code that only passes an instance on, compile as they did with version 0.3.0', () => {
   const durable = <Value>(run: WorkflowRun, work: () => Promise<Value>, undo: (value: Value) => void): Promise<Value> =>
     run.step('a', work, { undo: (value) => undo(value) })
-  const priceOf = (run: WorkflowRun): Promise<Money> => run.step('a', () => new Money(), { undo: (_: Money) => {} })
+  const priceOf = (run: WorkflowRun): Promise<Money> => run.step('a', () => new Money(), { undo: (price: Money) => price.cents })
   const kindOf = (run: WorkflowRun): Promise<Order> => run.step('a', () => ({ item: 'tea', kind: 'gift' }))
   const idOf = async <Row extends { id: string }>(run: WorkflowRun, row: Row): Promise<string> =>
     (await run.step('a', () => row)).id
@@ -252,7 +252,7 @@ test('generic helpers, and code that only passes an instance on, compile as they
 
 test('updates, queries, waits and signals to other runs are typed', () => {
   const [add, total] = [defineUpdate<Order, number>('add'), defineQuery<void, number>('total')]
-  const child = defineWorkflow('child', (run: WorkflowRun<{ go: number }>, _: string) => run.signal('go'))
+  const child = defineWorkflow('child', (run: WorkflowRun<{ go: number }>, _name: string) => run.signal('go'))
   void (async (run: WorkflowRun<{ paid: number }>, handle: RunHandle, order: Order) => {
     run.handle(add, async ({ item }) => item.length)
     // @ts-expect-error A query is synchronous.

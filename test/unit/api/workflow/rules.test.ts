@@ -23,7 +23,7 @@ describe('nothing that was confirmed is dropped in silence', () => {
       const run = await stage.start(troupe, collect, undefined, `${delay}`)
       await stage.world.pass(delay)
       const told = await stage.tell(run.signal('item', 'tea').catch(({ code }) => code))
-      results.add(`${told} ${await stage.result(run)}`)
+      results.add(`${told} ${String(await stage.result(run))}`)
     }
     expect([...results]).toEqual(['undefined tea', 'CONFLICT CONFLICT'])
   })
