@@ -8,6 +8,8 @@
  *   --workload NAME        map, queue, lifetime, topic, lock, share, schedule, transaction, deletion, watch, drain, mixed,
  *                          entity, deploy, eventual, range, tenant, maps, transfer, accounts, expiry, backup, space, removal,
  *                          bookings, turns, workflows, conversion, migration, clocks, unattended,
+ *                          runs (random workflows without a cluster; its faults are kill, stop, join, outage, deploy,
+ *                          slow and lost, and its history has the code of the workflows),
  *                          register (like map, with Paxos registers), differing (a program of the campaign
  *                          differ) or emptied (on one node, unless --nodes says otherwise). Without this option, every second
  *                          seed is one of differing, and the others take the other workloads in turn
@@ -87,7 +89,7 @@ async function main() {
     choice,
     trace: values.trace,
     history: values.history,
-    functions: !single && !values['first-failure'],
+    functions: !single && !values['first-failure'] && values.workload !== 'runs',
   }
   const options = { jobs: single ? 1 : Number(values.jobs), stop: values['first-failure'] }
   const tasks = seeds.map((seed) => ({ seed, workload: workloadOf(seed) }))
@@ -195,10 +197,11 @@ function printResult(result, command) {
 function summarize(results, seconds, single) {
   const failed = results.filter(({ ok }) => !ok)
   const virtual = results.reduce((sum, { virtualMs }) => sum + virtualMs / 1000, 0)
-  if (!single) {
+  const states = results.find(({ coverage }) => coverage !== undefined)?.coverage
+  if (!single && states !== undefined) {
     console.log('states reached:')
-    for (const state of Object.keys(results[0]?.coverage ?? {})) {
-      const count = results.reduce((sum, { coverage }) => sum + coverage[state], 0)
+    for (const state of Object.keys(states)) {
+      const count = results.reduce((sum, { coverage }) => sum + (coverage?.[state] ?? 0), 0)
       console.log(`  ${String(count).padStart(8)} ${state}${count === 0 ? '  <- never' : ''}`)
     }
   }

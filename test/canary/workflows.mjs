@@ -1,6 +1,8 @@
 /** Planted bugs of workflows; see `canaries.mjs`. */
 
 const OPTIONS = ['--workload', 'workflows']
+/** The bugs with these options revert the fixes of faults that Troupe once had. */
+const RANDOM = ['--workload', 'runs']
 
 export const WORKFLOWS = [
   {
@@ -26,5 +28,93 @@ export const WORKFLOWS = [
     replace: 'state.holders.length > concurrency',
     seeds: 20,
     options: OPTIONS,
+  },
+  {
+    name: 'runs: confirm a signal after the code of its run has ended',
+    file: 'api/workflow/owner/resident.js',
+    find: 'if (this.#replay?.isDeaf === true)',
+    replace: 'if (false)',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: let a fork undo the steps of its origin',
+    file: 'api/workflow/run/replay.js',
+    find: "else if (type === 'fork') this.undoing.disown();",
+    replace: '',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: let a fork start the children of its origin again',
+    file: 'api/workflow/call/fork.js',
+    find: 'const before = records.slice(0, end);',
+    replace: "const before = records.slice(0, end).filter(({ type }) => type !== 'spawn');",
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: forget the deadline of a wait',
+    file: 'api/workflow/run/replay.js',
+    find: "if (record.type === 'wait') this.calls.store(record);",
+    replace: '',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: compare the repeated start of a child after its schema',
+    file: 'api/workflow/history/commands.js',
+    find: 'if (head === undefined || isOwnParent) return true;',
+    replace: 'if (head === undefined) return true; if (isOwnParent) command = { ...command, givenHash: -1 };',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: wait for ever for a cancelled step',
+    file: 'api/workflow/run/attempt.js',
+    find: 'this.#ports.warn(this.#giveUp(what).message);',
+    replace: '',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: wait for ever for a child that nobody executes',
+    file: 'api/workflow/run/children.js',
+    find: 'const isAlone = isOverdue && runs.programs === 0;',
+    replace: 'const isAlone = false;',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: drop a detached start that is refused',
+    file: 'api/workflow/call/mail-worker.js',
+    find: "if (command.type === 'start' && command.parent === undefined)",
+    replace: 'if (false)',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: give signals to a `Promise.all` that has lost a race',
+    file: 'api/workflow/run/open-calls.js',
+    find: 'this.races = followsRaces ? new Races(this) : undefined;',
+    replace: 'this.races = undefined;',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: drop the fields of an error that has a function',
+    file: 'api/workflow/history/values.js',
+    find: 'storableFields(thrown, this.#errors, FIELDS_LIMIT_BYTES)',
+    replace: '({})',
+    seeds: 100,
+    options: RANDOM,
+  },
+  {
+    name: 'runs: keep each failed attempt in the history',
+    file: 'api/workflow/history/history.js',
+    find: "return isOfAttempt && (this.latest('retry', subject)?.number ?? 0) >= KEPT_ATTEMPTS;",
+    replace: 'return false;',
+    seeds: 100,
+    options: RANDOM,
   },
 ]

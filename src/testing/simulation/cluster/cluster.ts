@@ -491,7 +491,7 @@ const isData = (file: string): boolean => /^(log-|snapshot-|blocks-|charter$)/.t
 class PowerCut extends Error {}
 
 /** Waits for one turn of the real event loop, so that every promise that can settle has settled. */
-class MacrotaskTurn {
+export class MacrotaskTurn {
   readonly #channel = new MessageChannel()
   #resolve: () => void = () => {}
 

@@ -1,0 +1,18 @@
+/** Seeds of the workload `runs`, which draws the code of its workflows. */
+
+import { expect, test } from 'vitest'
+import { simulateRuns } from '../../src/testing/runs/simulate.ts'
+
+const SEEDS = Array.from({ length: 40 }, (_, at) => at + 1)
+
+test.each(SEEDS)('random workflows keep the five rules of runs under the faults of seed %i', async (seed) => {
+  const { failure } = await simulateRuns(seed)
+  expect(failure, `npm run sim -- --workload runs --seed ${seed} --trace`).toBeUndefined()
+})
+
+test('a seed of random workflows repeats its events', async () => {
+  const first = await simulateRuns(7)
+  expect(first.faults).toBeGreaterThan(0)
+  expect((await simulateRuns(8)).traceHash).not.toBe(first.traceHash)
+  expect(await simulateRuns(7)).toEqual(first)
+})
