@@ -104,6 +104,11 @@ export interface ScanOptions extends ReadOptions {
    * that shard. A driver without shards ignores this option, and fails.
    */
   readonly onMissing?: (missing: MissingShard) => void
+  /**
+   * A hint that the caller needs only the keys of this shard, as `Shards.shardOf` numbers them. A driver may return other
+   * keys too.
+   */
+  readonly shard?: number
 }
 
 /** A shard whose keys a scan has left out, from some key on. */

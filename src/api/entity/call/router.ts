@@ -103,7 +103,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     }
     if (call.shard === NO_SHARD) call.shard = this.#shardOf?.(call.id) ?? NO_SHARD
     const { shard } = call
-    const owned = this.ownership?.ownedShards[shard]
+    const owned = this.ownership?.homeOf(shard, call.id)
     if (owned?.takes(call) === true) {
       if (call.mayRun()) owned.residents.add(call)
       return
@@ -154,11 +154,11 @@ export class EntityRouter implements Route, Caller, CallReceiver {
   }
 
   runOf(id: string): EntityRun | undefined {
-    return this.ownership?.ownedShards[this.#shardOf?.(id) ?? -1]?.residents.runOf?.(id)
+    return this.ownership?.homeOf(this.#shardOf?.(id) ?? NO_SHARD, id)?.residents.runOf?.(id)
   }
 
   receive(call: Request): void {
-    const owned = this.ownership?.ownedShards[this.#shardOf?.(call.id) ?? -1]
+    const owned = this.ownership?.homeOf(this.#shardOf?.(call.id) ?? NO_SHARD, call.id)
     if (owned?.takes(call) === true) owned.residents.add(call)
     else call.moved()
   }

@@ -9,16 +9,24 @@ import { GroupCommit } from '../run/group-commit.ts'
 import type { EntityShard } from '../run/instance.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
-import { MOST_STRAGGLERS, type Stragglers } from './stragglers.ts'
+import type { Group, Stragglers } from './stragglers.ts'
 
 /** How long a busy shard takes calls after a handover has failed, if the next one is not urgent. */
 const OPEN_MS: Millis = 5000
 const LEAVE_STEP_MS: Millis = 5
-/** How long a draining program waits for the handlers of a shard. Entities that are still busy then become stragglers. */
+/** The pause between two looks at the stragglers is a share of the time since the move, up to a limit. */
+const LOOK = { share: 1 / 200, longestMs: 100 } as const
+const AGAIN_MS: Millis = 200
+/** How long a parting program waits for the handlers of a shard. Entities that are still busy then become stragglers. */
 const PARTING_MS: Millis = 50
 
 /** The entities or runs of a shard that are in memory. */
 export interface Residents {
+  /**
+   * Whether planned moves leave stragglers too, which share one lock. No fence then separates a straggler from its next
+   * owner, so all its changes must be conditional, and all its answers must follow from stored data.
+   */
+  readonly movesSingly?: boolean
   /** Whether the shard can be handed over without stopping any work. */
   readonly isIdle: boolean
   /** The ids of those that are not idle. */
@@ -48,6 +56,8 @@ interface OwnedShardParts {
   readonly stragglers: Stragglers
   /** Tells the other programs that a straggler stays here, or no longer does. */
   readonly tellKept: (id: string, isKept: boolean) => void
+  /** Tells the present owner of the shard that stragglers are free, although their lock is not. */
+  readonly tellFreed: (group: Group) => void
   /** Asks the programs with the handler, or with a newer definition, to take over. See {@link EntityShard.yields}. */
   readonly askSuccessors: (handler: string | undefined) => readonly string[]
 }
@@ -61,6 +71,7 @@ export class OwnedShard implements EntityShard {
   readonly unanswered: EntityShard['unanswered']
   readonly fence: Fence
   readonly commits: GroupCommit
+  readonly stragglers: Stragglers
   /**
    * Resolves when this program has lost the shard or given it up, with the program that should run it next, or `''`.
    */
@@ -69,14 +80,18 @@ export class OwnedShard implements EntityShard {
   readonly successors: Set<string> = new Set()
   readonly #askSuccessors: OwnedShardParts['askSuccessors']
   readonly #hold: Hold
-  readonly #stragglers: Stragglers
   readonly #tellKept: OwnedShardParts['tellKept']
+  readonly #tellFreed: OwnedShardParts['tellFreed']
+  /** The label of the lock that stragglers share. */
+  readonly #label: string
+  /** The stragglers that have left, while others still need that lock. */
+  readonly #freed: string[] = []
   /** Ends the wait for the stragglers of earlier owners. */
   readonly #following: JoinedSignal
   /** The entities that stay here while the rest of the shard moves on. */
   #kept: Set<string> | undefined
   /** Their locks, once this program no longer needs that of the shard. */
-  #keptHolds: Map<string, Hold> | undefined
+  #keptHolds: Set<Hold> | undefined
   /** Resolves when no straggler is left here. */
   parted: Promise<void> | undefined
   #end: (to: string) => void = () => {}
@@ -96,7 +111,9 @@ export class OwnedShard implements EntityShard {
     this.parts = ports.parts
     this.number = ports.number
     this.#hold = hold
-    this.#stragglers = ports.stragglers
+    this.stragglers = ports.stragglers
+    this.#label = String(hold.token)
+    this.#tellFreed = ports.tellFreed
     this.#tellKept = ports.tellKept
     this.#following = new JoinedSignal([ports.parts.closed])
     this.since = ports.parts.clock.now()
@@ -118,7 +135,7 @@ export class OwnedShard implements EntityShard {
   }
 
   get #lostHold(): Hold | undefined {
-    if (this.#keptHolds !== undefined) return [...this.#keptHolds.values()].find(({ lost }) => lost.aborted)
+    if (this.#keptHolds !== undefined) return [...this.#keptHolds].find(({ lost }) => lost.aborted)
     return this.#hold.lost.aborted ? this.#hold : undefined
   }
 
@@ -129,7 +146,7 @@ export class OwnedShard implements EntityShard {
 
   /** Whether an entity of the shard belongs here, and not to an earlier or a later owner. */
   has(id: string): boolean {
-    const { awaited } = this.#stragglers
+    const { awaited } = this.stragglers
     return this.#kept?.has(id) ?? (awaited.size === 0 || !awaited.has(id))
   }
 
@@ -201,7 +218,9 @@ export class OwnedShard implements EntityShard {
 
   /** Whether `part` can begin. */
   get mayPart(): boolean {
-    return this.#state === 'open' && this.residents.busy.length + this.#stragglers.awaited.size <= MOST_STRAGGLERS
+    return (
+      this.#state === 'open' && this.stragglers.hasRoomFor(this.residents.busy, this.residents.movesSingly === true)
+    )
   }
 
   /** Hands the shard over at once, and each of its busy entities as soon as that is idle. */
@@ -221,40 +240,62 @@ export class OwnedShard implements EntityShard {
     else this.#close(to)
   }
 
-  /** Without their own locks, the busy entities keep the whole shard until they are idle. */
   async #keepBusy(to: string): Promise<void> {
     const kept = new Set(this.residents.busy)
     this.#kept = kept
     this.residents.keepOnly(kept)
     for (const id of kept) this.#tellKept(id, true)
-    const holds = await this.#stragglers.keep([...kept])
+    const holds = await this.#lock([...kept])
     if (holds !== undefined) {
       this.commits.separate(holds)
       await this.#until(() => !this.commits.needsShard)
-      if (this.isHeld) this.#keptHolds = holds
+      if (this.isHeld) this.#keptHolds = new Set(holds.values())
       this.#end(to)
     }
     await this.#until(() => {
       const busy = new Set(this.residents.busy)
       this.residents.keepOnly(busy)
-      for (const id of kept) if (!busy.has(id)) this.#letGo(id, holds)
+      for (const id of kept) if (!busy.has(id)) this.#letGo(id, holds?.get(id))
       return kept.size === 0
     })
     this.#close(to)
-    for (const id of kept) this.#letGo(id, holds)
+    for (const id of kept) this.#letGo(id, holds?.get(id))
   }
 
-  #letGo(id: string, holds: Map<string, Hold> | undefined): void {
-    const hold = holds?.get(id)
-    holds?.delete(id)
+  /** Without their locks, the busy entities keep the whole shard. So this tries until they are idle. */
+  async #lock(ids: readonly string[]): Promise<Map<string, Hold> | undefined> {
+    const groups: Group[] = this.residents.movesSingly === true ? [[this.#label, ids]] : ids.map((id) => [id, [id]])
+    while (this.isHeld && !this.parts.closed.aborted && !this.isIdle) {
+      const holds = await this.stragglers.keep(groups)
+      if (holds !== undefined) return holds
+      await pause(this.parts, AGAIN_MS)
+    }
+    return undefined
+  }
+
+  #letGo(id: string, hold: Hold | undefined): void {
     this.#kept?.delete(id)
     this.#tellKept(id, false)
-    hold?.release({}).catch(() => {})
+    if (this.residents.movesSingly === true && this.#kept?.size !== 0) {
+      this.#freed.push(id)
+      this.#tellFreed([this.#label, [id]])
+    } else if (hold !== undefined) {
+      this.#keptHolds?.delete(hold)
+      hold.release({}).catch(() => {})
+    }
+  }
+
+  /** Tells a new owner of the shard which stragglers have left. The stored list still names them. */
+  repeatFreed(): void {
+    if (this.#freed.length > 0) this.#tellFreed([this.#label, this.#freed])
   }
 
   /** Waits for a condition, as long as this program has its locks. */
   async #until(isSo: () => boolean): Promise<void> {
-    while (this.isHeld && !this.parts.closed.aborted && !isSo()) await pause(this.parts, LEAVE_STEP_MS)
+    const { clock, closed } = this.parts
+    const begun = clock.now()
+    while (this.isHeld && !closed.aborted && !isSo())
+      await pause(this.parts, Math.min(LOOK.longestMs, Math.max(LEAVE_STEP_MS, (clock.now() - begun) * LOOK.share)))
   }
 
   /** Whether all handlers have ended, and some wait for their commits. New calls would wait as long for theirs. */

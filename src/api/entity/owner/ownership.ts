@@ -12,7 +12,7 @@ import { type EntityNetwork, type OwnerEvents, PAUSE_LIMIT_MS } from '../peer/ne
 import type { Offer, OtherProgram } from '../peer/program.ts'
 import { OwnedShard } from './owned-shard.ts'
 import { planOf } from './plan.ts'
-import { lockOf, Stragglers } from './stragglers.ts'
+import { type Group, lockOf, Stragglers } from './stragglers.ts'
 
 /**
  * How long the owner of a shard may be out of touch before another program takes over. A program that loses its locks
@@ -64,6 +64,8 @@ interface Acquired {
 export class Ownership implements OwnerEvents {
   /** The shards that this program runs, by number; undefined for the others. */
   readonly ownedShards: (OwnedShard | undefined)[] = []
+  /** The shards that have moved on, while stragglers are still here. Meanwhile, a shard may return and leave again. */
+  readonly #parted = new Set<OwnedShard>()
   readonly #definition: EntityDefinition
   readonly #parts: OwnershipParts['parts']
   readonly #network: EntityNetwork
@@ -107,6 +109,18 @@ export class Ownership implements OwnerEvents {
     this.#near.set(network.id, this.#nearShards.all)
   }
 
+  /** Returns the shard that an entity has in this program, if any. */
+  homeOf(shard: number, id: string): OwnedShard | undefined {
+    const owned = this.ownedShards[shard]
+    if (this.#parted.size === 0 || owned?.has(id) === true) return owned
+    for (const parted of this.#parted) if (parted.has(id)) return parted
+    return owned
+  }
+
+  freed(shard: number, label: string, ids: readonly string[]): void {
+    this.ownedShards[shard]?.stragglers.free([label, ids])
+  }
+
   /** Notes which shards are near a program from now on. */
   moveNear(program: string, shards: ReadonlySet<number>): void {
     this.#near.set(program, shards)
@@ -129,7 +143,7 @@ export class Ownership implements OwnerEvents {
   announce(program: OtherProgram): void {
     const { name } = this.#definition
     this.#network.tellNear(program, name, this.#nearShards.all)
-    for (const owned of this.ownedShards)
+    for (const owned of [...this.ownedShards, ...this.#parted])
       for (const id of owned?.kept ?? []) this.#network.keeps(name, id, true, [program])
     for (const [shard, owned] of this.ownedShards.entries())
       if (owned?.isHeld === true) this.#network.tellOwner(program, name, shard, owned.fence.token)
@@ -160,11 +174,14 @@ export class Ownership implements OwnerEvents {
     // Stay a moment, so that the calls for which the shard has come here can run before it leaves for other ones.
     const isNeeded = owned.successors.has(by) && now - owned.since >= ASK_MS
     const isRefused = (this.#refused.get(by)?.until ?? 0) > now
-    if ((isPlanned || isNeeded) && !isRefused) void this.#leave(shard, owned, by, isNeeded)
+    if (!(isPlanned || isNeeded) || isRefused) return
+    if (owned.residents.movesSingly === true && this.#mayPart(owned)) void owned.part(by)
+    else void this.#leave(shard, owned, by, isNeeded)
   }
 
   /** Handles the news that a program runs the shard from now on. */
   moved(shard: number, to: string): void {
+    for (const parted of this.#parted) if (parted.number === shard) parted.repeatFreed()
     if (this.#taken.delete(shard) && to !== this.#network.id) this.#update()
     const recipient = this.#recipients.get(shard)
     if (recipient === undefined) return
@@ -207,6 +224,7 @@ export class Ownership implements OwnerEvents {
 
   /** Whether this program has nothing left to do here: no handler runs, and after `end`, no shard is left. */
   get isDone(): boolean {
+    if (this.#parted.size > 0) return false
     return this.ownedShards.every((owned) => owned === undefined || (!this.#isEnding && owned.isIdle))
   }
 
@@ -227,10 +245,13 @@ export class Ownership implements OwnerEvents {
   async #giveUp(shard: number, owned: OwnedShard): Promise<void> {
     while (owned.isHeld && !this.#parts.closed.aborted) {
       const to = this.#plan[shard]?.find((other) => this.#others.has(other)) ?? ''
-      const areAwaited = this.#hasOthers && [...this.#others.values()].every((offer) => offer.awaitsStragglers)
-      await (areAwaited && owned.mayPart ? owned.part(to) : this.#leave(shard, owned, to, true))
+      await (this.#mayPart(owned) ? owned.part(to) : this.#leave(shard, owned, to, true))
       if (owned.isHeld) await pause(this.#parts, LEAVE_MS)
     }
+  }
+
+  #mayPart(owned: OwnedShard): boolean {
+    return this.#hasOthers && [...this.#others.values()].every((offer) => offer.awaitsStragglers) && owned.mayPart
   }
 
   async #leave(shard: number, owned: OwnedShard, to: string, isUrgent: boolean): Promise<void> {
@@ -316,6 +337,7 @@ export class Ownership implements OwnerEvents {
       askSuccessors,
       stragglers,
       tellKept: (id: string, isKept: boolean) => this.#network.keeps(this.#definition.name, id, isKept),
+      tellFreed: (group: Group) => this.#network.frees(this.#definition.name, shard, ...group),
     }
     const owned: OwnedShard = new OwnedShard(ports, hold)
     this.ownedShards[shard] = owned
@@ -327,8 +349,9 @@ export class Ownership implements OwnerEvents {
     if (this.#parts.clock.now() - since > STEADY_MS) this.#ttl = TTL_MS
     else if (hold.lost.aborted) this.#ttl = LONGEST_TTL_MS
     if (to !== '') this.#recipients.set(shard, to)
+    if (owned.isHeld) this.#parted.add(owned)
+    void owned.parted?.then(() => this.#parted.delete(owned))
     await hold.release(to === '' ? {} : { to: this.#parts.codec.encode(to) }).catch(() => {})
-    await owned.parted
     this.ownedShards[shard] = undefined
     this.#ask()
   }

@@ -1,6 +1,6 @@
 /**
- * A straggler is a busy entity that stays with a draining program, while the rest of its shard moves on. It has a lock of
- * its own. A list in the shard tells each later owner for which locks it must wait. See decision 100.
+ * A straggler is a busy entity or run that stays with its program, while the rest of its shard moves on. It has another
+ * lock than the shard. A list in the shard tells each later owner for which locks it must wait. See decision 100.
  */
 
 import { hashText } from '../../../base/binary/hash.ts'
@@ -11,9 +11,12 @@ import type { EntityDefinition } from '../definition/entity.ts'
 import { PAUSE_LIMIT_MS } from '../peer/network.ts'
 import type { EntityShard } from '../run/instance.ts'
 
-/** The most stragglers of a shard. With more busy entities, the shard waits until enough of them are idle. */
-export const MOST_STRAGGLERS = 256
+/** The most stragglers of a shard if each has its own lock. With more, the shard waits until enough of them are idle. */
+const MOST_LOCKS = 256
+/** The same limit for stragglers that share a lock: their ids must fit into one value. */
+const MOST_BYTES = 512 * 1024
 const AGAIN_MS: Millis = 200
+const TEXT = new TextEncoder()
 
 export interface ShardPlace {
   readonly definition: EntityDefinition
@@ -23,9 +26,12 @@ export interface ShardPlace {
   readonly ttl: Millis
 }
 
-/** The name of the lock of a shard, or of one of its stragglers. */
-export function lockOf({ definition, key }: ShardPlace, id?: string): string {
-  return `entity/${definition.name}${id === undefined ? '' : `/${hashText(id)}`}@${placementOf(definition)}#${key}`
+/** Stragglers that share a lock. The label tells that lock from the others of the shard. */
+export type Group = readonly [label: string, ids: readonly string[]]
+
+/** The name of the lock of a shard, or of a group of its stragglers. */
+export function lockOf({ definition, key }: ShardPlace, label?: string): string {
+  return `entity/${definition.name}${label === undefined ? '' : `/${hashText(label)}`}@${placementOf(definition)}#${key}`
 }
 
 function placementOf({ map }: EntityDefinition): string {
@@ -34,14 +40,15 @@ function placementOf({ map }: EntityDefinition): string {
 
 /** The stragglers of one shard, as the holder of its lock sees them. */
 export class Stragglers {
-  /** The entities that earlier owners of the shard may still run. */
-  readonly awaited: Set<string> = new Set()
+  /** The entities that earlier owners of the shard may still run, each with the label of its lock. */
+  readonly awaited: Map<string, string> = new Map()
   readonly #parts: EntityShard['parts']
   readonly #place: ShardPlace
   readonly #list: { readonly map: string; readonly key: string }
   readonly #fence: Fence
   /** The removal of the list, which a new list must not overtake. */
   #clearing: Promise<unknown> | undefined
+  #follower: { readonly signal: AbortSignal; readonly arrived: (id: string) => void } | undefined
 
   constructor(parts: EntityShard['parts'], place: ShardPlace, { name, token }: Fence) {
     const { definition, key } = place
@@ -55,50 +62,70 @@ export class Stragglers {
   async read(signal: AbortSignal): Promise<void> {
     const { driver, untraced = driver, codec } = this.#parts
     const { value } = await untraced.maps.get(this.#list.map, this.#list.key, { signal })
-    if (value !== undefined) for (const id of codec.decode(value) as readonly string[]) this.awaited.add(id)
+    if (value === undefined) return
+    for (const [label, ids] of codec.decode(value) as readonly Group[])
+      for (const id of ids) this.awaited.set(id, label)
   }
 
-  /** Calls `arrived` for each straggler once its lock is free, and removes the list after the last one. */
+  /** Calls `arrived` for each straggler once it is free, and removes the list after the last one. */
   follow(signal: AbortSignal, arrived: (id: string) => void): void {
-    const wait = async (id: string): Promise<void> => {
-      await this.#passLock(id, signal)
-      if (signal.aborted) return
+    this.#follower = { signal, arrived }
+    for (const [label, ids] of this.#groups) void this.#passLock(label, signal).then(() => this.free([label, ids]))
+  }
+
+  /** Notes that the holder of a lock no longer runs these stragglers. */
+  free([label, ids]: Group): void {
+    for (const id of ids) {
+      if (this.#follower?.signal.aborted !== false || this.awaited.get(id) !== label) continue
       this.awaited.delete(id)
       // A list that stays only makes the next owner ask for locks that are free.
       if (this.awaited.size === 0) this.#clearing = this.#commit({ type: 'delete', ...this.#list }).catch(() => {})
-      arrived(id)
+      this.#follower.arrived(id)
     }
-    for (const id of this.awaited) void wait(id)
   }
 
-  /** Makes stragglers of these entities, and returns their locks; undefined if that has failed. End `follow` first. */
-  async keep(ids: readonly string[]): Promise<Map<string, Hold> | undefined> {
+  hasRoomFor(ids: readonly string[], sharesLock: boolean): boolean {
+    const all = [...this.awaited.keys(), ...ids]
+    return sharesLock ? TEXT.encode(all.join()).length <= MOST_BYTES : all.length <= MOST_LOCKS
+  }
+
+  /** Adds stragglers, and returns the lock of each; undefined if that has failed. End `follow` first. */
+  async keep(groups: readonly Group[]): Promise<Map<string, Hold> | undefined> {
     const holds = new Map<string, Hold>()
-    const acquired = ids.map(async (id) => holds.set(id, await this.#acquire(id, { wait: false })))
+    const acquired = groups.map(async ([label, ids]) => {
+      const hold = await this.#acquire(label, { wait: false })
+      for (const id of ids) holds.set(id, hold)
+    })
     await Promise.allSettled([...acquired, this.#clearing])
     try {
       await Promise.all(acquired)
-      await this.#commit({ type: 'set', ...this.#list, value: this.#parts.codec.encode([...this.awaited, ...ids]) })
+      await this.#commit({ type: 'set', ...this.#list, value: this.#parts.codec.encode([...this.#groups, ...groups]) })
       return holds
     } catch {
-      for (const hold of holds.values()) hold.release({}).catch(() => {})
+      for (const hold of new Set(holds.values())) hold.release({}).catch(() => {})
       return undefined
     }
   }
 
-  /** Takes the lock of a straggler for a moment. From then on, its fence refuses the former owner. */
-  async #passLock(id: string, signal: AbortSignal): Promise<void> {
+  get #groups(): Iterable<Group> {
+    const groups = new Map<string, string[]>(Array.from(this.awaited.values(), (label) => [label, []]))
+    for (const [id, label] of this.awaited) groups.get(label)?.push(id)
+    return groups
+  }
+
+  /** Takes the lock of a group for a moment. From then on, its fence refuses the former owner. */
+  async #passLock(label: string, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      const hold = await this.#acquire(id, { wait: true, signal, timeout: Number.POSITIVE_INFINITY }).catch(() => {})
+      const hold = await this.#acquire(label, { wait: true, signal, timeout: Number.POSITIVE_INFINITY }).catch(() => {})
       if (hold !== undefined) return hold.release({}).catch(() => {})
       await pauseUnlessAborted(this.#parts, AGAIN_MS, signal)
     }
   }
 
-  #acquire(id: string, options: Pick<AcquireOptions, 'wait' | 'signal' | 'timeout'>): Promise<Hold> {
+  #acquire(label: string, options: Pick<AcquireOptions, 'wait' | 'signal' | 'timeout'>): Promise<Hold> {
     const { driver, codec } = this.#parts
     const mutex = { permits: 1, of: 1, lockDelay: 0, value: codec.encode(null), pauseLimit: PAUSE_LIMIT_MS }
-    return driver.locks.acquire(lockOf(this.#place, id), { ...mutex, ttl: this.#place.ttl, ...options })
+    return driver.locks.acquire(lockOf(this.#place, label), { ...mutex, ttl: this.#place.ttl, ...options })
   }
 
   #commit(effect: TransactionEffect): Promise<unknown> {

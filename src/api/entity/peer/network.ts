@@ -38,6 +38,8 @@ export interface OwnerEvents {
   wanted(shard: number, by: string): void
   /** Called when another program asks this one to run a shard. */
   take(shard: number): void
+  /** Called when an earlier owner of a shard has let stragglers go, whose lock has this label. */
+  freed(shard: number, label: string, ids: readonly string[]): void
   /** Called when other shards are near a program; see `Shards.isNear`. */
   moveNear(program: string, shards: ReadonlySet<number>): void
   /** Tells another program which shards run here, and which are near this program. */
@@ -193,6 +195,17 @@ export class EntityNetwork implements PeerHandler {
     }
   }
 
+  /** Tells the owner of a shard, which may be this program, that stragglers are free. */
+  frees(definition: string, shard: number, label: string, ids: readonly string[]): void {
+    const owner = this.directory.ownerOf(definition, shard)
+    if (owner === undefined) this.#receiverOf(definition)?.ownership?.freed(shard, label, ids)
+    else {
+      const writer = beginPlace(owner, SIGNAL.frees, definition, shard)
+      for (const text of [label, ...ids]) writer.text(text)
+      owner.end()
+    }
+  }
+
   tellOwner(program: OtherProgram, definition: string, shard: number, token: bigint): void {
     beginPlace(program, SIGNAL.owns, definition, shard).u53(Number(token))
     program.end()
@@ -277,6 +290,8 @@ export class EntityNetwork implements PeerHandler {
     if (signal === SIGNAL.owns) this.#change(definition, shard, program, reader.u53())
     else if (signal === SIGNAL.wants) this.#receiverOf(definition)?.ownership?.wanted(shard, program.id)
     else if (signal === SIGNAL.take) this.#receiverOf(definition)?.ownership?.take(shard)
+    else if (signal === SIGNAL.frees)
+      this.#receiverOf(definition)?.ownership?.freed(shard, reader.text(), textsOf(reader))
   }
 
   #change(definition: string, shard: number, program: OtherProgram | undefined, token: number): void {
@@ -323,6 +338,12 @@ function beginPlace(program: OtherProgram, signal: number, text: string, number:
 function tellPlace(program: OtherProgram, signal: number, text: string, number: number): void {
   beginPlace(program, signal, text, number)
   program.end()
+}
+
+function textsOf(reader: ByteReader): string[] {
+  const texts: string[] = []
+  while (reader.remaining > 0) texts.push(reader.text())
+  return texts
 }
 
 /** Remembers which program runs which shard. */

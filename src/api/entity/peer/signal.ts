@@ -18,6 +18,8 @@ import type { DueTimer, Order, Request } from '../run/request.ts'
  * - `origin` `[step text, 0 u32, since f64]` belongs to the call that follows; see {@link CallOrigin}. `settled` `[step
  *   text, delay u32]`: the receiver may forget a step. Version 0.2.0 ignores both, because they begin like `owns`.
  * - `keeps` `[definition text, isKept u32, id text]`: the sender has a straggler, and takes its calls, or no longer does.
+ * - `frees` `[definition text, shard u32, label text, (id text) …]`: the sender no longer runs these stragglers, but keeps
+ *   their lock for others.
  */
 export const SIGNAL = {
   owns: 1,
@@ -30,6 +32,7 @@ export const SIGNAL = {
   origin: 16,
   settled: 17,
   keeps: 18,
+  frees: 19,
 } as const
 
 /**

@@ -45,10 +45,10 @@ interface Indexing {
 /** Adds the changes of the indexes to `effects`, and notes the endings of their keys in the head. */
 export function index({ former, draft, shards, writer }: Indexing, head: OpenHead, effects: TransactionEffect[]): void {
   const { workflow, id, now } = draft
-  const isMoved = former?.state !== head.state
+  const isMoved = former?.state !== head.state || former.salt !== head.salt
   const isChanged = isMoved || !equalBytes(former.error, head.error)
   if (!isChanged && former.labels === head.labels) return
-  const stem = indexKey(workflow, id, { state: head.state, startedAt: head.startedAt, salt: 0 }).slice(0, -1)
+  const stem = stemOf(draft, head)
   if (isChanged) head.changedAt = now
   if (isMoved) head.salt = saltOf(stem, id, shards)
   const value = indexValue(head, writer)
@@ -68,7 +68,17 @@ export function index({ former, draft, shards, writer }: Indexing, head: OpenHea
   for (const key of keys) set(LABEL_INDEX, key)
 }
 
-/** Finds the ending with which a key of an index lies in the run's own shard. That only makes commits faster. */
+/** Lets the commit of this draft move the entry of a run into the run's own shard. */
+export function reindex(draft: Draft, head: Head, shards: Shards): void {
+  draft.change({ salt: saltOf(stemOf(draft, head), draft.id, shards) })
+}
+
+/** The key of an entry without its ending. */
+function stemOf({ workflow, id }: Indexing['draft'], { state, startedAt }: Head): string {
+  return indexKey(workflow, id, { state, startedAt, salt: 0 }).slice(0, -1)
+}
+
+/** Finds the ending with which a key of an index lies in the run's own shard. Commits and moves then need only that shard. */
 function saltOf(stem: string, id: string, shards: Shards): number {
   const shard = shards.shardOf(id)
   for (let salt = 0; salt < 32 * shards.keys.length; salt++) if (shards.shardOf(stem + salt) === shard) return salt

@@ -3,8 +3,12 @@
 import { messageOf } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
+import type { Shards } from '../../../contract/contract.ts'
+import { NO_OPTIONS } from '../../data/call.ts'
 import { endOfPrefix } from '../../data/key.ts'
-import { INDEX, indexPrefix, summaryOf } from '../history/index-entry.ts'
+import type { Draft } from '../history/draft.ts'
+import { INDEX, indexPrefix, reindex, summaryOf } from '../history/index-entry.ts'
+import { RunLog, type Writer } from '../history/run-log.ts'
 import type { Home } from './resident.ts'
 
 const AGAIN_MS: Millis = 1000
@@ -31,42 +35,61 @@ export class Recovery {
   async all(): Promise<void> {
     const seen = new Set<string>()
     while (this.#home.writer.isHeld) {
-      const isWhole = await this.#listed(seen).catch(() => false)
-      if (isWhole) return
-      await pause(this.#home.parts, AGAIN_MS)
+      try {
+        return await this.#scan(seen)
+      } catch {
+        await pause(this.#home.parts, AGAIN_MS)
+      }
     }
   }
 
-  /** Returns false if some shard of the index has not answered. */
-  async #listed(seen: Set<string>): Promise<boolean> {
+  /** Reads the entries of the index that lie in this shard. */
+  async #scan(seen: Set<string>): Promise<void> {
     const shards = await this.#home.store.learnShards()
-    let isWhole = true
-    const onMissing = (): void => {
-      isWhole = false
-    }
-    const options = { reverse: false, limit: Number.POSITIVE_INFINITY, onMissing }
+    const options = { reverse: false, limit: Number.POSITIVE_INFINITY, shard: this.#shard }
     const loading = new Set<Promise<unknown>>()
     for (const state of ['running', 'paused'] as const) {
       const from = indexPrefix(this.#home.definition.name, state)
       for await (const entry of this.#home.parts.driver.maps.scan(INDEX, { from, until: endOfPrefix(from) }, options)) {
+        if (shards.shardOf(entry.key) !== this.#shard) continue
+        if (!this.#home.writer.isHeld) return
         const { id } = summaryOf(entry)
-        if (!this.#home.writer.isHeld) return true
-        if (shards.shardOf(id) !== this.#shard || seen.has(id)) continue
+        if (seen.has(id)) continue
         seen.add(id)
         const load: Promise<unknown> = this.one(id).then(() => loading.delete(load))
         if (loading.add(load).size >= RECOVERED_AT_ONCE) await Promise.race(loading)
       }
     }
-    return isWhole
   }
 
   async one(id: string): Promise<void> {
+    if (!this.#runs.has(id)) return
     try {
-      await this.#runs.load(id)
+      const shards = this.#home.store.shards ?? (await this.#home.store.learnShards())
+      await (shards.shardOf(id) === this.#shard ? this.#runs.load(id) : this.#forward(id, shards))
     } catch (error) {
       if (!this.#runs.has(id)) return
       this.#home.observer.warn(id, 'RUN_INTERRUPTED', `the run cannot be loaded: ${messageOf(error)}`)
       void pause(this.#home.parts, 60 * AGAIN_MS).then(() => this.one(id))
     }
+  }
+
+  /** After a migration, an entry may lie in another shard than its run. One commit moves the entry and wakes the run. */
+  #forward(id: string, shards: Shards): Promise<void> {
+    const { store, parts, writer: owner } = this.#home
+    const writer: Writer = {
+      get isHeld() {
+        return owner.isHeld
+      },
+      options: NO_OPTIONS,
+      commit: async (key, effects) =>
+        (await parts.driver.transactions.commit({ map: store.map, key }, effects, NO_OPTIONS)).revision,
+    }
+    const plan = (draft: Draft): void => {
+      if (draft.head?.state !== 'running' && draft.head?.state !== 'paused') return
+      reindex(draft, draft.head, shards)
+      draft.post(id, { type: 'wake', alarm: 0 })
+    }
+    return new RunLog(store, id, writer).write({ plan, reads: 'once' })
   }
 }

@@ -42,6 +42,7 @@ export interface ShardPorts {
 }
 
 export class ShardRuns implements Residents, Home {
+  readonly movesSingly = true
   readonly definition: WorkflowDefinition
   readonly store: RunStore
   readonly parts: WorkflowParts

@@ -82,7 +82,7 @@ export function readPage(router: Router, shard: number, query: ScanQuery, option
   return page
 }
 
-/** Yields the keys of a range from all shards of hashed keys. */
+/** Yields the keys of a range from all shards of hashed keys, or from the one that the options name. */
 export async function* scan(router: Router, map: string, range: KeyRange, options: ScanOptions): Pages {
   const shards = await router.whenReady(options)
   const { reverse } = options
@@ -101,7 +101,7 @@ export async function* scan(router: Router, map: string, range: KeyRange, option
       }
     }
   yield* mergePages(
-    shards.map((shard) => ({ range, read: readerOf(shard) })),
+    (options.shard === undefined ? shards : [options.shard]).map((shard) => ({ range, read: readerOf(shard) })),
     options,
   )
 }
