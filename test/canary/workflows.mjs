@@ -117,4 +117,12 @@ export const WORKFLOWS = [
     seeds: 100,
     options: RANDOM,
   },
+  {
+    name: 'runs: give a new program only idle shards',
+    file: 'api/entity/owner/ownership.js',
+    find: 'if (owned.residents.movesSingly === true && this.#mayPart(owned))',
+    replace: 'if (false)',
+    seeds: 100,
+    options: RANDOM,
+  },
 ]

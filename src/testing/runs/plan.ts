@@ -69,6 +69,8 @@ export function pick<const Value>(random: Random, values: readonly Value[]): Val
 export class Plans {
   readonly all: Map<number, Plan> = new Map()
   readonly #random: Random
+  /** The plans that have a pair. Two pairs side by side could each take one of the two signals. */
+  readonly #paired = new Set<number>()
   #count = 0
 
   constructor(random: Random) {
@@ -100,7 +102,9 @@ export class Plans {
   #body(place: Place, most: number, least = 1): Part[] {
     return Array.from({ length: least + this.#random.below(most - least + 1) }, () => {
       const kinds = [...LEAVES, ...(place.depth < DEEPEST ? BRANCHES : [])]
-      const kind = pick<Part['kind']>(this.#random, place.isAlone ? [...kinds, 'pair'] : kinds)
+      const mayPair = place.isAlone || !this.#paired.has(place.owner)
+      const kind = pick<Part['kind']>(this.#random, mayPair ? [...kinds, 'pair'] : kinds)
+      if (kind === 'pair') this.#paired.add(place.owner)
       const name = `${kind}-${++this.#count}`
       const ms = pick(this.#random, kind === 'step' ? [0, 0, 40, 900, 8000] : [30, 1000, 4000, 12_000])
       return { name, ms, ...place, ...this.#shape(kind, name, place) }
