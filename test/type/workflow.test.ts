@@ -230,6 +230,8 @@ test('the result of a step has the type of its copy', () => {
     expectTypeOf(await run.step('a', () => json)).toEqualTypeOf<Json>()
     expectTypeOf(await run.step('a', () => pair)).toEqualTypeOf(pair)
     expectTypeOf(await run.step('a', () => Buffer.alloc(1))).toEqualTypeOf<Uint8Array>()
+    const rows = await run.step('a', () => Object.assign([order], { count: 1 }))
+    expectTypeOf(rows.map(({ item }) => item)).toEqualTypeOf<string[]>()
     const { file, prices } = await run.step('a', () => ({ file: Buffer.alloc(1), prices: [new Money()] }))
     expectTypeOf(file).toEqualTypeOf<Uint8Array>()
     expectTypeOf(prices.map(({ cents }) => cents)).toEqualTypeOf<number[]>()
@@ -241,7 +243,8 @@ test('the result of a step has the type of its copy', () => {
 test('generic helpers, and code that only passes an instance on, compile as they did with version 0.3.0', () => {
   const durable = <Value>(run: WorkflowRun, work: () => Promise<Value>, undo: (value: Value) => void): Promise<Value> =>
     run.step('a', work, { undo: (value) => undo(value) })
-  const priceOf = (run: WorkflowRun): Promise<Money> => run.step('a', () => new Money(), { undo: (price: Money) => price.cents })
+  const priceOf = (run: WorkflowRun): Promise<Money> =>
+    run.step('a', () => new Money(), { undo: (price: Money) => price.cents })
   const kindOf = (run: WorkflowRun): Promise<Order> => run.step('a', () => ({ item: 'tea', kind: 'gift' }))
   const idOf = async <Row extends { id: string }>(run: WorkflowRun, row: Row): Promise<string> =>
     (await run.step('a', () => row)).id
@@ -263,6 +266,6 @@ test('updates, queries, waits and signals to other runs are typed', () => {
     expectTypeOf(await run.signal('paid', { timeout: 1, otherwise: undefined })).toEqualTypeOf<number | undefined>()
     await run.send({ workflow: child, id: 'a' }, 'go', 1)
     // @ts-expect-error The signal needs a number.
-    await run.child(child, '').signal('go', '1')
+    await run.spawn(child, '').signal('go', '1')
   })
 })

@@ -48,7 +48,7 @@ export function probed(definition: WorkflowDefinition, ports: ProbePorts): Workf
     },
   }
   const code = (run: WorkflowRun, input: never): Promise<unknown> => {
-    const probe = new Probe(run, ports.titleOf(definition.name, run.id), ports)
+    const probe = new Probe(run, ports.titleOf(definition.name, run.id), ports, ambience)
     return ports.surround(ambience, () => definition.code(probe.run as never, input))
   }
   return { ...definition, code }
@@ -58,9 +58,11 @@ class Probe {
   readonly run: WorkflowRun
   readonly #title: string
   readonly #ports: ProbePorts
+  readonly #ambience: Ambience
   readonly #counts = new Map<string, number>()
 
-  constructor(run: WorkflowRun, title: string, ports: ProbePorts) {
+  constructor(run: WorkflowRun, title: string, ports: ProbePorts, ambience: Ambience) {
+    this.#ambience = ambience
     this.#title = title
     this.#ports = ports
     this.run = this.#wrap(run, new SeededRandom(seedOf(title)))
@@ -82,10 +84,20 @@ class Probe {
         return run.step(name, typeof work === 'function' ? attempt : work, undone ? { ...options, ...undone } : options)
       },
       child: this.#naming(run.child),
+      spawn: this.#naming(run.spawn),
+      handle: (request: unknown, handler: unknown, options?: unknown) =>
+        run.handle(request as never, this.#surrounded(handler as never), options as never),
+      until: (condition, options) => run.until(this.#surrounded(condition), options),
       detach: this.#naming(run.detach),
       random: () => drawn(run.random(), random.next()),
       uuid: () => drawn(run.uuid(), uuidOf(random)),
     })
+  }
+
+  /** The runtime calls handlers and conditions from outside the code. */
+  #surrounded<Code extends (...input: never[]) => unknown>(code: Code): Code {
+    if (typeof code !== 'function') return code
+    return ((...input) => this.#ports.surround(this.#ambience, () => code(...input))) as Code
   }
 
   #count(name: string): number {

@@ -106,5 +106,7 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
       return finished.has(subject) || !lost.has(subject) ? { ...record, type: 'adopt' } : []
     return type === 'start' || isInert(record) || isCounted(record) ? record : []
   })
-  return [...copied, ...results]
+  // A signal that is on its way must not be sent again.
+  const sent = before.filter(({ type, subject }) => type === 'sent' && !finished.has(subject) && !lost.has(subject))
+  return [...copied, ...results, ...sent.map((record) => ({ ...record, type: 'done' as const }))]
 }

@@ -10,14 +10,14 @@ import { QueueHandle } from '../../message/queue/queue-handle.ts'
 import type { QueueMessage } from '../../message/queue.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
 import { isRefusal } from '../definition/define.ts'
-import { checkRunId, STARTED_KEEP_MS } from '../definition/limits.ts'
+import { checkRunId, DEFAULT_KEEP_MS, STARTED_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded, type Parent } from '../history/head.ts'
 import { alarmDelay, type Command, type Mail, mailOf } from '../history/mail.ts'
-import { callTitle, parseCall } from '../history/record.ts'
-import { endOf, READING_MS } from '../history/store.ts'
+import { callTitle, isOutcome, parseCall } from '../history/record.ts'
+import { endOf, READING_MS, RunStore } from '../history/store.ts'
 import { derived } from '../history/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
 import type { WorkflowParts } from '../run/host.ts'
@@ -27,6 +27,7 @@ const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
 const AGAIN_MS: Millis = 5000
 /** An alarm that comes less than this too early wakes its run, because clocks differ. */
 const EARLY_MS: Millis = 1000
+const DELAYED_MS: Millis = 1000
 
 export class MailWorker {
   readonly #definition: WorkflowDefinition
@@ -41,10 +42,7 @@ export class MailWorker {
 
   begin(): void {
     const { name, queue } = this.#definition
-    new QueueHandle(mailOf(name), this.#parts).work(
-      ({ key, value }, context) => this.#take(key, value, context),
-      OPTIONS,
-    )
+    new QueueHandle(mailOf(name), this.#parts).work((message, context) => this.#take(message, context), OPTIONS)
     new QueueHandle(queue, this.#parts).work((message) => this.#start(message), OPTIONS)
     void this.#applyLimits()
   }
@@ -79,7 +77,7 @@ export class MailWorker {
     )
   }
 
-  async #take(key: string, mail: Mail, context: HandlerContext): Promise<void> {
+  async #take({ key, value: mail, sentAt }: QueueMessage<Mail>, context: HandlerContext): Promise<void> {
     if (mail.type === 'expire') return this.#commander.store.expirePages(mail, mail.ttl)
     if (mail.type === 'enter' || mail.type === 'leave' || mail.type === 'tick')
       return new Gate(this.#definition, this.#commander.store, key, context).take(mail)
@@ -87,6 +85,35 @@ export class MailWorker {
       return this.#postpone(key, mail.alarm, context)
     if (mail.type === 'wake' && mail.fork !== undefined) return this.#sweep(key, mail.fork)
     if (mail.type === 'start' && mail.isReport === true) return this.#notApplied(key, mail, context)
+    if (mail.type === 'signal' || mail.type === 'outcome')
+      return this.#deliver(key, { ...mail, sentAt: Math.floor(sentAt) }, context)
+    const age = this.#parts.engineClock.wallTime() - sentAt
+    if (age < DELAYED_MS || !(await this.#stopOrphan(key, mail, age))) await this.#deliver(key, mail, context)
+  }
+
+  /**
+   * The message that stops a child comes after its start. So a child that has waited for a program first looks whether
+   * its parent still wants it. Returns whether the command is void.
+   */
+  async #stopOrphan(id: string, command: Command, age: Millis): Promise<boolean> {
+    if (command.type !== 'start' && !(command.type === 'wake' && command.alarm === 0)) return false
+    const { head } = await this.#commander.store.readHead(id, NO_OPTIONS)
+    const parent = head === undefined && command.type === 'start' ? command.parent : head?.parent
+    if (parent === undefined || (head !== undefined && head.version > 0)) return false
+    const store = new RunStore(parent.workflow, this.#parts)
+    const above = (await store.readHead(parent.id, NO_OPTIONS)).head
+    if (above?.nonce === parent.nonce && !hasEnded(above)) {
+      // The child may have been killed, and have expired since.
+      const records =
+        head === undefined && age > DEFAULT_KEEP_MS ? await store.readRecords(parent.id, above, NO_OPTIONS) : []
+      return records.some((record) => isOutcome(record) && record.subject === parent.call)
+    }
+    const type = above?.state === 'killed' ? 'kill' : 'cancel'
+    if (head !== undefined) await this.#commander.tellOwner(id, { type, number: 0, by: parent.nonce }, NO_OPTIONS)
+    return head === undefined
+  }
+
+  async #deliver(key: string, mail: Command, context: HandlerContext): Promise<void> {
     try {
       if (!(await this.#commander.tellOwner(key, mail, NO_OPTIONS))) await this.#notApplied(key, mail, context)
       else if (mail.type === 'signal') report(mail.parent, { state: 'completed', value: NO_BYTES }, context)

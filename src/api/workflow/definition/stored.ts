@@ -34,11 +34,14 @@ type Copy<Value> = Value extends Method
           ? Instance<Value>
           : Value
 
+/** An array, a tuple, or an array with further fields. */
 type List<Value, Item> = Item[] extends Value
   ? Value extends unknown[]
     ? Stored<Item>[]
     : readonly Stored<Item>[]
-  : Fields<Value>
+  : Exclude<keyof Value, keyof unknown[] | `${number}`> extends never
+    ? Fields<Value>
+    : Stored<Item>[] & Value
 
 /** An instance with private fields still fits a parameter of its class. */
 type Instance<Value> = { [Name in keyof Value]: Value[Name] } extends Value ? Fields<Value> : Fields<Value> & Value

@@ -259,7 +259,13 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
   /** Sets labels of the run, by which lists find it. An undefined value removes its label. */
   label(this: void, labels: Readonly<Record<string, string | undefined>>): void
   /** Runs another workflow, and settles as it does. The child is cancelled if this run ends before it. */
-  child<Given, Result, Sent = unknown>(
+  child<Given, Result>(
+    this: void,
+    workflow: WorkflowDefinition<Given, Result>,
+    ...rest: ChildArguments<NoInfer<Given>>
+  ): Promise<Result>
+  /** Like `child`, with a handle to signal or cancel the child. */
+  spawn<Given, Result, Sent>(
     this: void,
     workflow: WorkflowDefinition<Given, Result, Sent>,
     ...rest: ChildArguments<NoInfer<Given>>

@@ -2,7 +2,7 @@
 
 import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
-import type { Millis, WallMillis } from '../../../base/time.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState } from '../definition/handle.ts'
 import { DEFAULT_KEEP_MS } from '../definition/limits.ts'
@@ -64,10 +64,10 @@ export function cancelledError(name: string, verb: 'cancelled' | 'killed'): Trou
 }
 
 /** Cancels a run whose `timeout` has passed. Returns whether it has done that now. */
-export function cancelIfLate(draft: Draft, values: RunValues, timeout: Millis = draft.head?.timeout ?? 0): boolean {
-  const { head, workflow, id, now } = draft
-  if (head === undefined || hasEnded(head) || timeout === 0 || now < head.startedAt + timeout) return false
-  const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${timeout} ms`
+export function cancelIfLate(draft: Draft, values: RunValues, at: WallMillis = draft.now): boolean {
+  const { head, workflow, id } = draft
+  if (head === undefined || hasEnded(head) || head.timeout === 0 || at < head.startedAt + head.timeout) return false
+  const message = `run '${id}' of workflow '${workflow}' did not end within its \`timeout\` of ${head.timeout} ms`
   return draft.add({ type: 'cancel', value: values.encodeError(new TroupeError('TIMEOUT', message)) })
 }
 

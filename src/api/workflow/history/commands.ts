@@ -2,13 +2,14 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import { STEPS_LIMIT, WATCHERS_LIMIT } from '../definition/limits.ts'
 import { cancelIfLate, cancelledError, finish, newHead, unreadOf, watchersOf } from './changes.ts'
 import type { Draft } from './draft.ts'
 import { type Head, hasEnded, NONE, type Parent } from './head.ts'
 import { relabelled } from './labels.ts'
 import type { Command, Order, SentSignal, Start, Ticket } from './mail.ts'
-import { FOLLOWS_RACES, type NewRecord } from './record.ts'
+import type { NewRecord } from './record.ts'
 import type { Change } from './run-log.ts'
 import type { RunStore } from './store.ts'
 import { fingerprintOf } from './values.ts'
@@ -41,7 +42,7 @@ function apply(command: Command, draft: Draft, store: RunStore): boolean {
   if (head === undefined) throw notFound(store.nameOf(draft.id))
   switch (command.type) {
     case 'signal':
-      return signal(signalRecord(command.signal, command.parent !== undefined), draft, store)
+      return signal(signalRecord(command.signal, command.sentAt), draft, store)
     case 'outcome':
       return !hasEnded(head) && head.nonce === command.parent.nonce && outcome(command, draft, store)
     case 'permit':
@@ -63,7 +64,7 @@ function start(command: Start, draft: Draft, store: RunStore): boolean {
     const fresh = newHead(draft.now, command.nonce ?? randomId(store.parts.random))
     const labels = relabelled(NONE, command.labels ?? NONE)
     draft.begin(Object.assign(fresh, { inputHash: fingerprintOf(input), givenHash, parent, trace, keep, labels }))
-    draft.add({ type: 'start', number: FOLLOWS_RACES, value: input })
+    draft.add({ type: 'start', value: input })
   }
   if (command.signal !== undefined) return signal(signalRecord(command.signal), draft, store)
   const isOwnParent = parent !== undefined && head?.parent?.nonce === parent.nonce && head.parent.call === parent.call
@@ -80,8 +81,8 @@ function start(command: Start, draft: Draft, store: RunStore): boolean {
   return !hasEnded(head)
 }
 
-function hasInput({ input, givenHash }: Start, head: Head, draft: Draft, { values }: RunStore): boolean {
-  if (head.givenHash === givenHash || head.inputHash === fingerprintOf(input)) return true
+function hasInput({ input, givenHash, isAdopted }: Start, head: Head, draft: Draft, { values }: RunStore): boolean {
+  if (isAdopted === true || head.givenHash === givenHash || head.inputHash === fingerprintOf(input)) return true
   const first = draft.history.records[0] ?? draft.records[0]
   return first !== undefined && head.inputHash === fingerprintOf(first.value) && values.isSame(first.value, input)
 }
@@ -96,15 +97,16 @@ function watch(parent: Parent, draft: Draft, store: RunStore): boolean {
 }
 
 /** The message with a signal of another run may come again at any time, so its record never counts as old. */
-export function signalRecord({ name, value, number }: SentSignal, isMailed = false): NewRecord {
-  return { type: 'signal', subject: name, number, value, began: isMailed ? Number.POSITIVE_INFINITY : 0 }
+export function signalRecord({ name, value, number }: SentSignal, sentAt?: WallMillis): NewRecord {
+  const record = { type: 'signal', subject: name, number, value } as const
+  return sentAt === undefined ? record : { ...record, at: sentAt, began: Number.POSITIVE_INFINITY }
 }
 
 function signal(record: NewRecord, draft: Draft, store: RunStore): boolean {
   const { head } = draft
   if (head === undefined || draft.has(record)) return true
   checkRoom(record, head, draft, store)
-  cancelIfLate(draft, store.values)
+  cancelIfLate(draft, store.values, record.at)
   draft.change({ unread: unreadOf([...head.unread, [record.subject ?? '', 1]]) })
   return draft.add(record)
 }
@@ -126,13 +128,14 @@ export function tooLate({ type, subject }: NewRecord, name: string, { state }: H
 
 /** A full history takes no results, because thousands of children may still send theirs. */
 function outcome(
-  { parent, isDone, value }: Extract<Command, { type: 'outcome' }>,
+  { parent, isDone, value, sentAt }: Extract<Command, { type: 'outcome' }>,
   draft: Draft,
   store: RunStore,
 ): boolean {
   const subject = parent.call
-  cancelIfLate(draft, store.values)
-  if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value })
+  const at = sentAt ?? draft.now
+  cancelIfLate(draft, store.values, at)
+  if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value, at })
   const error = new TroupeError('TOO_LARGE', 'the child has ended, but the history of its parent is full')
   return draft.add({ type: 'failed', subject, value: store.values.encodeError(error) })
 }

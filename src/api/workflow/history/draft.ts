@@ -10,6 +10,8 @@ import { type HistoryRecord, identityOf, type NewRecord, recordOf, sizeOf } from
 /** A commit takes no further changes from these sizes on. A transaction has at most 1,023 effects. */
 const MOST_RECORDS = 300
 const MOST_BYTES = 8192
+/** Letters may have so many times these bytes, because the head does not keep them. */
+const LETTER_FACTOR = 128
 /** Further notes become records of the history. */
 const MOST_NOTE_BYTES = 256 * 1024
 
@@ -95,5 +97,12 @@ export class Draft {
   /** Sends a message of this run's own workflow. */
   post(key: string, mail: Letter['mail'], delay = 0): void {
     this.letters.push({ workflow: this.workflow, key, mail, delay })
+  }
+
+  /** Adds a record, and with it a letter that has a value of the application. */
+  addWith(record: NewRecord, letter: Letter, value: Uint8Array): void {
+    if (!this.add(record)) return
+    this.letters.push(letter)
+    this.#bytes += value.length / LETTER_FACTOR
   }
 }

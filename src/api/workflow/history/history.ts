@@ -21,6 +21,8 @@ export class History {
   steps = 0
   bytes = 0
   hasSignals = false
+  /** How many records the history had when version 0.3.0 last executed the run. */
+  formerLength = 0
   /** See `Head.notes`. */
   notes: readonly HistoryRecord[] = NONE
   readonly #byIdentity = new Map<string, HistoryRecord>()
@@ -67,6 +69,7 @@ export class History {
     this.#byIdentity.set(identityOf(record), record)
     this.bytes += sizeOf(record)
     this.hasSignals ||= type === 'signal'
+    if (record.isFormer && isOutcome(record)) this.formerLength = this.records.length
     if (isCounted(record)) this.steps++
     if (type === 'recovered') this.#recoveredAt = [...this.#recoveredAt, record.at]
     else if (type === 'resume' || type === 'cancel' || isOutcome(record)) this.#recoveredAt = NONE

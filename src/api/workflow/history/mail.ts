@@ -40,7 +40,7 @@ export interface Order {
   readonly by?: number
 }
 
-/** `isUnchecked` says that the sender does not know the schemas. */
+/** `isUnchecked` says that the sender does not know the schemas. `sentAt` is the time of the command's message. */
 export type Command =
   | {
       readonly type: 'start'
@@ -55,14 +55,28 @@ export type Command =
       /** See `Head.givenHash`. */
       readonly givenHash?: number | undefined
       readonly labels?: readonly LabelChange[] | undefined
+      /** Whether a fork asks for a child of its origin, whose input may differ. */
+      readonly isAdopted?: boolean
       /** Set if the run has ended, and `parent` waits for its result. The command then has no input. */
       readonly isReport?: boolean
       readonly isUnchecked?: boolean
     }
   /** `parent` is the call of another run that has sent the signal. */
-  | { readonly type: 'signal'; readonly signal: SentSignal; readonly parent?: Parent; readonly isUnchecked?: boolean }
+  | {
+      readonly type: 'signal'
+      readonly signal: SentSignal
+      readonly parent?: Parent
+      readonly sentAt?: WallMillis
+      readonly isUnchecked?: boolean
+    }
   | Order
-  | { readonly type: 'outcome'; readonly parent: Parent; readonly isDone: boolean; readonly value: Uint8Array }
+  | {
+      readonly type: 'outcome'
+      readonly parent: Parent
+      readonly isDone: boolean
+      readonly sentAt?: WallMillis
+      readonly value: Uint8Array
+    }
   | { readonly type: 'permit'; readonly ticket: Ticket }
   /** With `alarm: 0`, another program has changed the run. `fork` names pages that are left over unless the run has them. */
   | { readonly type: 'wake'; readonly alarm: WallMillis; readonly fork?: Pick<Head, 'nonce' | 'pages'> }

@@ -46,9 +46,6 @@ type LaterType =
   | 'beat'
   | 'wrote'
 
-/** The number of the `start` of a history whose lost races give their signals back; see `run/races.ts`. */
-export const FOLLOWS_RACES = 1
-
 export type CallKind = NonNullable<RunEvent['kind']>
 
 export interface HistoryRecord {
@@ -63,14 +60,16 @@ export interface HistoryRecord {
   /** When the next attempt follows a `retry`. */
   readonly until: WallMillis
   readonly value: Uint8Array
+  /** Whether version 0.3.0 has written the record. A replay then treats it as that version did. */
+  readonly isFormer: boolean
 }
 
-/** A record before it gets its time. */
-export type NewRecord = Pick<HistoryRecord, 'type'> & Partial<Omit<HistoryRecord, 'at'>>
+/** A record before it is stored. `at` is the time of the commit, unless the record has come by mail. */
+export type NewRecord = Pick<HistoryRecord, 'type'> & Partial<Omit<HistoryRecord, 'isFormer'>>
 
-export function recordOf(record: NewRecord, at: WallMillis): HistoryRecord {
+export function recordOf(record: NewRecord, now: WallMillis): HistoryRecord {
   const { type, subject = '', number = 0, began = 0, until = 0, value = NO_BYTES } = record
-  return { type, subject, number, at, began, until, value }
+  return { type, subject, number, at: Math.min(now, record.at ?? now), began, until, value, isFormer: false }
 }
 
 export function isOutcome({ type }: NewRecord): boolean {
@@ -111,7 +110,7 @@ export function writeRecord(writer: ByteWriter, record: HistoryRecord): void {
   writer.text(number < 0 ? `\0${record.type} ${record.subject}` : record.subject)
   writer.u53(record.number)
   writer.f64(record.at)
-  writer.f64(record.began)
+  writer.f64(number < 0 || record.isFormer ? record.began : marked(record.began))
   if (record.type === 'retry') writer.f64(record.until)
   writer.blob(record.value)
 }
@@ -124,15 +123,26 @@ export function readRecords(bytes: Uint8Array): HistoryRecord[] {
     if (type === undefined) throw malformed('the history of a run has a record of an unknown type')
     const [subject, number, at, began] = [reader.text(), reader.u53(), reader.f64(), reader.f64()]
     const until = type === 'retry' ? reader.f64() : 0
-    const record = { type, subject, number, at, began, until, value: reader.blob() }
-    records.push(type === 'release' && subject.startsWith('\0') ? withLaterType(record) : record)
+    const isFormer = !Object.is(began, marked(Math.floor(began)))
+    const record = { type, subject, number, at, began: Math.floor(began) + 0, until, value: reader.blob(), isFormer }
+    records.push(type === 'release' && subject.startsWith('\0') ? withLaterType({ ...record, began }) : record)
   }
   return records
 }
 
+/** Marks a whole number in a way that version 0.3.0 neither writes nor minds. */
+function marked(began: number): number {
+  return began === 0 ? -0 : began + 0.5
+}
+
 function withLaterType(record: HistoryRecord): HistoryRecord {
   const end = record.subject.indexOf(' ')
-  return { ...record, type: record.subject.slice(1, end) as LaterType, subject: record.subject.slice(end + 1) }
+  return {
+    ...record,
+    isFormer: false,
+    type: record.subject.slice(1, end) as LaterType,
+    subject: record.subject.slice(end + 1),
+  }
 }
 
 /** About the stored size of a record. */

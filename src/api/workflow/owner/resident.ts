@@ -1,6 +1,7 @@
 /** A run in the memory of the program that owns its shard: its log, and the execution of its code. */
 
 import { TroupeError } from '../../../base/error.ts'
+import type { WallMillis } from '../../../base/time.ts'
 import type { RunState } from '../definition/handle.ts'
 import { type End, halt } from '../history/changes.ts'
 import { changeFor, signalRecord, tooLate } from '../history/commands.ts'
@@ -67,7 +68,7 @@ export class Resident {
       if (command.type === 'wake' && command.alarm === 0) this.#isRetried = true
       if (signal !== undefined && draft.head !== undefined && !draft.has(signal)) {
         if (this.#replay?.isDeaf === true) throw tooLate(signal, this.#home.store.nameOf(draft.id), draft.head)
-        if (this.#postpones(draft)) return false
+        if (this.#postpones(draft, 'sentAt' in command ? command.sentAt : undefined)) return false
       }
       return change.plan(draft)
     }
@@ -107,8 +108,8 @@ export class Resident {
   }
 
   /** Lets a deadline that has passed come first. Returns whether the change must be planned again after that. */
-  #postpones(draft: Draft): boolean {
-    draft.isPartial = this.isLive && this.#execution?.addOverdue(draft) === true
+  #postpones(draft: Draft, at: WallMillis = draft.now): boolean {
+    draft.isPartial = this.isLive && this.#execution?.addOverdue(draft, at) === true
     if (draft.isPartial) this.#activate(draft)
     return draft.isPartial
   }

@@ -163,6 +163,10 @@ export class RunAccess implements WorkflowRun {
   }
 
   get child(): WorkflowRun['child'] {
+    return this.spawn
+  }
+
+  get spawn(): WorkflowRun['spawn'] {
     return (workflow, ...[input, options = NO_OPTIONS]) => this.#start(workflow, input, options, false) as never
   }
 
@@ -275,7 +279,15 @@ export class RunAccess implements WorkflowRun {
     const id = next.isAdopted ? next.id : (options.id ?? next.id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
     const input = calls.values.encode(given, `the input of child '${definition.name}'`)
-    const child = { definition, id, input, labels, isDetached, isNamed: next.isAdopted || options.id !== undefined }
+    const child = {
+      definition,
+      id,
+      input,
+      labels,
+      isDetached,
+      isAdopted: next.isAdopted,
+      isNamed: next.isAdopted || options.id !== undefined,
+    }
     const scope = new Scope(this.#scope)
     return Object.assign(calls.call('child', definition.name, scope, { child }) as Promise<never>, {
       id,

@@ -9,7 +9,7 @@ import { ask, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/change
 import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { type History, RUN_TICKET } from '../history/history.ts'
-import { FOLLOWS_RACES, type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
+import { type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
 import { derived, type RunValues } from '../history/values.ts'
 import { answerRecord, noAnswer } from './requests.ts'
 
@@ -95,8 +95,8 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
   const nonce = derived(head.nonce, 'next')
   const fresh = { nonce, seed: nonce, pages: 0, steps: 0, tail: NO_BYTES, error: NO_BYTES, notes: NONE }
   draft.begin({ ...head, ...fresh, version, state: 'running' })
-  draft.add({ type: 'start', number: FOLLOWS_RACES, value: input })
-  if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type })
+  draft.add({ type: 'start', value: input })
+  if (place !== undefined) for (const type of ['ask', 'permit'] as const) draft.add({ ...place, type, at: draft.now })
   for (const record of carried) draft.add(record)
 }
 
@@ -106,13 +106,13 @@ function repeatable(history: History, now: WallMillis, values: RunValues): NewRe
   // The messages of a run come one at a time, so only the last signal of another run can come again.
   const mailed = all.findLast(({ began }) => began === Number.POSITIVE_INFINITY)
   const records: NewRecord[] = mailed === undefined ? [] : [{ ...mailed, type: 'seen', value: NO_BYTES }]
-  let bytes = 0
+  let [count, bytes] = [0, 0]
   for (const record of all.toReversed()) {
     const { type, subject, number } = record
     const answer = history.find({ type: 'answer', subject, number })
     const came = record.began || (type === 'update' ? (answer?.at ?? now) : record.at)
     const isAwaited = type === 'update' && answer === undefined
-    const isRecent = came < Number.POSITIVE_INFINITY && now - came < RECENT_MS && records.length < RECENT_SIGNALS
+    const isRecent = came < Number.POSITIVE_INFINITY && now - came < RECENT_MS && count++ < RECENT_SIGNALS
     if (!isRecent && !isAwaited) continue
     records.push({ type: 'seen', subject, number, began: came })
     if (isAwaited) records.push(answerRecord(record, noAnswer(subject, values)))

@@ -15,7 +15,7 @@ export type Releases = WeakMap<object, (() => void)[]>
 export interface Source {
   readonly releases: Releases
   /** Called when a combinator takes the promise, with the two functions that it passes. */
-  combined(promise: Awaitable, onValue: object, onError: object): void
+  combined(onValue: object, onError: object): void
 }
 
 export class Awaitable<Value = unknown> extends Promise<Value> {
@@ -23,6 +23,10 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
   #changed: ((isAwaited: boolean) => void) | undefined
   /** How many `await`s, undecided combinators and derived promises depend on this one. */
   #takers = 0
+  /** How many takers it has ever had. */
+  uses = 0
+  /** Whether the code has passed a function of its own to `then`. */
+  hasListener = false
   /** A new promise counts as awaited, because the code may await it later. */
   #isAwaited = true
   /** Whether the latest taker has only read `constructor`, and may call `then` next. */
@@ -44,6 +48,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
     Reflect.defineProperty(Awaitable.prototype, 'constructor', {
       get(this: object) {
         if (#takers in this) {
+          this.uses++
           this.#count(1)
           this.#isAnnounced = true
         }
@@ -59,8 +64,9 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
   ): Promise<Next | Caught> {
     const isMember = isResolving(onValue) && isResolving(onError)
     if (isMember && this.#isAnnounced) {
+      this.uses--
       this.#takers--
-      this.#source?.combined(this, onValue, onError)
+      this.#source?.combined(onValue, onError)
     }
     let isReleased = false
     const release = (): void => {
@@ -72,6 +78,7 @@ export class Awaitable<Value = unknown> extends Promise<Value> {
       : super.then(onValue, onError)
     this.#isAnnounced = false
     if (isMember) return next
+    this.hasListener = true
     const derived = new Awaitable<Next | Caught>((resolve) => resolve(next))
     return derived.watch(this.#source, (isAwaited) => this.#count(isAwaited ? 1 : -1))
   }

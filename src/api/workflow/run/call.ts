@@ -33,6 +33,7 @@ export interface ChildStart {
   readonly isDetached: boolean
   /** Whether a run with this id may exist already. */
   readonly isNamed: boolean
+  readonly isAdopted: boolean
 }
 
 /** A signal for another run. */
@@ -48,8 +49,7 @@ export interface Caller {
   readonly releases: Releases
   /** Called when the code stops awaiting a call, and when it awaits the call again. */
   awaits(call: Call, isAwaited: boolean): void
-  /** @param isBare whether the combinator has the call's own promise, and not one from its `then` */
-  combined(call: Call, isBare: boolean, onValue: object, onError: object): void
+  combined(call: Call, onValue: object, onError: object): void
 }
 
 export class Call implements Source {
@@ -66,10 +66,8 @@ export class Call implements Source {
   /** The result of a wait whose time is over. Without it, the wait fails. */
   otherwise: { readonly value: unknown } | undefined
   condition: (() => boolean) | undefined
-  /** The place of an open wait among those whose deadlines the history has. */
+  /** The place of an open wait in the order of the deadlines. */
   deadline: HeapEntry<Call> | undefined
-  /** Whether the deadline of a wait is stored, or about to be. */
-  isStored = false
   /** The time of the run when the code made the call. */
   began: WallMillis = 0
   /** How often the code had been continued by then. */
@@ -107,8 +105,8 @@ export class Call implements Source {
     return this.#caller.releases
   }
 
-  combined(promise: Awaitable, onValue: object, onError: object): void {
-    this.#caller.combined(this, promise === this.promise, onValue, onError)
+  combined(onValue: object, onError: object): void {
+    this.#caller.combined(this, onValue, onError)
   }
 
   reject(error: unknown): void {

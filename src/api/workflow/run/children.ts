@@ -68,9 +68,9 @@ export class Children {
   #send({ key, name }: Call, { workflow, id, value }: Message): Promise<void> {
     const signal = { name, value, number: derived(this.#ports.head.nonce, key) }
     const mail = { type: 'signal', signal, parent: this.#parentOf(key), isUnchecked: true } as const
-    return this.#ports.change((draft) => {
-      if (draft.add({ type: 'sent', subject: key })) draft.letters.push({ workflow, key: id, mail })
-    })
+    return this.#ports.change((draft) =>
+      draft.addWith({ type: 'sent', subject: key }, { workflow, key: id, mail }, value),
+    )
   }
 
   async #spawn({ key, name }: Call, child: ChildStart): Promise<void> {
@@ -80,7 +80,7 @@ export class Children {
     const record = { type: isDetached ? 'done' : 'spawn', subject: key, value } as const
     const mail = { ...this.#startOf(key, child), isUnchecked: true }
     const { history } = log
-    await this.#ports.change((draft) => draft.add(record) && draft.letters.push({ workflow: name, key: id, mail }))
+    await this.#ports.change((draft) => draft.addWith(record, { workflow: name, key: id, mail }, child.input))
     if (history.has(record) && host.runsOf(child.definition).programs === 0) await this.#store(key, child)
   }
 
@@ -93,10 +93,10 @@ export class Children {
   }
 
   /** The nonce follows from the call, so the child has the same idempotency keys if a restore repeats its start. */
-  #startOf(key: string, { input, labels, isDetached }: ChildStart): Start {
+  #startOf(key: string, { input, labels, isDetached, isAdopted }: ChildStart): Start {
     const { nonce, trace } = this.#ports.head
     const parent = isDetached ? undefined : this.#parentOf(key)
-    return { type: 'start', input, labels, parent, trace, keep: STARTED_KEEP_MS, nonce: derived(nonce, key) }
+    return { type: 'start', input, labels, isAdopted, parent, trace, keep: STARTED_KEEP_MS, nonce: derived(nonce, key) }
   }
 
   #parentOf(call: string): Parent {

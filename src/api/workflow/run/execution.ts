@@ -25,6 +25,8 @@ import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
 const AGAIN_MS: Millis = 200
+/** How long a message may take while a program reads the mail. */
+const MAIL_MS: Millis = 1000
 const SHOWN_WAITS = 10
 /** The most bytes of the unread signals that one commit carries into a fresh history. */
 const CARRIED_BYTES = 4 * 1024 * 1024
@@ -131,12 +133,11 @@ export class Execution {
   }
 
   /** Adds the record of a deadline that has passed, and that the code has not seen. Returns whether there was one. */
-  addOverdue(draft: Draft): boolean {
+  addOverdue(draft: Draft, at: WallMillis): boolean {
     const { replay } = this
-    const due = replay.calls.dueAt(draft.now)
-    return due === undefined
-      ? !replay.hasCodeEnded && cancelIfLate(draft, replay.values)
-      : draft.add(replay.expiryOf(due))
+    const due = replay.calls.dueAt(at)
+    if (due !== undefined) return draft.add(replay.expiryOf(due))
+    return !replay.hasCodeEnded && cancelIfLate(draft, replay.values, at)
   }
 
   get #children(): Children {
@@ -172,6 +173,7 @@ export class Execution {
 
   #act(): void {
     const { divergence, ending, owed } = this.replay
+    this.replay.oweDeadlines()
     for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))
     const obstacle = this.#obstacle()
     if (divergence !== undefined) this.#halt('paused', divergence)
@@ -215,13 +217,17 @@ export class Execution {
   }
 
   #serveWait(call: Call, survey: Survey): void {
-    const { key: subject, until } = call
-    if (!call.isStored && until < Number.POSITIVE_INFINITY)
-      void this.#change((draft) => draft.add({ type: 'wait', subject, began: until }))
-    call.isStored = true
+    const { until } = call
+    if (until <= survey.now && this.#awaitsMail(survey.now)) return
     if (until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, until)
     else if (until < (survey.due?.until ?? Number.POSITIVE_INFINITY)) survey.due = call
     survey.isActive ||= until <= survey.now
+  }
+
+  /** Whether the alarm is overdue. Messages before it may bring results and signals that were in time. */
+  #awaitsMail(now: WallMillis): boolean {
+    const { alarm = 0 } = this.#log.head ?? {}
+    return alarm > 0 && alarm < now - MAIL_MS
   }
 
   #serveStep(call: Call, work: Work, survey: Survey): void {
@@ -331,7 +337,11 @@ export class Execution {
   #countUnread(draft: Draft): void {
     const { calls, position } = this.replay
     const unseen = this.#recordsFrom(position, draft).filter(({ type }) => type === 'signal')
-    const unread = unreadOf([...calls.inbox.counts, ...unseen.map(({ subject }) => [subject, 1] as const)])
+    const unread = unreadOf([
+      ...calls.inbox.counts,
+      ...calls.held.counts,
+      ...unseen.map(({ subject }) => [subject, 1] as const),
+    ])
     if (String(unread) !== String(draft.head?.unread)) draft.change({ unread })
   }
 
@@ -390,6 +400,12 @@ export class Execution {
       this.#halt('stuck', new TroupeError('TOO_LARGE', message))
       return
     }
+    for (const [name, count] of calls.held.doubtful)
+      this.#host.observer.warn(
+        this.#log.id,
+        'SIGNAL_UNREAD',
+        `the loser of a race has taken ${count} of signal '${name}'`,
+      )
     this.#endHistory((draft) => {
       renew(draft, { input, signals: unread(), version: definition.options.version ?? 1 }, values)
     })
@@ -402,9 +418,11 @@ export class Execution {
     if (this.replay.cancellation !== undefined || this.replay.undoing.isStuck) return false
     const end = Math.ceil(this.#head.startedAt + timeout)
     const cancel = (draft: Draft): void => {
-      if (cancelIfLate(draft, store.values, timeout)) activate(draft, definition, store.values)
+      draft.change({ timeout })
+      if (cancelIfLate(draft, store.values)) activate(draft, definition, store.values)
     }
     if (end > survey.now) survey.wakeAt = end
+    else if (this.#awaitsMail(survey.now)) return false
     else this.#conclude(cancel, false)
     return end <= survey.now
   }
@@ -427,7 +445,10 @@ export class Execution {
     const error = this.#error()
     const waitsFor = state === 'waiting' ? firstOf(open.keys(), SHOWN_WAITS).map(callTitle) : []
     const needsAlarm = ({ alarm }: Head): boolean =>
-      state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && (alarm <= now || alarm > wakeAt)
+      state !== 'running' &&
+      wakeAt < Number.POSITIVE_INFINITY &&
+      (alarm <= now || alarm > wakeAt) &&
+      !this.#awaitsMail(now)
     const isSame = state === head.state && equalBytes(error, head.error) && equalBytes(progress, head.progress)
     const labels = this.#labels()
     if (isSame && !needsAlarm(head) && labels === undefined) return

@@ -2,9 +2,11 @@
 
 import { Heap } from '../../../base/collection/heap.ts'
 import type { WallMillis } from '../../../base/time.ts'
-import { type CallKind, type HistoryRecord, parseCall } from '../history/record.ts'
+import type { History } from '../history/history.ts'
+import { type CallKind, type NewRecord, parseCall } from '../history/record.ts'
 import type { Releases } from './awaitable.ts'
 import { Call, type CallDetails, type Caller } from './call.ts'
+import { HeldSignals } from './held.ts'
 import { Inbox } from './inbox.ts'
 import { Races } from './races.ts'
 import type { Scope } from './scope.ts'
@@ -16,19 +18,21 @@ export class OpenCalls implements Caller {
   readonly releases: Releases = new WeakMap()
   /** The open calls of `run.until`. */
   readonly conditions: Set<Call> = new Set()
-  /** Undefined for a history of version 0.3.0, whose signals must go to the same calls as then. */
-  readonly races: Races | undefined
+  readonly held: HeldSignals = new HeldSignals(this.inbox)
+  readonly races: Races = new Races(this)
   /** How often the code was continued. */
   turn = 0
   /** The waits that have lost a race. They are open again if the code awaits them again. */
   readonly #losers = new Map<string, Call>()
   readonly #counts = new Map<string, number>()
-  /** The stored deadlines. After a deploy, the code may make a call only later than its record. */
-  readonly #stored = new Map<string, WallMillis>()
+  readonly #history: History
+  /** The open waits that have no place in `#deadlines` yet, and those whose deadlines the history lacks. */
+  readonly #fresh = new Set<Call>()
+  readonly #unstored = new Set<Call>()
   readonly #deadlines = new Heap<Call>()
 
-  constructor(followsRaces: boolean) {
-    this.races = followsRaces ? new Races(this) : undefined
+  constructor(history: History) {
+    this.#history = history
   }
 
   /** The open calls and the losers. */
@@ -50,11 +54,11 @@ export class OpenCalls implements Caller {
     return count <= this.countOf(kind, name)
   }
 
-  begin(kind: CallKind, name: string, scope: Scope, details: CallDetails): Call {
+  begin(kind: CallKind, name: string, scope: Scope, details: CallDetails & Pick<Call, 'began'>): Call {
     const count = this.countOf(kind, name) + 1
     this.#counts.set(kind + name, count)
     const call = Object.assign(new Call({ kind, count, name, scope }, this), details)
-    this.races?.made(call)
+    this.races.made(call)
     this.#open(call)
     return call
   }
@@ -63,7 +67,7 @@ export class OpenCalls implements Caller {
     this.open.delete(call.key)
     if (!call.isWait) return
     this.#losers.delete(call.key)
-    this.conditions.delete(call)
+    for (const calls of [this.conditions, this.#fresh, this.#unstored]) calls.delete(call)
     if (call.deadline !== undefined) this.#deadlines.remove(call.deadline)
     if (call.kind === 'signal') this.inbox.remove(call)
   }
@@ -77,18 +81,26 @@ export class OpenCalls implements Caller {
     }
   }
 
-  combined(call: Call, isBare: boolean, onValue: object, onError: object): void {
-    this.races?.combined(call, isBare, onValue, onError)
+  combined(call: Call, onValue: object, onError: object): void {
+    this.races.combined(call, onValue, onError)
   }
 
-  /** Takes the record with the deadline of a wait. */
-  store({ subject, began }: HistoryRecord): void {
-    this.#stored.set(subject, began)
-    const call = this.open.get(subject)
-    if (call !== undefined) this.#time(call)
+  /** Lets the deadlines of the new waits count, when these have found no signal that was there before. */
+  time(): void {
+    if (this.#fresh.size === 0) return
+    for (const call of this.#fresh) call.deadline = this.#deadlines.add(call, call.until)
+    this.#fresh.clear()
   }
 
-  /** Returns the open wait with the earliest stored deadline, if that has come by this time. */
+  /** Returns the records with the deadlines that the history lacks, once. A wait without an end has one too. */
+  takeUnstored(): NewRecord[] {
+    if (this.#unstored.size === 0) return []
+    const waits = [...this.#unstored]
+    this.#unstored.clear()
+    return waits.map(({ key, until }) => ({ type: 'wait', subject: key, began: until }))
+  }
+
+  /** Returns the open wait with the earliest deadline, if that has come by this time. */
   dueAt(time: WallMillis): Call | undefined {
     return this.#deadlines.lowest <= time ? this.#deadlines.peek() : undefined
   }
@@ -102,7 +114,11 @@ export class OpenCalls implements Caller {
   }
 
   #time(call: Call): void {
-    const until = this.#stored.get(call.key)
-    if (until !== undefined) Object.assign(call, { until, isStored: true, deadline: this.#deadlines.add(call, until) })
+    const stored = this.#history.find({ type: 'wait', subject: call.key })
+    if (stored === undefined) this.#unstored.add(call)
+    else call.until = stored.began
+    // The wait was over before the code has come to it, as after a deploy, so a later signal must not end it.
+    if (call.until < call.began) call.deadline = this.#deadlines.add(call, call.until)
+    else this.#fresh.add(call)
   }
 }

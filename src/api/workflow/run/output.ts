@@ -1,6 +1,6 @@
 /** Stores what an attempt reports before its end: the values for the stream, and its checkpoint. */
 
-import { NO_BYTES } from '../../../base/binary/bytes.ts'
+import { equalBytes, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Millis, TimePorts, Timer } from '../../../base/time.ts'
@@ -34,6 +34,8 @@ export class Output {
   #hasValues: boolean
   #checkpoint: Uint8Array | undefined
   #checkpointAt: Millis = Number.NEGATIVE_INFINITY
+  /** The number of the latest `beat`. */
+  #beat = 0
   #timer: Timer | undefined
   #writing: Promise<void> | undefined
 
@@ -79,7 +81,12 @@ export class Output {
     this.#checkpoint = undefined
     this.#checkpointAt = clock.now()
     const number = randomId(random)
-    await this.#ports.change((draft) => draft.add({ type: 'beat', subject: this.#key, number, value }))
+    this.#beat = number
+    await this.#ports.change((draft) => {
+      // A repeated commit must not bring an older checkpoint back, and the same one is no progress.
+      if (number !== this.#beat || equalBytes(value, draft.history.latest('beat', this.#key)?.value ?? NO_BYTES)) return
+      draft.add({ type: 'beat', subject: this.#key, number, value })
+    })
   }
 
   /** The nonce tells the call from those of the run's other histories. */

@@ -3,11 +3,13 @@
  * Nothing shows whether the code still awaits such a promise, so this file infers it from the order of the calls.
  *
  * The calls just before a race are its *rivals*. When another member wins, their waits stand back while the code does
- * other work. A new wait for the same signal then replaces them. Otherwise they go on, so a wrong guess only delays them.
+ * other work. A new wait for the same signal then replaces them. Otherwise they go on. A wrong guess delays a signal, so
+ * only two shapes count: a race after a `Promise.all`, and a race whose only known member is a sleep.
  */
 
 import type { Call } from './call.ts'
-import type { Inbox, Unread } from './inbox.ts'
+import type { HeldSignals } from './held.ts'
+import type { Unread } from './inbox.ts'
 
 /** The waits stand back for at most so many calls, because a loop in the background never ends. */
 const MOST_CALLS = 100
@@ -21,10 +23,11 @@ interface Combinator {
   isAll: boolean
   /** How many calls the turn had made before it. */
   readonly made: number
-  /** The rivals that are open, or whose signals the code has not seen. */
   readonly rivals: Set<Call>
   /** The call with which the rivals began. */
   first?: Call
+  /** Earlier waits of the turn, which may belong to further async functions in the race, or to listeners. */
+  others?: readonly Call[]
 }
 
 /** The rivals of a race that is decided, and the calls since then. */
@@ -36,22 +39,21 @@ interface Doubt {
 
 interface RacePorts {
   readonly open: ReadonlyMap<string, Call>
-  readonly inbox: Inbox
+  readonly held: HeldSignals
   awaits(call: Call, isAwaited: boolean): void
 }
 
 export class Races {
   readonly #ports: RacePorts
   /** The undecided race of each member, and the race of each rival. */
-  readonly #joined = new Map<Call, Combinator>()
-  readonly #rivalled = new Map<Call, Combinator>()
-  /** The waits whose signals go straight into a combinator, each with the signal that it has taken. */
-  readonly #bare = new WeakMap<Call, Unread | undefined>()
+  readonly #joined = new WeakMap<Call, Combinator>()
+  readonly #rivalled = new WeakMap<Call, Combinator>()
   readonly #doubts = new Set<Doubt>()
   /** The waits that stand back, also those that newer ones have replaced. */
   readonly #back = new Set<Call>()
   /** The answered call, the new calls and the combinators of this turn. */
   #cause: Call | undefined
+  #taken: Unread | undefined
   readonly #made: Call[] = []
   readonly #combinators: Combinator[] = []
 
@@ -64,9 +66,8 @@ export class Races {
   }
 
   /** The members of one combinator come one after the other, and share a function. Those of `allSettled` share none. */
-  combined(call: Call, isBare: boolean, onValue: object, onError: object): void {
+  combined(call: Call, onValue: object, onError: object): void {
     const last = this.#combinators.at(-1)
-    if (isBare && call.kind === 'signal') this.#bare.set(call, undefined)
     if (last?.onValue === onValue || last?.onError === onError) {
       last.members.add(call)
       last.isAll = last.onValue !== onValue
@@ -78,52 +79,57 @@ export class Races {
 
   answered(call: Call, taken?: Unread): void {
     this.#cause = call
-    if (taken !== undefined && this.#bare.has(call)) this.#bare.set(call, taken)
+    this.#taken = taken
   }
 
-  /** Call this when the code has made all calls of a turn. */
-  endTurn(): void {
-    if (this.#cause !== undefined) this.#follow(this.#cause)
+  /**
+   * Call this when the code has made all calls of a turn.
+   *
+   * @param isFormer whether version 0.3.0 has executed the turn, in which no wait stood back
+   */
+  endTurn(hasCodeEnded: boolean, isFormer: boolean): void {
+    const { held } = this.#ports
+    const cause = this.#cause
+    if (cause !== undefined) held.answered(cause, this.#taken, hasCodeEnded || this.#made.length > 0)
+    if (cause !== undefined && !isFormer) this.#follow(cause)
     for (const doubt of this.#doubts) this.#review(doubt)
-    for (const [at, race] of this.#combinators.entries()) if (!race.isAll) this.#findRivals(race, at)
-    // The code can only be waiting for one of these.
-    if (this.#ports.open.size === 0) for (const call of this.#back) this.#goOn(call)
+    for (const { kind, name } of this.#made) if (kind === 'signal') held.giveBack(name)
+    if (hasCodeEnded) held.giveBack()
+    for (const [at, combinator] of this.#combinators.entries())
+      if (combinator.isAll) held.group([...combinator.members].filter((call) => this.#isOpen(call)))
+      else this.#findRivals(combinator, at)
     this.#cause = undefined
     this.#made.length = 0
     this.#combinators.length = 0
   }
 
+  /** Lets the replaced waits go on if the code can only be waiting for one of them. Returns whether there were any. */
+  revive(): boolean {
+    if (this.#back.size === 0 || this.#ports.open.size > 0) return false
+    for (const call of this.#back) this.#goOn(call)
+    return true
+  }
+
   #follow(cause: Call): void {
     const [won, rivalled] = [this.#joined.get(cause), this.#rivalled.get(cause)]
-    this.#rivalled.delete(cause)
-    if (rivalled !== undefined) {
-      // The code has gone on, so it may have seen the signals. An async function goes on with further rivals.
-      if (this.#made.length > 0)
-        for (const call of rivalled.rivals) if (!this.#isOpen(call)) rivalled.rivals.delete(call)
-      for (const call of this.#made) this.#addRival(rivalled, call)
-    }
+    if (this.#made.length === 0) return
+    // An async function goes on with further rivals.
+    if (rivalled?.rivals.delete(cause) === true) for (const call of this.#made) this.#addRival(rivalled, call)
     if (won === undefined) return
     for (const member of won.members) if (this.#joined.get(member) === won) this.#joined.delete(member)
+    for (const call of [...won.rivals, ...(won.others ?? [])]) this.#ports.held.lost.add(call)
     const waits = [...won.rivals].filter((call) => call.kind === 'signal' && this.#isOpen(call))
-    const lost = waits.filter((call) => !this.#made.includes(call))
-    if (lost.length === 0 || this.#made.length === 0) return
-    for (const call of lost) {
+    for (const call of waits) {
       this.#back.add(call)
       this.#ports.awaits(call, false)
     }
-    this.#doubts.add({ rivals: new Set(won.rivals), first: won.first, later: [] })
+    if (waits.length > 0) this.#doubts.add({ rivals: new Set(waits), first: won.first, later: [] })
   }
 
   #review(doubt: Doubt): void {
     const { rivals, first, later } = doubt
     const asked = new Set(this.#made.filter(({ kind }) => kind === 'signal').map(({ name }) => name))
-    for (const call of rivals) {
-      if (call.kind !== 'signal' || !asked.has(call.name)) continue
-      const taken = this.#bare.get(call)
-      if (taken !== undefined) this.#ports.inbox.put(taken)
-      this.#bare.delete(call)
-      rivals.delete(call)
-    }
+    for (const call of rivals) if (asked.has(call.name)) rivals.delete(call)
     later.push(...this.#made)
     const isBusy = later.some((call) => this.#isOpen(call) && keepsBusy(call))
     const isLoop = later.length > MOST_CALLS || later.filter(({ kind }) => kind === 'sleep').length > 1
@@ -136,7 +142,6 @@ export class Races {
     if (!isRepeated) for (const call of rivals) this.#goOn(call)
   }
 
-  /** A race with a single known member has an unknown one. Any other race may have a `Promise.all` just before it. */
   #findRivals(race: Combinator, at: number): void {
     let before = race.made - 1
     while (before >= 0 && race.members.has(this.#made[before] as Call)) before--
@@ -148,13 +153,20 @@ export class Races {
     for (let back = at - 1; back >= 0 && this.#combinators[back]?.made === made; back--)
       inner.push(...(this.#combinators[back]?.members ?? []))
     const isNested = inner.includes(nearest)
-    if (race.members.size > 1 && !(isNested && isAll)) return
+    const [only, second] = race.members
+    // A `Promise.all` with one member looks like a race.
+    const isRace = second !== undefined || only?.isWait === true
+    const isTimed = second === undefined && only?.kind === 'sleep'
+    if (!isTimed && !(isRace && isNested && isAll)) return
+    if (isNested && this.#combinators[at - 1]?.members.size === 1) this.#ports.held.group(inner)
+    if (!isNested) race.others = this.#made.slice(made ?? 0, before).filter(({ promise }) => promise.uses > 0)
     for (const call of isNested ? inner : [nearest]) this.#addRival(race, call)
     race.first = nearest
     for (const member of race.members) this.#joined.set(member, race)
   }
 
   #addRival(race: Combinator, call: Call): void {
+    if (call.promise.hasListener) return
     this.#rivalled.get(call)?.rivals.delete(call)
     this.#rivalled.set(call, race)
     race.rivals.add(call)

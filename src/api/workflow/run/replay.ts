@@ -18,7 +18,6 @@ import {
   type CallKind,
   callKey,
   callTitle,
-  FOLLOWS_RACES,
   type HistoryRecord,
   isInert,
   isOutcome,
@@ -95,7 +94,7 @@ export class Replay implements Calls {
     this.values = ports.values
     this.id = ports.id
     this.version = ports.head.version
-    this.calls = new OpenCalls(ports.history.records[0]?.number === FOLLOWS_RACES)
+    this.calls = new OpenCalls(ports.history)
     this.open = this.calls.open
   }
 
@@ -138,9 +137,9 @@ export class Replay implements Calls {
   async advance(): Promise<void> {
     const record = this.#ports.history.records[this.position]
     if (record === undefined) return
-    const due = isCounted(record) || record.type === 'cancel' ? this.calls.dueAt(record.at) : undefined
+    if (!record.isFormer) this.oweDeadlines()
+    const due = isCounted(record) || record.type === 'cancel' ? this.#dueBefore(record) : undefined
     if (due === undefined) this.position++
-    if (record.type === 'wait') this.calls.store(record)
     if (isInert(record)) return
     this.now = Math.max(this.now, record.at)
     this.#isTurn = true
@@ -150,11 +149,16 @@ export class Replay implements Calls {
     do {
       this.calls.turn++
       await this.#ports.settled()
-      this.calls.races?.endTurn()
-    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext())
+      this.calls.races.endTurn(this.hasCodeEnded && this.#protected.size === 0, record.isFormer)
+    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.calls.races.revive())
+    this.calls.time()
     this.#isTurn = false
     if (this.hasBegun && !this.hasCodeEnded && this.open.size === 0 && !this.undoing.isStuck)
       this.#stray('awaits something other than the run')
+  }
+
+  oweDeadlines(): void {
+    for (const wait of this.calls.takeUnstored()) this.#owe(wait)
   }
 
   /** Takes the failed attempts that only the head has. */
@@ -227,7 +231,8 @@ export class Replay implements Calls {
 
   protect(scope: Scope, isUnderWay: boolean): void {
     if (isUnderWay) this.#protected.add(scope)
-    else this.#protected.delete(scope)
+    else if (this.#protected.delete(scope) && (this.hasCodeEnded || this.undoing.scopes.size > 0))
+      this.#dropWaits(scope)
   }
 
   mark(scope: Scope, what: string): Uint8Array {
@@ -241,6 +246,7 @@ export class Replay implements Calls {
   async cancel(scope: Scope): Promise<never> {
     const error = this.mark(scope, 'a scope')
     this.#rejectCancelled(scope)
+    this.#dropWaits(scope)
     await this.undoing.undo(scope, error)
     throw this.errorOf(error)
   }
@@ -252,6 +258,13 @@ export class Replay implements Calls {
 
   errorOf(value: Uint8Array, classes: readonly ErrorClass[] = []): unknown {
     return this.values.decodeError(value, [...classes, ...(this.definition.options.errors ?? [])])
+  }
+
+  /** Ends the waits that a finished part of the code has left behind, because an undoing would wait for them. */
+  #dropWaits(scope: Scope): void {
+    const isLeft = (call: Call): boolean =>
+      call.scope.isIn(scope) && ![...this.#protected].some((other) => call.scope.isIn(other))
+    for (const call of this.calls.all) if (call.isWait && isLeft(call)) this.calls.close(call)
   }
 
   #owe(record: NewRecord): void {
@@ -272,9 +285,7 @@ export class Replay implements Calls {
   }
 
   #begin(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown> {
-    const call = this.calls.begin(kind, name, scope, details)
-    call.began = this.now
-    return call.promise
+    return this.calls.begin(kind, name, scope, Object.assign(details, { began: this.now })).promise
   }
 
   #refuse(cancellation: Uint8Array): Promise<never> {
@@ -294,20 +305,34 @@ export class Replay implements Calls {
     else if (type === 'permit' && subject === RUN_TICKET) this.#beginCode()
     else if (type === 'cancel') this.#cancel(record)
     else if (type === 'resume') this.undoing.resume()
-    else if (type === 'fork') this.undoing.disown()
+    else if (type === 'fork') this.#disown()
     else if (type === 'update')
       this.#ports.enter(() => this.requests.take(record) || this.#diverge(`update '${subject}'`))
     else if (type === 'signal') this.calls.inbox.put({ signal: record, position: this.position })
   }
 
+  /** Returns a wait whose time was over before this record. Version 0.3.0 has ended waits only with their own records. */
+  #dueBefore({ type, at, isFormer }: HistoryRecord): Call | undefined {
+    const { history } = this.#ports
+    const due = isFormer ? undefined : this.calls.dueAt(type === 'signal' ? at - 1 : at)
+    if (due === undefined || this.position >= history.formerLength) return due
+    return history.find({ type: 'done', subject: due.key })?.isFormer === false ? due : undefined
+  }
+
   #giveSignal(): boolean {
     const { next } = this.calls.inbox
     if (next === undefined) return false
-    const due = this.calls.dueAt(next.at)
+    const due = this.#dueBefore(next)
     const match = due === undefined ? this.calls.inbox.take() : undefined
     if (due !== undefined) this.#expire(due)
     else if (match !== undefined) this.#close(match.call, match.taken).resolve(this.values.decode(next.value))
     return true
+  }
+
+  /** The origin of a fork undoes its own steps, also those with which it has begun. */
+  #disown(): void {
+    this.undoing.disown()
+    for (const call of this.open.values()) if (call.kind === 'undo') this.#close(call).resolve(undefined)
   }
 
   #meetCondition(): boolean {
@@ -325,6 +350,7 @@ export class Replay implements Calls {
 
   #expire(call: Call): void {
     const expiry = this.expiryOf(call)
+    this.oweDeadlines()
     this.#owe(expiry)
     this.#outcome(recordOf(expiry, this.now))
   }
@@ -377,7 +403,7 @@ export class Replay implements Calls {
       return
     }
     this.hasCodeEnded = true
-    for (const call of this.calls.all) if (call.isWait && !this.#outlastsCode(call.scope)) this.calls.close(call)
+    this.#dropWaits(this.#root)
     const error = this.cancellation?.error ?? failure
     if (error === undefined) this.#ending = ending
     else void this.#unwind(error)
@@ -431,7 +457,7 @@ export class Replay implements Calls {
 
   #close(call: Call, taken?: Unread): Call {
     this.calls.close(call)
-    this.calls.races?.answered(call, taken)
+    this.calls.races.answered(call, taken)
     return call
   }
 

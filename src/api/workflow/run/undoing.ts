@@ -23,6 +23,7 @@ export class Undoing {
   readonly scopes: Map<Scope, (() => void) | undefined> = new Map()
   readonly #ports: UndoPorts
   #undoable: Undoable[] = []
+  #forks = 0
   readonly #stuck: (() => void)[] = []
 
   constructor(ports: UndoPorts) {
@@ -45,6 +46,8 @@ export class Undoing {
   /** Forgets the steps so far, which belong to the origin of a fork. */
   disown(): void {
     this.#undoable = []
+    this.#forks++
+    this.resume()
   }
 
   /** Lets one scope begin in which no call is open, and no other scope is undone. Returns whether there was one. */
@@ -62,8 +65,10 @@ export class Undoing {
     await new Promise<void>((resolve) => this.scopes.set(scope, resolve))
     const steps = this.#undoable.filter(({ call }) => call.scope.isIn(scope))
     this.#undoable = this.#undoable.filter(({ call }) => !call.scope.isIn(scope))
+    const forks = this.#forks
     for (const step of steps.toReversed())
-      while (!(await this.#undo(step, scope, cause))) await new Promise<void>((resolve) => this.#stuck.push(resolve))
+      while (forks === this.#forks && !(await this.#undo(step, scope, cause)))
+        await new Promise<void>((resolve) => this.#stuck.push(resolve))
     this.scopes.delete(scope)
   }
 

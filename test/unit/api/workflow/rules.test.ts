@@ -153,7 +153,7 @@ describe('identity follows from the call', () => {
   test.each([0, 2000])('a fork after %i ms takes the result of a child that began before its step', async (delay) => {
     const billing = defineWorkflow('billing', (run) => run.step('bill', stage.effect('bill', 1000)))
     const order = defineWorkflow('w', async (run) => {
-      const invoice = run.child(billing)
+      const invoice = run.spawn(billing)
       await run.step('pack', () => {})
       return [invoice.id, await invoice]
     })

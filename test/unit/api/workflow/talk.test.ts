@@ -164,7 +164,7 @@ test.each([
 test('a parent signals one child and cancels another', async () => {
   const child = defineWorkflow('child', (run) => run.step(...stage.undoable(run.id)).then(() => run.signal('go')))
   const parent = defineWorkflow('w', async (run) => {
-    const [one, two] = [run.child(child, undefined, { id: 'one' }), run.child(child, undefined, { id: 'two' })]
+    const [one, two] = [run.spawn(child, undefined, { id: 'one' }), run.spawn(child, undefined, { id: 'two' })]
     await one.signal('go', 'gone')
     await run.sleep(10)
     two.cancel()
