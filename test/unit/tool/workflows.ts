@@ -1,6 +1,6 @@
 /** Workflows for the tests of the tools. */
 
-import { defineWorkflow, fixedDelay } from '../../../src/index.ts'
+import { defineQuery, defineUpdate, defineWorkflow, fixedDelay } from '../../../src/index.ts'
 
 /** Charges at the second attempt, waits for a signal, and returns its input and the signal's value. */
 export const order = defineWorkflow(
@@ -18,6 +18,31 @@ export const order = defineWorkflow(
 
 /** The same workflow after a deploy that no earlier history fits. */
 export const changedOrder = defineWorkflow('order', (run) => run.step('pack', () => undefined))
+
+/** Writes to its stream in two attempts, and answers requests until its balance is 0. */
+export const voucher = defineWorkflow('voucher', async (run) => {
+  let balance = 5
+  run.handle(defineQuery<number>('covers'), (cents) => cents <= balance)
+  run.handle(defineUpdate('break'), () => Promise.reject(new Error('broken')))
+  run.handle(defineUpdate('hang'), () => run.sleep(86_400_000))
+  run.handle(defineUpdate<number, number>('withdraw'), (cents) => (balance -= cents), {
+    validate: (cents) => {
+      if (cents > balance) throw new RangeError('too much')
+      return cents > 0
+    },
+  })
+  await run.step(
+    'print',
+    ({ write, attempt }) => {
+      write(BigInt(attempt))
+      if (attempt === 1) throw new Error('no paper')
+    },
+    { retry: fixedDelay(0) },
+  )
+  await run.until(() => false, { timeout: 1 })
+  await run.until(() => balance === 0)
+  await run.step('thank', ({ write }) => write('thank\nyou'))
+})
 
 /** Runs a child, and returns its result. */
 export const bundle = defineWorkflow('bundle', (run, input: unknown) => run.child(order, input, { id: `of ${run.id}` }))

@@ -83,7 +83,7 @@ function exitOf(error: TroupeError): number {
 function isMisleading({ code, details }: TroupeError, command: string | undefined): boolean {
   if (code === 'CONFLICT') return details.revision === undefined
   if (code === 'FULL' || code === 'TOO_LARGE') return MOVING_COMMANDS.has(command)
-  return code === 'NOT_FOUND' || details.workflow !== undefined
+  return code === 'NOT_FOUND' || code === 'HANDLER_FAILED' || details.workflow !== undefined
 }
 
 function remedyOf(error: TroupeError, command: string | undefined, isOnEngine: boolean): string {

@@ -1,9 +1,9 @@
 /** Routes that call the handlers and queries of entities. */
 
 import type { WithEntitiesByName } from '../../../api/entity/call/by-name.ts'
-import { failureRecord } from '../../../api/message/failure-record.ts'
-import { badArgument, defined } from '../../../base/argument.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { badArgument } from '../../../base/argument.ts'
+import { isTroupeError } from '../../../base/error.ts'
+import { handlerFailure } from '../http/failure.ts'
 import type { ReplyAnswer } from '../schema/answer/work.ts'
 import { text } from '../schema/field.ts'
 import { fromJson } from '../schema/json-value.ts'
@@ -41,9 +41,7 @@ function callRoute(right: 'read' | 'write', summary: string): Route<ReplyAnswer>
         .call({ ...target, input, isQuery: right === 'read' }, { signal, timeout: wait })
         .then(replyAnswer, (error: unknown) => {
           if (isTroupeError(error) || signal.aborted) throw error
-          const { name, message, code } = failureRecord(error)
-          const text = `'${target.handler}' of ${target.entity} '${target.id}' has thrown ${name}: ${message}`
-          throw new TroupeError('HANDLER_FAILED', text, { details: { failure: defined({ name, message, code }) } })
+          throw handlerFailure(`'${target.handler}' of ${target.entity} '${target.id}'`, error)
         }),
   })
 }

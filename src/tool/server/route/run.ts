@@ -2,19 +2,24 @@
 
 import type { WorkflowHandle } from '../../../api/workflow/call/handle.ts'
 import type { RunHandle, RunSignalOptions, TroupeWorkflow } from '../../../api/workflow/definition/handle.ts'
-import { defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
+import { badArgument, defined, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import { readTraceparent, writeTraceparent } from '../../../telemetry/span.ts'
 import type { Changed, JsonValue } from '../schema/answer/basic.ts'
+import type { ReplyAnswer } from '../schema/answer/work.ts'
 import type { RunEventItem } from '../schema/answer/workflows.ts'
-import type { SignalBody } from '../schema/body.ts'
+import type { SignalBody, UpdateBody } from '../schema/body.ts'
 import { choice, integer, optionalInteger, optionalText, text, type ValuesOf } from '../schema/field.ts'
 import { fromJson, toJson } from '../schema/json-value.ts'
 import { eventItem, runAnswer } from '../schema/run.ts'
 import { PAYLOADS } from '../service/dataset.ts'
 import type { Services } from '../service/services.ts'
-import { awaitEnd, existingRun } from '../workflow/runs.ts'
+import { labelsField } from '../workflow/labels.ts'
+import { askRun, awaitEnd, existingRun } from '../workflow/runs.ts'
+import { offsetAfter, streamEvents } from '../workflow/stream.ts'
 import { PageBuilder } from './list.ts'
 import { members, type Route, type Routes, route } from './route.ts'
+import { replyAnswer } from './sent.ts'
+import { waitField } from './wait.ts'
 
 const READ = { right: 'read', kind: 'workflow', name: 'workflow' } as const
 const WRITE = { ...READ, right: 'write' } as const
@@ -29,14 +34,20 @@ export const RUN_ROUTES: Routes = {
     query: {
       workflow: RUN.workflow,
       id: optionalText('The id of the run. A repeat with the same id and input starts nothing. Default: a random id.'),
+      label: labelsField('A label of the run'),
     },
     body: members<'POST /api/runs'>('input', 'signal'),
     isAction: true,
-    answer: async ({ troupe }, { query: { workflow: name, id }, body: { input, signal }, options, header }) => {
+    answer: async (
+      { troupe },
+      { query: { workflow: name, id, label: labels }, body: { input, signal }, options, header },
+    ) => {
       const workflow = inTrace(troupe.workflow(name), header('traceparent'))
       if (signal === undefined)
-        return { id: (await workflow.start(given(input), { ...options, ...defined({ id }) })).id }
+        return { id: (await workflow.start(given(input), { ...options, labels, ...defined({ id }) })).id }
       if (id === undefined) throw invalidArgument('a start with `signal` needs the query parameter `id`')
+      if (Object.keys(labels).length > 0)
+        throw invalidArgument('a start with `signal` takes no `label`: send the signal after the start')
       refuseUnknownOptions('`signal`', signal, new Set(SIGNAL_MEMBERS))
       await workflow.startAndSignal(id, given(input), ...signalArguments(signal, options))
       return { id }
@@ -85,6 +96,27 @@ export const RUN_ROUTES: Routes = {
       return { items: page.items, total: events.length }
     },
   }),
+  'GET /api/run/stream': route({
+    summary: 'Streams the values that the steps of a run write. The last event is `end`, with the `state` of the run.',
+    access: READ,
+    query: {
+      ...RUN,
+      from: integer(
+        'The first offset, unless the request has the header `Last-Event-ID`.',
+        0,
+        Number.MAX_SAFE_INTEGER,
+        0,
+      ),
+    },
+    answer: async (services, { query, header, options, lasting }) => {
+      const from = offsetAfter(header('last-event-id')) ?? query.from
+      const run = runOf(services, query)
+      await existingRun(query.workflow, run, options)
+      return streamEvents(run, from, lasting)
+    },
+  }),
+  'POST /api/run/update': requestRoute('update', 'Sends an update to a run, and waits for its answer.'),
+  'POST /api/run/query': requestRoute('query', 'Asks the code of a run for its present state, and changes nothing.'),
   'POST /api/run/signal': route({
     summary: 'Sends a signal, which the run keeps until it asks for it. A running program must execute the workflow.',
     access: WRITE,
@@ -113,13 +145,31 @@ export const RUN_ROUTES: Routes = {
       from: text('The name of the first step that the new run executes again.'),
       count: optionalInteger('Which use of this name it is. Default: 1.', 1),
       newId: optionalText('The id of the new run. Default: a random id.'),
+      label: labelsField('A label that the new run has beside those of its origin'),
     },
     isAction: true,
     answer: async (services, { query, options }) => {
-      const { from, count, newId } = query
-      return { id: (await runOf(services, query).fork({ ...options, from, ...defined({ count, id: newId }) })).id }
+      const { from, count, newId: id, label: labels } = query
+      return { id: (await runOf(services, query).fork({ ...options, from, labels, ...defined({ count, id }) })).id }
     },
   }),
+}
+
+function requestRoute(kind: 'update' | 'query', summary: string): Route<ReplyAnswer> {
+  const isUpdate = kind === 'update'
+  const known: (keyof UpdateBody)[] = isUpdate ? ['name', 'input', 'deduplicate'] : ['name', 'input']
+  return route({
+    summary: `${summary} A running program must execute the workflow.`,
+    access: isUpdate ? WRITE : READ,
+    query: { ...RUN, wait: waitField('How many milliseconds to wait for the answer.', 1, 10_000) },
+    body: members<'POST /api/run/update'>(...known),
+    ...(isUpdate && { isAction: true }),
+    answer: async (services, { query, body: { name, input, ...more }, options }) => {
+      if (typeof name !== 'string') throw badArgument('name', `the name of the ${kind}`, name)
+      const call = { ...options, ...more, timeout: query.wait }
+      return replyAnswer(await askRun(runOf(services, query), { kind, name, input: given(input) }, call))
+    },
+  })
 }
 
 function orderRoute(order: 'cancel' | 'kill' | 'resume', summary: string): Route<Changed> {

@@ -9,6 +9,7 @@ import type { RunItem } from '../schema/answer/workflows.ts'
 import { choices, integer, optionalInteger, optionalText } from '../schema/field.ts'
 import { runItem } from '../schema/run.ts'
 import { PAYLOADS } from '../service/dataset.ts'
+import { labelsField } from '../workflow/labels.ts'
 import { isListed, listFields, pageOf } from './list.ts'
 import { type Routes, route } from './route.ts'
 
@@ -43,14 +44,15 @@ export const WORKFLOW_ROUTES: Routes = {
     access: READ,
     query: {
       ...FILTER,
+      label: labelsField('Only the runs with this label'),
       from: optionalInteger('Only the runs that were started at this time or later.', 0),
       until: optionalInteger('Only the runs that were started before this time.', 0),
       after: optionalText('Only the runs after this one: `next` of the previous page.'),
       limit: integer('The most runs to return.', 1, 1_000, 100),
       payloads: PAYLOADS,
     },
-    answer: async ({ troupe }, { query: { after, limit, payloads, ...filter }, options, may }) => {
-      const wanted = { ...options, ...defined({ ...filter, after: positionOf(after) }), limit: limit + 1 }
+    answer: async ({ troupe }, { query: { after, label: labels, limit, payloads, ...filter }, options, may }) => {
+      const wanted = { ...options, ...defined({ ...filter, after: positionOf(after) }), labels, limit: limit + 1 }
       const found = await readableRuns(troupe, wanted, (workflow) => may('read', 'workflow', workflow))
       const items = found.slice(0, limit).map((run) => runItem(run, payloads))
       const last = found.length > limit ? items.at(-1) : undefined

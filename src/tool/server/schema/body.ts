@@ -26,6 +26,8 @@ export interface Bodies {
   'POST /api/entity/query': EntityCallBody
   'POST /api/runs': StartBody
   'POST /api/run/signal': SignalBody
+  'POST /api/run/update': UpdateBody
+  'POST /api/run/query': QueryBody
   /** Spans of an OpenTelemetry SDK, in OpenTelemetry's form `ExportTraceServiceRequest`. */
   'POST /v1/traces': { readonly resourceSpans?: readonly JsonValue[] }
 }
@@ -206,6 +208,17 @@ export interface StartBody {
   readonly input?: JsonValue
   /** A signal that the run gets in the same commit. If the run exists, it gets only the signal. */
   readonly signal?: SignalBody
+}
+
+interface QueryBody {
+  readonly name: string
+  /** Default: undefined. */
+  readonly input?: JsonValue
+}
+
+export interface UpdateBody extends QueryBody {
+  /** A repeat with this name and this deduplication id changes nothing, and gets the first answer. */
+  readonly deduplicate?: string
 }
 
 export interface SignalBody {

@@ -12,9 +12,9 @@ export function runItem({ workflow, id, state, startedAt, changedAt, error }: Ru
 }
 
 export function runAnswer(status: RunStatus, payloads: boolean): RunAnswer {
-  const { version, steps, waitsFor, parent, traceId, progress } = status
+  const { version, steps, waitsFor, labels, unread, parent, traceId, progress } = status
   const shown = payloads && progress !== undefined && { progress: toJson(progress) }
-  return { ...runItem(status, payloads), version, steps, waitsFor, parent, traceId, ...shown }
+  return { ...runItem(status, payloads), version, steps, waitsFor, labels, unread, parent, traceId, ...shown }
 }
 
 export function eventItem(
@@ -23,7 +23,8 @@ export function eventItem(
   { payloads, valueLimit }: { readonly payloads: boolean; readonly valueLimit: number },
 ): RunEventItem {
   if (event.type === 'spawn') return { index, ...event, ...defined({ child: value as RunEventItem['child'] }) }
-  return { index, ...event, ...(payloads && { ...cutValue(value, valueLimit), ...errorOf(error) }) }
+  const outcome = event.type === 'answer' && { isFailed: error !== undefined }
+  return { index, ...event, ...outcome, ...(payloads && { ...cutValue(value, valueLimit), ...errorOf(error) }) }
 }
 
 function errorOf(error: FailureRecord | undefined): Pick<RunItem, 'error'> {

@@ -1,8 +1,9 @@
-/** Reads the state and the end of a run, for the HTTP API and the command line. */
+/** Reads the state and the end of a run, and asks its handlers, for the HTTP API and the command line. */
 
-import type { RunHandle, RunState, RunStatus } from '../../../api/workflow/definition/handle.ts'
-import { TroupeError } from '../../../base/error.ts'
+import type { RunHandle, RunSignalOptions, RunState, RunStatus } from '../../../api/workflow/definition/handle.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { handlerFailure } from '../http/failure.ts'
 
 export const UNFINISHED: readonly RunState[] = ['queued', 'running', 'waiting', 'paused', 'stuck']
 
@@ -11,6 +12,19 @@ export async function existingRun(workflow: string, run: RunHandle, options: Cal
   if (status === undefined)
     throw new TroupeError('NOT_FOUND', `run '${run.id}' of workflow '${workflow}' does not exist, or has expired`)
   return status
+}
+
+/** Sends an update or a query. An error of the application gets the code `HANDLER_FAILED`. */
+export function askRun(
+  run: RunHandle,
+  { kind, name, input }: { readonly kind: 'update' | 'query'; readonly name: string; readonly input: unknown },
+  options: RunSignalOptions,
+): Promise<unknown> {
+  const answer = kind === 'update' ? run.update(name, input, options) : run.query(name, input, options)
+  return answer.catch((error: unknown) => {
+    if (isTroupeError(error) || options.signal?.aborted === true) throw error
+    throw handlerFailure(`${kind} '${name}' of run '${run.id}'`, error)
+  })
 }
 
 /**

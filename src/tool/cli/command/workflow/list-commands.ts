@@ -4,6 +4,7 @@ import type { RunFilter, RunSummary } from '../../../../api/workflow/definition/
 import { RUN_STATES } from '../../../../api/workflow/history/head.ts'
 import { defined } from '../../../../base/argument.ts'
 import { ALL_NAMESPACES } from '../../../../contract/convention/namespace.ts'
+import { readLabels } from '../../../server/workflow/labels.ts'
 import {
   CLIENT_FLAGS,
   callOptions,
@@ -57,6 +58,7 @@ const runs: Command = {
   parameters: ['[WORKFLOW]'],
   flags: {
     ...STATE_FLAG,
+    label: { value: 'NAME=VALUE', help: 'only runs with this label; can be repeated, the rarest first' },
     from: { value: 'TIME', help: 'only runs that were started at this time or later, such as 2031-12-24T18:00Z' },
     until: { value: 'TIME', help: 'only runs that were started before this time' },
     limit: { value: 'N', help: `at most N runs; default ${SHOWN_RUNS}, with --json all` },
@@ -65,13 +67,19 @@ const runs: Command = {
   examples: [
     ['troupe workflow runs --state paused,stuck', 'the runs that need a person'],
     ['troupe workflow runs order --from 2031-12-24', 'the runs of one workflow since a day'],
+    ['troupe workflow runs --label customer=ann', 'the runs of one customer'],
     ['troupe workflow runs order --json | jq -r .id', 'the ids of all its runs'],
   ],
   notes: ['The list is no snapshot: it may lack or repeat a run whose state changes meanwhile.'],
   run: (line, terminal) => {
     checkOneNamespace(line, terminal)
     const times = defined({ from: line.time('from'), until: line.time('until') })
-    const wanted = { ...callOptions(line), ...filterOf(line), ...times }
+    const wanted = {
+      ...callOptions(line),
+      ...filterOf(line),
+      ...times,
+      labels: readLabels('--label', line.texts('label')),
+    }
     const limit = line.count('limit', 1) ?? (line.has('json') ? Number.POSITIVE_INFINITY : SHOWN_RUNS)
     return withClient(line, terminal, async function* (client) {
       if (line.has('json')) {

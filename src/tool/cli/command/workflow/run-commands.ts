@@ -1,23 +1,28 @@
-/** The commands on one run of a workflow: `show`, `start`, `signal`, `result`, `cancel`, `kill`, `resume` and `fork`. */
+/** The commands on one run of a workflow, such as `show`, `start`, `signal` and `cancel`. */
 
-import type { RunHandle, RunStatus } from '../../../../api/workflow/definition/handle.ts'
+import type { RunHandle, RunStatus, StartOptions } from '../../../../api/workflow/definition/handle.ts'
 import { defined } from '../../../../base/argument.ts'
 import { TroupeError } from '../../../../base/error.ts'
-import { awaitEnd, existingRun, UNFINISHED } from '../../../server/workflow/runs.ts'
-import { CLIENT_FLAGS, callOptions, onCluster } from '../../client/client-command.ts'
+import { readLabels } from '../../../server/workflow/labels.ts'
+import { askRun, awaitEnd, existingRun, UNFINISHED } from '../../../server/workflow/runs.ts'
+import { CLIENT_FLAGS, callOptions, onCluster, UNTIMED_FLAGS } from '../../client/client-command.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import type { Result, Results } from '../../line/result.ts'
 import { givenValue, VALUE_FLAGS } from '../../line/value.ts'
-import { elapsed, show, visible } from '../../terminal/text.ts'
+import { elapsed, row, show, visible } from '../../terminal/text.ts'
 import { stateText, statusText, timelineText } from './run-text.ts'
 
 const SHOWN_EVENTS = 200
 
 const RUN = ['WORKFLOW', 'ID']
-const ID_FLAG: Flags = { id: { value: 'ID', help: 'the id of the new run; default: a random one' } }
+const NEW_RUN_FLAGS: Flags = {
+  id: { value: 'ID', help: 'the id of the new run; default: a random one' },
+  label: { value: 'NAME=VALUE', help: 'a label of the new run; can be repeated' },
+}
 const CHECKED_NOTE = 'A running program must execute the workflow, because it checks the value against its schema.'
+const ASKED_NOTE = 'A running program must execute the workflow. If its code throws, the exit code is 1.'
 
 /** A run, and the command that names it. */
 interface Named {
@@ -43,7 +48,8 @@ const showRun: Command = {
   ],
   notes: [
     `The event retry is a failed attempt that another one follows. With recovered, another program has taken the run over.
-#2 is the second use of a name. An attempt appears when it has ended.`,
+#2 is the second use of a name. An attempt appears when it has ended. The event answer ends an update, and fork follows
+the events that a fork has copied.`,
   ],
   run: onRun(async (named) => {
     const { run, line } = named
@@ -66,7 +72,7 @@ const start: Command = {
   summary: 'start a run, and print its id',
   parameters: ['WORKFLOW', '[INPUT]'],
   flags: {
-    ...ID_FLAG,
+    ...NEW_RUN_FLAGS,
     result: { help: `wait for the end, and print the result as 'workflow result' does` },
     ...VALUE_FLAGS,
     'json-value': { help: 'parse INPUT as JSON' },
@@ -84,7 +90,7 @@ input it fails with CONFLICT. The INPUT - reads standard input.`,
   awaits: () => "the end of the run: 'troupe workflow show' says what the run waits for",
   run: onCluster(async (client, line, terminal) => {
     const workflow = line.parameter(0)
-    const options = { ...callOptions(line), ...defined({ id: line.text('id') }) }
+    const options = startOptions(line)
     const run = await client.workflow(workflow).start(await optionalValue(line, 1, terminal), options)
     if (!line.has('result')) return { json: { workflow, id: run.id }, text: visible(run.id) }
     return resultOf({ workflow, run, client, line, terminal })
@@ -112,6 +118,46 @@ const signal: Command = {
     const options = { ...callOptions(line), ...defined({ deduplicate: line.text('deduplicate') }) }
     await run.signal(line.parameter(2), await optionalValue(line, 3, terminal), options)
     return { json: { workflow, id: run.id, signal: line.parameter(2) }, text: 'sent' }
+  }),
+}
+
+const update: Command = {
+  name: 'workflow update',
+  summary: 'send an update to a run, and print its answer',
+  parameters: [...RUN, 'UPDATE', '[VALUE]'],
+  flags: {
+    deduplicate: { value: 'ID', help: 'a repeat with this id changes nothing, and gets the first answer' },
+    ...VALUE_FLAGS,
+    ...CLIENT_FLAGS,
+  },
+  examples: [['troupe workflow update voucher v-7 withdraw 200 --json-value', 'with a number']],
+  notes: [ASKED_NOTE],
+  run: onRun((named) => ask(named, 'update')),
+}
+
+const query: Command = {
+  name: 'workflow query',
+  summary: 'send a query to a run, and print its answer',
+  parameters: [...RUN, 'QUERY', '[VALUE]'],
+  flags: { ...VALUE_FLAGS, ...CLIENT_FLAGS },
+  examples: [['troupe workflow query voucher v-7 covers 400 --json-value', 'changes nothing']],
+  notes: [ASKED_NOTE],
+  run: onRun((named) => ask(named, 'query')),
+}
+
+const stream: Command = {
+  name: 'workflow stream',
+  summary: 'print the values that the steps of a run write, until its end',
+  parameters: RUN,
+  flags: { from: { value: 'OFFSET', help: 'begin at this offset; default 0' }, ...UNTIMED_FLAGS },
+  examples: [['troupe workflow stream chat chat-7', 'the offset, step, type and value of each entry']],
+  notes: ['The type repeat says that the step begins again: discard its earlier values.'],
+  awaits: () => 'a step that writes a value',
+  run: onRun(async function* ({ run, line }) {
+    for await (const entry of run.stream({ from: line.count('from') ?? 0 })) {
+      const { offset, step, type, value } = entry
+      yield { json: entry, text: row(`${offset}`, step, type, ...(type === 'value' ? [show(value)] : [])) }
+    }
   }),
 }
 
@@ -170,7 +216,11 @@ const fork: Command = {
   name: 'workflow fork',
   summary: 'start a new run with the history of a run up to a step',
   parameters: [...RUN, 'STEP'],
-  flags: { count: { value: 'N', help: 'which use of the name STEP it is; default 1' }, ...ID_FLAG, ...CLIENT_FLAGS },
+  flags: {
+    count: { value: 'N', help: 'which use of the name STEP it is; default 1' },
+    ...NEW_RUN_FLAGS,
+    ...CLIENT_FLAGS,
+  },
   examples: [['troupe workflow fork order order-7 charge --id order-7b', 'execute charge and all later steps again']],
   notes: [
     `Prints the id of the new run. The first run stays as it is. The new one takes the earlier steps for done, so fork a
@@ -178,13 +228,25 @@ failed saga from its first undone step: a later one is refused.`,
   ],
   run: onRun(async (named) => {
     const { workflow, run, line } = named
-    const more = defined({ count: line.count('count', 1), id: line.text('id') })
-    const { id } = await run.fork({ ...callOptions(line), from: line.parameter(2), ...more })
+    const more = defined({ count: line.count('count', 1) })
+    const { id } = await run.fork({ ...startOptions(line), from: line.parameter(2), ...more })
     return { json: { workflow, id }, text: visible(id), note: await programNote(named) }
   }),
 }
 
-export const RUN_COMMANDS: readonly Command[] = [showRun, start, signal, result, cancel, kill, resume, fork]
+export const RUN_COMMANDS: readonly Command[] = [
+  showRun,
+  start,
+  signal,
+  update,
+  query,
+  stream,
+  result,
+  cancel,
+  kill,
+  resume,
+  fork,
+]
 
 /** Runs a command on the run that its first two parameters name. */
 function onRun(use: (named: Named) => Results): Command['run'] {
@@ -196,6 +258,18 @@ function onRun(use: (named: Named) => Results): Command['run'] {
 
 function statusOf({ workflow, run, line }: Named): Promise<RunStatus> {
   return existingRun(workflow, run, callOptions(line))
+}
+
+function startOptions(line: CommandLine): StartOptions {
+  const labels = readLabels('--label', line.texts('label'))
+  return { ...callOptions(line), ...defined({ id: line.text('id') }), labels }
+}
+
+async function ask({ workflow, run, line, terminal }: Named, kind: 'update' | 'query'): Promise<Result> {
+  const request = { kind, name: line.parameter(2), input: await optionalValue(line, 3, terminal) }
+  const options = { ...callOptions(line), ...defined({ deduplicate: line.text('deduplicate') }) }
+  const answer = await askRun(run, request, options)
+  return { json: { workflow, id: run.id, result: answer }, text: answer === undefined ? [] : show(answer) }
 }
 
 async function optionalValue(line: CommandLine, at: number, terminal: Terminal): Promise<unknown> {

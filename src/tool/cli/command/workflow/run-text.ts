@@ -33,6 +33,8 @@ export function statusText(status: RunStatus, isFull: boolean): Promise<string> 
     ['version', String(version ?? '')],
     ['steps', String(steps)],
     ['waits for', waitsFor.join(', ')],
+    ...Object.entries(status.unread).map(([name, count]) => ['unread', `signal '${name}' (${count})`]),
+    ...Object.entries(status.labels).map(([name, value]) => ['label', `${name}=${value}`]),
     ['progress', valueText(progress, isFull)],
     ['parent', parent === undefined ? '' : `${parent.workflow} ${parent.id}`],
     ['trace', traceId ?? ''],
@@ -44,13 +46,20 @@ export function statusText(status: RunStatus, isFull: boolean): Promise<string> 
 }
 
 export function timelineText(events: readonly RunEvent[], isFull: boolean): Promise<string> {
-  const rows = events.map(({ type, at, kind, name, count = 1, attempt, began, value, error }) => {
+  const rows = events.map((event) => {
+    const { type, at, kind, name, count = 1, attempt, began } = event
     const call = [kind, name, count > 1 ? `#${count}` : undefined].filter((part) => part !== undefined).join(' ')
     const took = began === undefined ? '' : elapsed(Math.max(0, at - began))
-    const detail = valueText(error === undefined ? value : errorText(error), isFull)
-    return [timeText(at), type, call, String(attempt ?? ''), took, detail]
+    return [timeText(at), type, call, String(attempt ?? ''), took, valueText(detailOf(event), isFull)]
   })
   return columns([['TIME', 'EVENT', 'CALL', 'ATTEMPT', 'TOOK', 'VALUE OR ERROR'], ...rows])
+}
+
+function detailOf({ type, kind, value, error }: RunEvent): unknown {
+  if (error !== undefined) return errorText(error)
+  if (type === 'fork') return `of run '${show(value)}'`
+  // Only a timeout gives these waits an event of their own.
+  return kind === 'until' || kind === 'signal' ? 'timed out' : value
 }
 
 function errorText(error: FailureRecord | undefined): string {

@@ -46,7 +46,15 @@ import type {
   TopicItem,
 } from './topics.ts'
 import type { ReceivedAnswer, ReplyAnswer, ResultAnswer, SentAnswer, SentManyAnswer, SettledAnswer } from './work.ts'
-import type { HistoryAnswer, RunAnswer, RunItem, RunsAnswer, StartedAnswer, WorkflowItem } from './workflows.ts'
+import type {
+  HistoryAnswer,
+  RunAnswer,
+  RunItem,
+  RunStreamItem,
+  RunsAnswer,
+  StartedAnswer,
+  WorkflowItem,
+} from './workflows.ts'
 
 /** The answer of each route, by its method and path. A route cannot give another one. */
 export interface Answers {
@@ -126,6 +134,8 @@ export interface Answers {
   'GET /api/run': RunAnswer
   'GET /api/run/history': HistoryAnswer
   'POST /api/run/signal': Changed
+  'POST /api/run/update': ReplyAnswer
+  'POST /api/run/query': ReplyAnswer
   'POST /api/run/cancel': Changed
   'POST /api/run/kill': Changed
   'POST /api/run/resume': Changed
@@ -152,6 +162,7 @@ export interface Streams {
   'GET /api/records/watch': DeliveredRecord
   'GET /api/queue/events': QueueEventItem
   'GET /api/runs/watch': RunItem
+  'GET /api/run/stream': RunStreamItem
 }
 
 /**

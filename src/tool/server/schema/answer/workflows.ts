@@ -1,7 +1,7 @@
 /** Declares the answers about workflows and their runs. */
 
 import type { FailureRecord } from '../../../../api/message/failure-record.ts'
-import type { RunEvent, RunState, RunStatus } from '../../../../api/workflow/definition/handle.ts'
+import type { RunEvent, RunState, RunStatus, RunStreamEntry } from '../../../../api/workflow/definition/handle.ts'
 import type { JsonValue, Page, Warned } from './basic.ts'
 
 /** An item of `GET /api/workflows`, whose answer is a `Page`. */
@@ -31,7 +31,9 @@ export interface RunsAnswer extends Warned {
 }
 
 /** The answer of `GET /api/run?workflow=…&id=…`, which describes one run. */
-export interface RunAnswer extends RunItem, Pick<RunStatus, 'version' | 'steps' | 'waitsFor' | 'parent' | 'traceId'> {
+export interface RunAnswer
+  extends RunItem,
+    Pick<RunStatus, 'version' | 'steps' | 'waitsFor' | 'labels' | 'unread' | 'parent' | 'traceId'> {
   /** The latest value of `run.progress`. It needs `payloads=true`. */
   readonly progress?: JsonValue
   /** The result of a completed run. It needs `payloads=true`. */
@@ -49,6 +51,8 @@ export interface RunEventItem extends Omit<RunEvent, 'value' | 'error'> {
   readonly index: number
   /** The run that a `spawn` has started. */
   readonly child?: { readonly workflow: string; readonly id: string }
+  /** Whether an `answer` is an error. */
+  readonly isFailed?: boolean
   /** The input of the run, a result, or the value of a signal. It needs `payloads=true`. */
   readonly value?: JsonValue
   /** Stands instead of a `value` that is longer than `valueLimit`: the beginning of its JSON. */
@@ -57,6 +61,14 @@ export interface RunEventItem extends Omit<RunEvent, 'value' | 'error'> {
   readonly valueCharacters?: number
   /** The error of a failure. It needs `payloads=true`. */
   readonly error?: FailureRecord
+}
+
+/** An event of `GET /api/run/stream`. Its id is its `offset`. */
+export interface RunStreamItem extends Omit<RunStreamEntry, 'value'> {
+  /** The value that the step has written. */
+  readonly value?: JsonValue
+  /** Stands instead of a `value` that JSON cannot hold: the reason. */
+  readonly unreadable?: string
 }
 
 export interface StartedAnswer {

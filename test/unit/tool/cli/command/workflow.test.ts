@@ -3,7 +3,7 @@ import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { defineWorkflow, TroupeError } from '../../../../../src/index.ts'
 import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
-import { changedOrder, order, refunding } from '../../workflows.ts'
+import { changedOrder, order, refunding, voucher } from '../../workflows.ts'
 import { FakeTerminal } from '../fake-terminal.ts'
 
 let world: EntityWorld
@@ -17,6 +17,7 @@ beforeEach(() => {
   program = world.open(
     order,
     picky,
+    voucher,
     refunding(() => isBroken),
   )
   const { driver, time } = world
@@ -67,6 +68,29 @@ describe('one run', () => {
     expect(await troupe('workflow show order a --limit 1')).toEqual([0, having(/the latest 1 of 4 events:\n.+\n.+7n$/)])
   })
 
+  test('a run answers updates and queries, and its stream is printed to its end', async () => {
+    await troupe('workflow start voucher --id v')
+    expect(await troupe('workflow query voucher v covers 4 --json-value')).toEqual([0, 'true'])
+    expect(await troupe('workflow update voucher v withdraw 9 --json-value')).toEqual([
+      1,
+      having('RangeError: too much'),
+    ])
+    expect(await troupe('workflow update voucher v withdraw 5 --json-value')).toEqual([0, '0'])
+    await troupe('workflow stream voucher v --from 1')
+    expect(terminal.out).toEqual(['1\tprint\trepeat', '2\tprint\tvalue\t2n', '3\tthank\tvalue\tthank\\nyou'])
+  })
+
+  test('a fork is found by its labels, and shows them with its origin, its updates and its unread signals', async () => {
+    await troupe('workflow start voucher --id v --label customer=ann')
+    await troupe('workflow fork voucher v print --id w --label try=2')
+    await troupe('workflow signal voucher w hello')
+    await troupe('workflow update voucher w break')
+    expect(await troupe('workflow runs --label try=2')).toEqual([0, having(/^WORKFLOW.+\nvoucher +w .+$/)])
+    const printed = (await troupe('workflow show voucher w'))[1].replaceAll(/ +/g, ' ')
+    expect(printed).toContain("unread signal 'hello' (1)\nlabel customer=ann\nlabel try=2")
+    expect(printed).toMatch(/fork of run 'v'.+done until \d+ ms timed out.+update break.+answer break Error: broken/s)
+  })
+
   test('a timeline cuts long values unless --full is given, and shows values that contain themselves', async () => {
     const input: Record<string, unknown> = { text: 'x'.repeat(300) }
     input.self = new Set([input])
@@ -79,7 +103,7 @@ describe('one run', () => {
   test('ids, values and errors cannot control the terminal or forge lines', async () => {
     const id = 'a\u001b[2J\nforged'
     const lines = [
-      ['start', 'picky', id, '--id', id],
+      ['start', 'picky', id, '--id', id, '--label', `${id}=${id}`],
       ['show', 'picky', id],
       ['result', 'picky', id],
       ['resume', 'picky', id],
@@ -125,6 +149,8 @@ describe('one run', () => {
     ['workflow start order { --json-value', 2, 'must be JSON'],
     ['workflow signal order a confirmd', 2, "did you mean 'confirmed'?"],
     ['workflow fork order a charg', 2, "did you mean 'charge'?"],
+    ['workflow start order --label ann', 2, 'must be NAME=VALUE'],
+    ['workflow stream order b', 1, 'NOT_FOUND'],
     ['workflow show order b', 1, 'NOT_FOUND'],
     ['workflow result order b', 1, 'NOT_FOUND'],
     ['workflow runs --state stuck,done', 2, '--state must be some of'],

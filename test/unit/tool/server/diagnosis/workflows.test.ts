@@ -96,7 +96,7 @@ test('starts that wait for a program, refused starts and a paused queue are prob
 test('a child whose workflow no program executes is a problem of that workflow', async () => {
   const parent = defineWorkflow('parent', (run) => run.child(order, 1))
   await world.until(world.open(parent).workflow(parent).start(undefined))
-  expect(await problems()).toEqual(["NO_PROGRAM the workflow 'order' has 1 waiting start"])
+  expect(await problems()).toEqual(["NO_PROGRAM the workflow 'order' has 1 unfinished run"])
 })
 
 test('the search for problems is one scan without workflows, and reads no healthy run', { tags: 'long' }, async () => {

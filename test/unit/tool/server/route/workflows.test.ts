@@ -3,7 +3,7 @@ import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { makeToken } from '../../../../../src/tool/server/access/token.ts'
 import type { RunsAnswer } from '../../../../../src/tool/server/schema/answer/workflows.ts'
 import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
-import { bundle, order, refunding } from '../../workflows.ts'
+import { bundle, order, refunding, voucher } from '../../workflows.ts'
 import { type AskOptions, TestApi } from '../api.ts'
 
 let world: EntityWorld
@@ -16,6 +16,7 @@ beforeEach(async () => {
   program = world.open(
     order,
     bundle,
+    voucher,
     refunding(() => isBroken),
   )
   api = await world.until(TestApi.open(world.time, { driver: world.driver, seed: 1000 }))
@@ -150,6 +151,12 @@ describe('one run', () => {
     [`POST /api/run/fork${RUN}&from=charge&newId=a`, '', 409],
     ['GET /api/run?workflow=order&id=b&wait=20000', '', 404],
     ['GET /api/run/history?workflow=order&id=b', '', 404],
+    ['GET /api/run/stream?workflow=order&id=b', '', 404],
+    [`GET /api/run/stream${RUN}&from=-1`, '', 400],
+    ['GET /api/runs?label=customer', '', 400],
+    ['GET /api/runs?label=a=1&label=a=2', '', 400],
+    ['POST /api/runs?workflow=order&label=a=', {}, 400],
+    [`POST /api/runs${RUN}&label=a=1`, { signal: { name: 'confirmed' } }, 400],
     ['GET /api/runs?state=done', '', 400],
     ['GET /api/runs?after=a', '', 400],
     ['GET /api/runs/watch?workflow=a+b', '', 400],
@@ -162,7 +169,91 @@ describe('one run', () => {
   })
 })
 
+describe('updates, queries and streams', () => {
+  const VOUCHER = '?workflow=voucher&id=v'
+  const withdraw = (input: number) =>
+    get('POST /api/run/update', VOUCHER, { name: 'withdraw', input, deduplicate: 'x' })
+  beforeEach(() => start('voucher', 'v'))
+
+  async function events(query: string, headers: Record<string, string> = {}): Promise<string[]> {
+    const { body } = await api.send(`GET /api/run/stream${VOUCHER}${query}`, { headers })
+    const texts: string[] = []
+    for await (const text of body as AsyncIterable<string>)
+      if (!text.startsWith(':')) texts.push(text.replace(/,"call":"\w+"/, '').trimEnd())
+    return texts
+  }
+
+  test('a repeated update gets its first answer, and a query sees its change', async () => {
+    expect([await withdraw(2), await withdraw(2)]).toEqual([{ result: 3 }, { result: 3 }])
+    expect(await get('POST /api/run/query', VOUCHER, { name: 'covers', input: 4 })).toEqual({ result: false })
+  })
+
+  test.each<[string, object, number, string]>([
+    ['update', { name: 'withdraw', input: 9 }, 422, 'HANDLER_FAILED'],
+    ['update', { name: 'withdraw', input: 0 }, 400, 'VALIDATION'],
+    ['update', { name: 'break' }, 422, 'HANDLER_FAILED'],
+    ['update', { name: 'hang' }, 504, 'OUTCOME_UNKNOWN'],
+    ['update', {}, 400, 'INVALID_ARGUMENT'],
+    ['query', { name: 'withdraw', input: 1 }, 409, 'CONFLICT'],
+    ['query', { name: 'covers', deduplicate: 'x' }, 400, 'INVALID_ARGUMENT'],
+  ])('the %s %j fails with %i and %s', async (kind, body, status, code) => {
+    const answer = await ask(`POST /api/run/${kind}${VOUCHER}&wait=500`, { body })
+    expect(answer).toMatchObject({ status, body: { error: { code } } })
+    expect(api.failures).toEqual([])
+  })
+
+  test('an update fails with 409 if its run is cancelled meanwhile', async () => {
+    const answer = api.ask(`POST /api/run/update${VOUCHER}`, { body: { name: 'hang' } })
+    await world.pass(100)
+    await get('POST /api/run/cancel', VOUCHER)
+    expect((await world.until(answer)).status).toBe(409)
+  })
+
+  test('a stream follows its run to the end, and resumes at an offset or after the last event', async () => {
+    const followed = events('')
+    await world.pass(100)
+    await withdraw(5)
+    const all = await world.until(followed)
+    expect(all).toEqual([
+      'id: 0\ndata: {"offset":0,"type":"value","step":"print","value":{"$bigint":"1"}}',
+      'id: 1\ndata: {"offset":1,"type":"repeat","step":"print"}',
+      'id: 2\ndata: {"offset":2,"type":"value","step":"print","value":{"$bigint":"2"}}',
+      'id: 3\ndata: {"offset":3,"type":"value","step":"thank","value":"thank\\nyou"}',
+      'event: end\ndata: {"state":"completed"}',
+    ])
+    expect(await world.until(events('&from=2'))).toEqual(all.slice(2))
+    expect(await world.until(events('&from=2', { 'last-event-id': '3' }))).toEqual(all.slice(4))
+    expect((await ask(`GET /api/run/stream${VOUCHER}`, { headers: { 'last-event-id': 'x' } })).status).toBe(400)
+  })
+
+  test.each<[string, string, unknown?]>([
+    ['read', 'GET /api/run/stream'],
+    ['read', 'POST /api/run/query', { name: 'covers', input: 1 }],
+    ['write', 'POST /api/run/update', { name: 'withdraw', input: 1 }],
+  ])('a token needs the right %s on the workflow for %s', async (right, place, body) => {
+    const statusWith = async (...grants: string[]) =>
+      (await world.until(api.send(place + VOUCHER, { ...granted(...grants), body }))).status
+    expect(await statusWith(right === 'read' ? 'write' : 'read', 'admin:workflow:order')).toBe(403)
+    expect(await statusWith(`${right}:workflow:voucher`)).toBe(200)
+  })
+})
+
 describe('lists', () => {
+  test('runs are selected by the labels of their start or fork, among those that the token may read', async () => {
+    await get('POST /api/runs', `${RUN}&label=customer=a=b`, {})
+    await get('POST /api/runs', '?workflow=refund&label=customer=a=b', {})
+    await start('order', 'other')
+    await get('POST /api/run/fork', `${RUN}&from=charge&newId=b&label=try=2`)
+    await world.pass(100)
+    const ids = async (query: string) =>
+      ((await ask(`GET /api/runs?${query}`, granted('read:workflow:order'))).body as RunsAnswer).items.map(
+        ({ id }) => id,
+      )
+    expect(await ids('label=customer=a=b')).toEqual(['b', 'a'])
+    expect(await ids('label=customer=a=b&label=try=2')).toEqual(['b'])
+    expect((await get('GET /api/run', '?workflow=order&id=b')).labels).toEqual({ customer: 'a=b', try: '2' })
+  })
+
   test('the workflows come with their programs, and with counts that stop at a limit', async () => {
     for (const id of ['a', 'b', 'c']) await start('order', id)
     await start('refund', 'd')
