@@ -5,7 +5,7 @@ import type { RunAnswer, RunEventItem } from '../src/tool/server/schema/answer/w
 export interface Call {
   readonly key: string
   /** `run` stands for an event of the whole run, such as its start. */
-  readonly kind: NonNullable<RunEventItem['kind']> | 'run'
+  readonly kind: NonNullable<RunEventItem['kind']> | 'update' | 'answer' | 'run'
   readonly name: string
   /** Which use of the name it is. */
   readonly count: number
@@ -31,6 +31,7 @@ const RUN_EVENTS: Partial<Record<RunEventItem['type'], string>> = {
   cancel: 'told to stop',
   resume: 'resumed',
   recovered: 'moved to another program',
+  fork: 'forked',
   end: 'ended',
 }
 const OUTCOMES: Partial<Record<RunEventItem['type'], Call['outcome']>> = {
@@ -39,6 +40,8 @@ const OUTCOMES: Partial<Record<RunEventItem['type'], Call['outcome']>> = {
   retry: 'retrying',
   spawn: 'waiting',
   signal: 'received',
+  update: 'received',
+  answer: 'done',
 }
 /** An item of `waitsFor`, such as `signal 'confirmed' #2`. */
 const WAIT = /^(\w+)(?: '(.*)')?(?: #(\d+))?$/s
@@ -49,7 +52,7 @@ export function callsOf(events: readonly RunEventItem[], startedAt: number): rea
   const idleSince = signalWaits(events)
   for (const event of events) {
     const { type, at, index, name = RUN_EVENTS[type] ?? '', count = 1 } = event
-    const kind = event.kind ?? (type === 'signal' ? 'signal' : 'run')
+    const kind = event.kind ?? (type === 'signal' || type === 'update' || type === 'answer' ? type : 'run')
     const key = event.kind === undefined ? `${index}` : `${kind} ${count} ${name}`
     const start = Math.min(at, event.began ?? idleSince.get(event) ?? at)
     const call: Call = calls.get(key) ?? { key, kind, name, count, events: [], start, end: at, outcome: '' }
@@ -65,8 +68,10 @@ export function callsOf(events: readonly RunEventItem[], startedAt: number): rea
   return [...calls.values()].sort((one, other) => one.start - other.start)
 }
 
-function outcomeOf({ type, at }: RunEventItem, { kind, events }: Call, startedAt: number): Call['outcome'] {
-  if (type === 'failed' && kind === 'signal') return 'timed out'
+function outcomeOf({ type, at, isFailed }: RunEventItem, { kind, events }: Call, startedAt: number): Call['outcome'] {
+  if (isFailed === true) return 'failed'
+  // Only a timeout gives these waits an event of their own.
+  if (type !== 'signal' && (kind === 'signal' || kind === 'until')) return 'timed out'
   // A detached child has no `spawn`. Neither has a child whose result a fork has copied from an earlier run.
   if (type === 'done' && kind === 'child' && events.length === 1 && at >= startedAt) return 'detached'
   return OUTCOMES[type] ?? ''
@@ -95,8 +100,8 @@ function signalWaits(events: readonly RunEventItem[]): ReadonlyMap<RunEventItem,
   return waits
 }
 
-export function isFailure({ type }: RunEventItem): boolean {
-  return type === 'retry' || type === 'failed'
+export function isFailure({ type, isFailed = false }: RunEventItem): boolean {
+  return isFailed || type === 'retry' || type === 'failed'
 }
 
 /** Names a call without its kind, such as `charge #2`. */

@@ -115,6 +115,8 @@ function Facts({ run, events }: PartProps): VNode {
         <Time at={changedAt} />
       </Fact>
       {waitsFor.length > 0 && <Fact name="Waits for">{waitsFor.join(', ')}</Fact>}
+      <Unread run={run} />
+      <Labels run={run} />
       {parent !== undefined && (
         <Fact name="Parent">
           <RunLink run={parent} /> <small>{parent.workflow}</small>
@@ -142,6 +144,27 @@ function Facts({ run, events }: PartProps): VNode {
         </Fact>
       )}
     </dl>
+  )
+}
+
+function Unread({ run }: Pick<PartProps, 'run'>): VNode | null {
+  const signals = Object.entries(run.unread).map(([name, times]) => `signal '${name}' (${count(times)})`)
+  return signals.length === 0 ? null : <Fact name="Unread">{signals.join(', ')}</Fact>
+}
+
+function Labels({ run }: Pick<PartProps, 'run'>): VNode | null {
+  const labels = Object.entries(run.labels).map(([name, value]) => `${name}=${value}`)
+  if (labels.length === 0) return null
+  return (
+    <Fact name="Labels">
+      {labels.map((label) => (
+        <p key={label}>
+          <a class="name" href={linkTo('workflows', { label })}>
+            {label}
+          </a>
+        </p>
+      ))}
+    </Fact>
   )
 }
 

@@ -29,9 +29,13 @@ const CONTENTS: Partial<Record<RunEventItem['type'], string>> = {
   retry: 'Error',
   failed: 'Error',
   signal: 'Value',
+  update: 'Input',
+  answer: 'Answer',
+  fork: 'Origin',
   cancel: 'Reason',
   end: 'Outcome',
 }
+const WITH_RESULT: ReadonlySet<Call['kind']> = new Set(['step', 'undo', 'child'])
 
 export function Outcome({ call: { outcome, events } }: { readonly call: Call }): VNode | null {
   if (outcome === '') return null
@@ -48,7 +52,7 @@ export function CallDetails({ run, call }: { readonly run: RunPlace; readonly ca
   const [most, setMost] = useState(ATTEMPTS)
   const child = events[0]?.child
   const detached = call.outcome === 'detached' ? call.name : undefined
-  const shown = events.filter(({ type }) => type in CONTENTS && kind !== 'sleep').reverse()
+  const shown = events.filter(({ type }) => type in CONTENTS && (type !== 'done' || WITH_RESULT.has(kind))).reverse()
   return (
     <Details
       label="Call"

@@ -48,7 +48,8 @@ function Content({ run: { workflow, id }, event: { index, at }, detached }: Cont
   if (event?.at !== at) return <Empty>The run has begun a fresh history.</Empty>
   if (event.error !== undefined) return <ErrorText error={event.error} />
   if (event.valueStart !== undefined) return <Empty>The value is too large for JSON. Read it in a program.</Empty>
-  if (detached !== undefined && typeof event.value === 'string')
-    return <RunLink run={{ workflow: detached, id: event.value }} />
+  const linked = event.type === 'fork' ? workflow : detached
+  if (linked !== undefined && typeof event.value === 'string')
+    return <RunLink run={{ workflow: linked, id: event.value }} />
   return <Value value={event.value} />
 }

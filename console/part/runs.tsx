@@ -8,7 +8,7 @@ import { useLive } from '../api/live.ts'
 import { counted } from '../number.ts'
 import { duration } from '../time.ts'
 import { Failed, Missing } from './failure.tsx'
-import { Choice, Menu, TimeFilter } from './filter.tsx'
+import { Choice, Filter, Menu, TimeFilter } from './filter.tsx'
 import { PageButtons } from './page-buttons.tsx'
 import { capitalized, hasEnded, RUN_STATES, RunLink, StateOfRun } from './run-state.tsx'
 import { type Column, Table } from './table.tsx'
@@ -18,9 +18,10 @@ const LIMIT = 50
 const STATES = [['', 'Any'] as const, ...RUN_STATES.map((state) => [state, capitalized(state)] as const)]
 
 export function Runs({ names }: { readonly names: readonly string[] }): VNode {
-  const { name, state, from, until, after } = Object.fromEntries(address.value.query)
+  const { name, state, from, until, after, label: typed = '' } = Object.fromEntries(address.value.query)
+  const label = /^[^=]+=./s.test(typed) ? typed : undefined
   const [isOpen, setIsOpen] = useState(false)
-  const get = `runs?${queryText({ workflow: name, state, from, until, after, limit: LIMIT, payloads: isOpen || undefined })}`
+  const get = `runs?${queryText({ workflow: name, state, label, from, until, after, limit: LIMIT, payloads: isOpen || undefined })}`
   const { answer, error, isFormer } = useLive<RunsAnswer>(get)
   const known = [...new Set([...names, name || []].flat())]
   const workflow = name || (names.length === 1 ? names[0] : undefined)
@@ -40,7 +41,9 @@ export function Runs({ names }: { readonly names: readonly string[] }): VNode {
         <TimeFilter name="from" label="Started from" />
         <TimeFilter name="until" label="Started before" />
         {workflow !== undefined && <Opener workflow={workflow} />}
+        <Filter name="label" label="Label" />
       </div>
+      {typed !== '' && label === undefined && <Empty>To filter by a label, write it as name=value.</Empty>}
       {answer !== undefined && error !== undefined && <Failed error={error} />}
       {answer === undefined ? (
         <Missing error={error} />

@@ -26,7 +26,7 @@ const KEYS = {
   step: 'step',
   undo: 'undo',
   child: 'child',
-  signal: 'signal',
+  signal: 'signal or update',
   queue: 'sleep or pause',
   failure: 'failure',
 }
@@ -147,7 +147,7 @@ function Bar({ call, axis }: { readonly call: Call; readonly axis: Axis }): VNod
     return left <= 100 && right >= 0 && <i class={`stage ${stage}`} style={style} />
   }
   const hasAttempts = kind === 'step' || kind === 'undo'
-  const isWait = hasAttempts || kind === 'sleep' || events.length === 0
+  const isWait = hasAttempts || kind === 'sleep' || kind === 'until' || events.length === 0
   return (
     <span class="lane" aria-hidden="true">
       {piece(isWait ? 'queue' : events.some(isFailure) ? `${kind} failed-bar` : kind, start, end)}

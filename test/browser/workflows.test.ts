@@ -3,6 +3,7 @@ import type { Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { defineWorkflow, fixedDelay, open, type RunHandle, type RunStatus, type Troupe } from '../../src/index.ts'
 import { until } from '../process/os-process.ts'
+import { voucher } from '../unit/tool/workflows.ts'
 import { SCRIPT } from './data.ts'
 import { browserPath, Site } from './site.ts'
 
@@ -75,7 +76,10 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
 
   beforeAll(async () => {
     site = await Site.open(1)
-    troupe = await open({ connect: site.cluster.addresses, workflows: [order, parcel, sender, refund, bulk, rounds] })
+    troupe = await open({
+      connect: site.cluster.addresses,
+      workflows: [order, parcel, sender, refund, bulk, rounds, voucher],
+    })
     page = await site.visit('workflows')
     page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => errors.push(error.message))
@@ -261,5 +265,28 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
       'Kill',
       'Fork from this step',
     ])
+  })
+
+  test('a label finds a fork, whose page shows its labels, unread signals, updates and origin as text', async () => {
+    const origin = await troupe.workflow(voucher).start(undefined, { id: 'origin' })
+    const waits = (run: RunHandle) => until(async () => (await run.status())?.waitsFor[0] === 'until #2')
+    await waits(origin)
+    const fork = await origin.fork({ from: 'print', id: 'copy', labels: { note: SCRIPT } })
+    await waits(fork)
+    await fork.signal(SCRIPT)
+    await expect(fork.update('break')).rejects.toThrow('broken')
+    await go('workflows')
+    await page.getByLabel('Label').fill('note')
+    await seen('write it as name=value')
+    await page.getByLabel('Label').fill(`note=${SCRIPT}`)
+    await shows('Runs', ['copy'])
+    await page.getByRole('link', { name: 'copy' }).click()
+    await seen(`signal '${SCRIPT}' (1)`)
+    for (const name of ['until timed out', 'update break received', 'answer break failed', 'until #2 waiting'])
+      await page.getByRole('row', { name }).waitFor()
+    await page.getByRole('link', { name: 'run forked' }).click()
+    await page.getByRole('link', { name: 'origin' }).waitFor()
+    await page.getByRole('link', { name: `note=${SCRIPT}` }).click()
+    await shows('Runs', ['copy'])
   })
 })
