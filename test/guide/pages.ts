@@ -140,6 +140,17 @@ export const PAGES: Readonly<Record<string, Page>> = {
     ],
   },
   'docs/guide/workflows/updates.md': { end: CLOSE, prints: ['300', 'false'] },
+  'docs/guide/workflows/streams.md': {
+    reader: `
+      let asked = 0
+      async function* askModel(_question: string, _signal: AbortSignal) {
+        yield 'Sencha '
+        if (asked++ === 0) throw new Error('the model is overloaded')
+        yield* ['is ', 'green.']
+      }`,
+    end: CLOSE,
+    prints: ['Sencha is green.'],
+  },
   'docs/guide/workflows/starts-and-limits.md': {
     reader: `
       import { memoryDriver } from 'troupe'
