@@ -75,11 +75,11 @@ function* starts({ notes, runs, dead }: Case): Iterable<string> {
 function* deadlines(run: Case): Iterable<string> {
   const { notes } = run
   for (const [name, wait] of notes.waits) {
-    const { began, end, storedAt = Number.POSITIVE_INFINITY } = wait
+    const { began, end } = wait
     if (end === undefined || began <= (notes.fork?.at ?? 0)) continue
     const [first, last] = [Math.min(...wait.deadlines), Math.max(...wait.deadlines)]
     for (const value of end.signals)
-      if ((notes.messages.get(value)?.sentAt ?? 0) > Math.max(last, storedAt))
+      if ((notes.messages.get(value)?.sentAt ?? 0) > last)
         yield `${value} has won ${name} after its deadline`
     if (end.signals.length > 0) continue
     if (end.at < first) yield `${name} has ended ${first - end.at} ms early`

@@ -146,9 +146,9 @@ export class Interpreter {
     const computer = this.#computer
     const wait: Wait = waits.get(name) ?? { part, began: run.now(), deadlines: [] }
     waits.set(name, wait)
-    if (wait.storedAt === undefined && wait.end === undefined) {
+    if (wait.isStored !== true && wait.end === undefined) {
       wait.deadlines.push(run.now() + part.ms * this.#stretch)
-      computer.at(computer.now() + STORING_MS, () => (wait.storedAt ??= computer.wallTime()))
+      computer.at(computer.now() + STORING_MS, () => (wait.isStored = true))
     }
     const signals = [(await waiting) ?? []].flat().map(String)
     wait.end ??= { at: run.now(), signals }
@@ -184,7 +184,7 @@ export class Interpreter {
 
   async #child(run: Run, part: PartOf<'child'>, updates: readonly string[]): Promise<unknown> {
     const { workflow, number: plan } = part.plan
-    const child = run.child(this.workflows[workflow], { plan }, part.sort === 'named' ? { id: part.name } : {})
+    const child = run.spawn(this.workflows[workflow], { plan }, part.sort === 'named' ? { id: part.name } : {})
     this.#ledger.see(run.id, `id of ${part.name}`, child.id)
     await this.#body(run, part.body, updates)
     if (part.sort === 'signalled') await this.#send(run, part, { workflow, id: child.id })

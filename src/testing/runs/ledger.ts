@@ -18,8 +18,8 @@ export interface Wait {
   readonly began: WallMillis
   /** A program may die before it has stored its deadline. The next one may then have another. */
   readonly deadlines: WallMillis[]
-  /** Since when the deadline must be stored. */
-  storedAt?: WallMillis
+  /** Whether a program has had the time to store the deadline. */
+  isStored?: boolean
   /** Without signals, the time has won. */
   end?: { readonly at: WallMillis; readonly signals: readonly string[] }
 }
