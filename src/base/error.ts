@@ -112,7 +112,7 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
   ),
   HANDLER_FAILED: failed(
     false,
-    'The handler of an entity has thrown an error in a call through the HTTP API, so the entity has not changed. `details.failure` describes the error. Correct the call or the handler.',
+    'A handler has thrown an error in a call through the HTTP API, or the handler of an update has thrown an error of Troupe. An entity has not changed, but a run keeps what its handler has done. `details.failure` describes the error. Correct the call or the handler.',
   ),
   CLOSED: failed(false, 'The handle, connection or node is closed. Open a new one.'),
   ABORTED: failed(

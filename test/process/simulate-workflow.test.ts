@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { describe, expect, test, vi } from 'vitest'
-import { defineMap, defineQueue, defineWorkflow, type WorkflowRun } from '../../src/index.ts'
+import { defineMap, defineQuery, defineQueue, defineUpdate, defineWorkflow, type WorkflowRun } from '../../src/index.ts'
 import { simulateWorkflow } from '../../src/simulation.ts'
 
 const DAY = 86_400_000
@@ -202,4 +202,29 @@ describe('a mistake', () => {
     for (const options of [{ signals: [] }, { workflows: order }, { workflows: [{ ...order }] }, { observe: 1 }])
       await expect(simulateWorkflow(order, 1, options as never)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
+})
+
+test.each([
+  ['its input', (text: string) => text, /^$/],
+  ['the date', () => new Date().toISOString(), /`new Date\(\)` outside a step/],
+])('the simulation checks updates, queries, scopes and streams of a handler that uses %s', async (_, noteOf, found) => {
+  const [say, said] = [defineUpdate<string, void>('say'), defineQuery<void, string>('said')]
+  const chat = defineWorkflow('chat', async (run) => {
+    let note = ''
+    run.handle(said, () => note)
+    run.handle(say, (text) => {
+      note = noteOf(text)
+    })
+    await run.until(() => note !== '')
+    await run.scope((part) => part.step('write', ({ write }) => write(note)))
+    return note
+  })
+  const { failure = '' } = await simulateWorkflow(chat, undefined, {
+    interact: async (run) => {
+      await run.update(say, 'hello')
+      expect(await run.query(said)).not.toBe('')
+      for await (const { step } of run.stream()) expect(step).toBe('write')
+    },
+  })
+  expect(failure).toMatch(found)
 })

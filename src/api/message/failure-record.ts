@@ -1,5 +1,8 @@
 /** Turns anything that was thrown into a readable record of limited size. */
 
+import { defined } from '../../base/argument.ts'
+import { TroupeError } from '../../base/error.ts'
+
 /** A record of an error, or of anything else that was thrown. */
 export interface FailureRecord {
   /** The error's class, or the type of what was thrown. */
@@ -170,4 +173,11 @@ function jsonBytes(record: object): Uint8Array | undefined {
 
 function cut(text: string, limit: number): string {
   return text.length <= limit ? text : `${text.slice(0, limit - 1)}…`
+}
+
+/** Gives a code to an error that a handler of the application has thrown. */
+export function handlerFailure(handler: string, error: unknown): TroupeError {
+  const { name, message, code } = failureRecord(error)
+  const details = { failure: defined({ name, message, code }) }
+  return new TroupeError('HANDLER_FAILED', `${handler} has thrown ${name}: ${message}`, { details })
 }

@@ -4,9 +4,10 @@ import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { type StandardSchema, validate } from '../../data/schema.ts'
 import { isPromise } from '../../data/waiting.ts'
+import { handlerFailure } from '../../message/failure-record.ts'
 import type { End } from '../history/changes.ts'
 import type { HistoryRecord, NewRecord } from '../history/record.ts'
-import type { RunValues } from '../history/values.ts'
+import { hasCode, type RunValues } from '../history/values.ts'
 
 export type RequestKind = 'update' | 'query'
 
@@ -80,7 +81,10 @@ export class Requests {
       const result = await answer(values.decode(update.value) as never)
       end = { state: 'completed', value: values.encode(result, `the answer to update '${update.subject}'`) }
     } catch (error) {
-      end = { state: 'failed', value: values.encodeError(error) }
+      // Its code would say that the update was refused, or can be sent again.
+      const isOfTroupe = hasCode(error) && !hasCode(error, 'CANCELLED')
+      const thrown = isOfTroupe ? handlerFailure(`update '${update.subject}' of ${this.#ports.name}`, error) : error
+      end = { state: 'failed', value: values.encodeError(thrown) }
     }
     this.unanswered--
     this.#ports.answered(answerRecord(update, end))

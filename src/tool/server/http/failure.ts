@@ -1,7 +1,5 @@
 /** Turns errors into answers of the HTTP API. */
 
-import { failureRecord } from '../../../api/message/failure-record.ts'
-import { defined } from '../../../base/argument.ts'
 import { type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Failure } from '../schema/answer/basic.ts'
 import type { HttpAnswer } from './exchange.ts'
@@ -58,13 +56,6 @@ export function failureOf(error: unknown): Failure {
     : new TroupeError('INTERNAL', 'the server failed while it answered this request: its log names the cause')
   const shown = JSON.stringify(details, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part))
   return { error: { code, message, ...(shown === '{}' ? {} : { details: JSON.parse(shown) }) } }
-}
-
-/** Gives a code to an error that a handler of the application has thrown. */
-export function handlerFailure(handler: string, error: unknown): TroupeError {
-  const { name, message, code } = failureRecord(error)
-  const details = { failure: defined({ name, message, code }) }
-  return new TroupeError('HANDLER_FAILED', `${handler} has thrown ${name}: ${message}`, { details })
 }
 
 export function jsonAnswer(

@@ -1,9 +1,9 @@
 /** Routes that call the handlers and queries of entities. */
 
 import type { WithEntitiesByName } from '../../../api/entity/call/by-name.ts'
+import { handlerFailure } from '../../../api/message/failure-record.ts'
 import { badArgument } from '../../../base/argument.ts'
 import { isTroupeError } from '../../../base/error.ts'
-import { handlerFailure } from '../http/failure.ts'
 import type { ReplyAnswer } from '../schema/answer/work.ts'
 import { text } from '../schema/field.ts'
 import { fromJson } from '../schema/json-value.ts'

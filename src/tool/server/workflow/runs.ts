@@ -1,9 +1,9 @@
 /** Reads the state and the end of a run, and asks its handlers, for the HTTP API and the command line. */
 
+import { handlerFailure } from '../../../api/message/failure-record.ts'
 import type { RunHandle, RunSignalOptions, RunState, RunStatus } from '../../../api/workflow/definition/handle.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { handlerFailure } from '../http/failure.ts'
 
 export const UNFINISHED: readonly RunState[] = ['queued', 'running', 'waiting', 'paused', 'stuck']
 

@@ -1,8 +1,11 @@
 /** The places where the features of runs meet each other. */
 
 import { beforeEach, expect, test } from 'vitest'
+import { decodeHead, encodeHead } from '../../../../src/api/workflow/history/head.ts'
+import { readRecords, writeRecord } from '../../../../src/api/workflow/history/record.ts'
+import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
 import { defineQuery, defineUpdate, defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/index.ts'
-import { DAY, failing, never, Stage, statesOf } from './stage.ts'
+import { all, DAY, failing, HOUR, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage
 beforeEach(() => {
@@ -301,4 +304,40 @@ test('a scope that is cancelled by itself gives up a hanging step', async () => 
     return part.catch(({ code }) => code)
   })
   expect(await stage.result(await stage.run(flow))).toBe('CANCELLED')
+})
+
+test('a fork whose commit fails leaves no pages, and another fork keeps its own', async () => {
+  const run = await stage.run(defineWorkflow('w', (run) => run.step('mail', () => {}).then(() => run.signal('end'))))
+  const kept = await stage.tell(run.fork({ from: 'mail' }))
+  stage.around = (commit, effects) =>
+    effects.some((effect) => effect.type === 'set' && effect.key === 'b')
+      ? Promise.reject(new Error('broken'))
+      : commit()
+  await expect(stage.tell(run.fork({ from: 'mail', id: 'b' }))).rejects.toThrow('broken')
+  await stage.world.pass(2 * HOUR)
+  const pages = stage.world.driver.maps.scan(
+    'troupe/workflow/page@troupe/workflow',
+    { from: '', until: '' },
+    { reverse: false, limit: 10 },
+  )
+  expect([(await all(pages)).length, (await kept.history()).length]).toEqual([1, 3])
+})
+
+test('a late signal that version 0.3.0 has stored still wins its wait in a replay', async () => {
+  const offer = defineWorkflow('w', (run) => run.signal('go', { timeout: 100 }))
+  const first = stage.open(offer)
+  await stage.start(first, offer)
+  const run = (await stage.replace(first)).workflow(offer).run('a')
+  await stage.world.pass(500)
+  stage.around = (commit, effects) => {
+    const written = effects.at(-1) as { value: Uint8Array }
+    const [head, writer] = [decodeHead(written.value), new ByteWriter()]
+    for (const record of readRecords(head.tail)) writeRecord(writer, { ...record, isFormer: true })
+    Object.assign(written, { value: encodeHead({ ...head, tail: writer.copy() }, writer), hunks: undefined })
+    stage.around = (next) => next()
+    return commit()
+  }
+  await stage.tell(run.signal('go', 'late'))
+  stage.open(offer)
+  expect(await stage.result(run)).toBe('late')
 })

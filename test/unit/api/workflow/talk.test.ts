@@ -57,7 +57,7 @@ test('the handler of an update goes on in the next program, and its caller gets 
 
 test('an update that cannot be answered gets a coded error', async () => {
   const mute = defineWorkflow('w', async (run) => {
-    run.handle(add, () => run.signal('never').then(Number))
+    run.handle(add, (more) => run.signal('never', more === 2 ? { timeout: 1 } : {}).then(Number))
     if (await run.signal('end')) await Promise.race([never(), stage.world.sleep(1)]).then(() => run.sleep(1))
   })
   const troupe = stage.open(mute)
@@ -69,6 +69,7 @@ test('an update that cannot be answered gets a coded error', async () => {
   expect(await codeOf(troupe.workflow('other').run('c').update(add, 1, { timeout: 100 }))).toBe('UNREACHABLE')
   expect(await codeOf(run.update('other'))).toBe('CONFLICT')
   expect(await codeOf(run.update(add, -1))).toBe('VALIDATION')
+  expect(await codeOf(run.update(add, 2))).toBe('HANDLER_FAILED')
   expect(await codeOf(run.update(add, 1, { timeout: 100 }))).toBe('OUTCOME_UNKNOWN')
   expect(await codeOf(Promise.all([run.update(add, 1), stage.world.sleep(5).then(() => run.signal('end'))]))).toBe(
     'ABORTED',

@@ -1,0 +1,43 @@
+import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { postgres } from '../../src/adapter/postgres/postgres.ts'
+import { defineQuery, defineUpdate, defineWorkflow, open } from '../../src/index.ts'
+import { gather } from '../../src/testing/conformance/case.ts'
+import { endAll } from '../process/os-process.ts'
+import { Postgres } from '../process/postgres.ts'
+
+const PATIENT = { timeout: 120_000 }
+const [say, said] = [defineUpdate<string, unknown>('say'), defineQuery<void, string[]>('said')]
+const echo = defineWorkflow('echo', (run) => run.signal('word'))
+const chat = defineWorkflow('chat', async (run) => {
+  const words: string[] = []
+  run.handle(said, () => words)
+  run.handle(say, async (word) => {
+    await run.step('write', ({ write, heartbeat }) => [write(word), heartbeat(word)])
+    const child = run.spawn(echo)
+    await child.signal('word', word)
+    words.push(word)
+    return child
+  })
+  await run.until(() => words.length === 2 && run.unanswered() === 0)
+  run.label({ last: words.at(-1) })
+})
+
+afterAll(endAll)
+
+test.skipIf(Postgres.programs() === undefined)(
+  'on PostgreSQL, another program updates, queries, reads and finds a run',
+  async () => {
+    const server = await Postgres.start()
+    onTestFinished(() => server.end())
+    await using owner = await open({ driver: postgres(server.address), workflows: [chat, echo] })
+    await using caller = await open({ driver: postgres(server.address) })
+    const run = await caller.workflow(chat).start(undefined, { ...PATIENT, labels: { user: 'ann' } })
+    const words = ['x'.repeat(10_000), 'bye']
+    const entries = gather(run.stream())
+    for (const word of words) expect(await run.update(say, word, PATIENT)).toBe(word)
+    expect([...new Set((await entries).flatMap(({ value }) => value ?? []))]).toEqual(words)
+    expect(await run.query(said, undefined, PATIENT)).toEqual(words)
+    const found = await gather(owner.workflows.list({ ...PATIENT, labels: { last: 'bye', user: 'ann' } }))
+    expect(found).toMatchObject([{ id: run.id, state: 'completed' }])
+  },
+)
