@@ -54,6 +54,8 @@ interface OwnedShardParts {
   }
   readonly unanswered: EntityShard['unanswered']
   readonly stragglers: Stragglers
+  /** Whether this program gives all its shards up. */
+  readonly isEnding: () => boolean
   /** Tells the other programs that a straggler stays here, or no longer does. */
   readonly tellKept: (id: string, isKept: boolean) => void
   /** Tells the present owner of the shard that stragglers are free, although their lock is not. */
@@ -71,6 +73,7 @@ export class OwnedShard implements EntityShard {
   readonly unanswered: EntityShard['unanswered']
   readonly fence: Fence
   readonly commits: GroupCommit
+  readonly isEnding: OwnedShardParts['isEnding']
   readonly stragglers: Stragglers
   /**
    * Resolves when this program has lost the shard or given it up, with the program that should run it next, or `''`.
@@ -110,6 +113,7 @@ export class OwnedShard implements EntityShard {
     this.definition = ports.definition
     this.parts = ports.parts
     this.number = ports.number
+    this.isEnding = ports.isEnding
     this.#hold = hold
     this.stragglers = ports.stragglers
     this.#label = String(hold.token)
@@ -142,6 +146,10 @@ export class OwnedShard implements EntityShard {
   /** The stragglers that stay with this program. */
   get kept(): Iterable<string> {
     return this.#kept ?? []
+  }
+
+  keeps(id: string): boolean {
+    return this.#kept?.has(id) === true
   }
 
   /** Whether an entity of the shard belongs here, and not to an earlier or a later owner. */

@@ -336,6 +336,7 @@ export class Ownership implements OwnerEvents {
       unanswered: this.#network.unanswered,
       askSuccessors,
       stragglers,
+      isEnding: () => this.#isEnding,
       tellKept: (id: string, isKept: boolean) => this.#network.keeps(this.#definition.name, id, isKept),
       tellFreed: (group: Group) => this.#network.frees(this.#definition.name, shard, ...group),
     }

@@ -50,6 +50,11 @@ export class Resident {
     return this.log.isIdle && !this.#isHalting && this.#execution?.isIdle !== false
   }
 
+  /** Whether a step executes. */
+  get hasAttempts(): boolean {
+    return this.#execution?.hasAttempts === true
+  }
+
   /** Whether the run has code in memory that a record may continue. */
   get isLive(): boolean {
     return this.#execution?.isOver === false

@@ -120,8 +120,15 @@ export class ShardRuns implements Residents, Home {
     return this.writer.isHeld && this.#shard.has(id)
   }
 
-  mayBegin(): boolean {
-    return this.#shard.isOpen && !this.parts.ending.aborted
+  /** A straggler that must stay for one step goes on with its others. */
+  mayBegin(id: string): boolean {
+    const shard = this.#shard
+    const stays = shard.isOpen || (shard.keeps(id) && shard.isHeld && !shard.isEnding() && this.#hasAttempts(id))
+    return stays && !this.parts.ending.aborted
+  }
+
+  #hasAttempts(id: string): boolean {
+    return this.#residents.get(id)?.hasAttempts === true
   }
 
   /** The newer program may start later, or fail to get the shard at first. */
@@ -180,6 +187,8 @@ export class ShardRuns implements Residents, Home {
 
   async #answer(request: Request): Promise<void> {
     const { id, handler } = request
+    // Calls alone must not keep a straggler here.
+    if (this.#shard.keeps(id) && !this.#hasAttempts(id)) return request.moved()
     if (handler === AWAIT_END) return this.#await(request, (head) => (hasEnded(head) ? endOf(head) : undefined))
     const [given, question] = request.input as [Command, Question?]
     if (question?.type === 'entry')

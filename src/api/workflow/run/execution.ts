@@ -115,6 +115,10 @@ export class Execution {
     return this.isOver || (this.#attempts.size === 0 && !this.#isPumping)
   }
 
+  get hasAttempts(): boolean {
+    return !this.isOver && this.#attempts.size > 0
+  }
+
   /** Lets the code take the new records, and does what follows from them. */
   poke(): void {
     if (!this.#isPumping && !this.isOver)
@@ -239,7 +243,7 @@ export class Execution {
     else if (!this.#hasPlace(call)) this.#askForPlace(call)
     else {
       survey.isActive = true
-      if (!this.#host.mayBegin()) survey.wakeAt = Math.min(survey.wakeAt, survey.now + AGAIN_MS)
+      if (!this.#host.mayBegin(this.#log.id)) survey.wakeAt = Math.min(survey.wakeAt, survey.now + AGAIN_MS)
       else if (this.#log.head?.state === 'running') this.#attempt(call, work).catch((error) => this.#broke(error))
     }
     const { cancellation } = call.scope

@@ -33,8 +33,8 @@ export interface RunHost {
   readonly parts: WorkflowParts
   readonly observer: RunObserver
   readonly runsOf: (workflow: WorkflowDefinition) => OtherRuns
-  /** Whether steps may begin. They may not while the shard is handed over. */
-  mayBegin(): boolean
+  /** Whether steps of a run may begin. They may not while it is handed over. */
+  mayBegin(id: string): boolean
   /** Called when a change of a run has failed. The run is loaded again a moment later. */
   broke(log: RunLog, error: unknown): void
 }

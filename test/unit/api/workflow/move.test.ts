@@ -222,3 +222,25 @@ test('all runs go on after a migration to other shards, and after the next move'
     expect(await visit(layout)).toMatchObject({ scanned: 20, begun: 20 })
   }
 })
+
+test('a straggler begins further steps beside its slow one', async () => {
+  const parallel = defineWorkflow('w', async (run) => {
+    const late = run.sleep(SPREAD_MS + 1000).then(() => run.step('late', stage.effect('late')))
+    await Promise.all([run.step('slow', never), late])
+  })
+  await startAll(stage.open(parallel), await idsOf('slow'), true)
+  stage.open(parallel)
+  await stage.world.pass(SPREAD_MS + 1100)
+  expect(stage.done).toHaveLength(16)
+})
+
+test('a straggler leaves after its step, although signals keep coming', async () => {
+  const { a, slow, runs } = await joinBusy()
+  stage.around = (commit) => stage.world.sleep(40).then(commit)
+  const flood = async (run: (typeof runs)[number]): Promise<never> => {
+    for (;;) await run.signal('note')
+  }
+  const floods = Promise.allSettled(runs.map(flood))
+  expect(await finish(a, slow)).toEqual({ aa: 8, ab: 8 })
+  await stage.tell(floods)
+})
