@@ -40,7 +40,7 @@ export const WORKFLOWS = [
   {
     name: 'runs: let a fork undo the steps of its origin',
     file: 'api/workflow/run/replay.js',
-    find: "else if (type === 'fork') this.undoing.disown();",
+    find: "else if (type === 'fork') this.#disown();",
     replace: '',
     seeds: 100,
     options: RANDOM,
@@ -55,9 +55,9 @@ export const WORKFLOWS = [
   },
   {
     name: 'runs: forget the deadline of a wait',
-    file: 'api/workflow/run/replay.js',
-    find: "if (record.type === 'wait') this.calls.store(record);",
-    replace: '',
+    file: 'api/workflow/run/open-calls.js',
+    find: "const stored = this.#history.find({ type: 'wait', subject: call.key });",
+    replace: 'const stored = undefined;',
     seeds: 100,
     options: RANDOM,
   },
@@ -96,8 +96,8 @@ export const WORKFLOWS = [
   {
     name: 'runs: give signals to a `Promise.all` that has lost a race',
     file: 'api/workflow/run/open-calls.js',
-    find: 'this.races = followsRaces ? new Races(this) : undefined;',
-    replace: 'this.races = undefined;',
+    find: 'this.races.combined(call, onValue, onError);',
+    replace: '',
     seeds: 100,
     options: RANDOM,
   },
