@@ -8,6 +8,8 @@ import { STEP_ENDS, TIMEOUT_MS } from './plan.ts'
 
 /** How late a run may act while some program takes work. It is less than the time of a slow step. */
 const LATE_MS: Millis = 6000
+/** How long a cancellation waits for a step that hangs. */
+const GRACE_MS: Millis = 20_000
 const MOST_RETRIES = 11
 const AWAITED: Readonly<Record<string, readonly string[]>> = { signal: ['a'], race: ['a', 'b'], pair: ['x', 'y'] }
 
@@ -32,7 +34,7 @@ export function* checkRules(ledger: Ledger, audit: Audit): Iterable<string> {
     const stored = audit.runs.get(id)
     if (stored === undefined && notes.exists) yield `${id} exists, but is not listed`
     if (stored === undefined) continue
-    for (const rule of [messages, starts, deadlines, identity, effects, limits, moves])
+    for (const rule of [messages, starts, deadlines, identity, effects, limits, grace, moves])
       for (const broken of rule({ ...stored, ...audit, notes, ledger })) yield `${id}: ${broken}`
   }
 }
@@ -79,8 +81,7 @@ function* deadlines(run: Case): Iterable<string> {
     if (end === undefined || began <= (notes.fork?.at ?? 0)) continue
     const [first, last] = [Math.min(...wait.deadlines), Math.max(...wait.deadlines)]
     for (const value of end.signals)
-      if ((notes.messages.get(value)?.sentAt ?? 0) > last)
-        yield `${value} has won ${name} after its deadline`
+      if ((notes.messages.get(value)?.sentAt ?? 0) > last) yield `${value} has won ${name} after its deadline`
     if (end.signals.length > 0) continue
     if (end.at < first) yield `${name} has ended ${first - end.at} ms early`
     if (isLate(run, last, end.at)) yield `${name} has ended ${end.at - last} ms late`
@@ -150,6 +151,17 @@ function* limits(run: Case): Iterable<string> {
   for (const { type, value } of events)
     if (type === 'spawn' && !runs.has((value as RunStatus).id))
       yield `its child ${(value as RunStatus).id} is not listed`
+}
+
+/** Rule 4, for steps that ignore their cancellation. Each program that takes such a step over waits for it again. */
+function* grace({ notes, events, ledger }: Case): Iterable<string> {
+  const cancel = events.find(({ type }) => type === 'cancel')
+  for (const { type, name, at } of events) {
+    const last = notes.attempts.findLast(({ part }) => part.name === name && part.scopes.length === 0)
+    if (cancel === undefined || type !== 'failed' || last?.part.sort !== 'hangs') continue
+    if (ledger.servedMs(Math.max(cancel.at, last.began) + GRACE_MS, at) > LATE_MS)
+      yield `${name} was given up ${at - cancel.at} ms after the cancellation`
+  }
 }
 
 /** Rule 5: runs move one by one, so the slow steps of other runs delay no step. */
