@@ -34,7 +34,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/owner/resident.js',
     find: 'if (this.#replay?.isDeaf === true)',
     replace: 'if (false)',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -42,7 +42,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/run/replay.js',
     find: "else if (type === 'fork') this.#disown();",
     replace: '',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -50,7 +50,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/call/fork.js',
     find: 'const before = records.slice(0, end);',
     replace: "const before = records.slice(0, end).filter(({ type }) => type !== 'spawn');",
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -58,7 +58,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/run/open-calls.js',
     find: "const stored = this.#history.find({ type: 'wait', subject: call.key });",
     replace: 'const stored = undefined;',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -66,7 +66,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/history/commands.js',
     find: 'if (head === undefined || isOwnParent) return true;',
     replace: 'if (head === undefined) return true; if (isOwnParent) command = { ...command, givenHash: -1 };',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -74,7 +74,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/run/attempt.js',
     find: 'this.#ports.warn(this.#giveUp(what).message);',
     replace: '',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -82,7 +82,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/run/children.js',
     find: 'const isAlone = isOverdue && runs.programs === 0;',
     replace: 'const isAlone = false;',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -90,7 +90,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/call/mail-worker.js',
     find: "if (command.type === 'start' && command.parent === undefined)",
     replace: 'if (false)',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -98,7 +98,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/run/open-calls.js',
     find: 'this.races.combined(call, onValue, onError);',
     replace: '',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -106,7 +106,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/history/values.js',
     find: 'storableFields(thrown, this.#errors, FIELDS_LIMIT_BYTES)',
     replace: '({})',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -114,7 +114,7 @@ export const WORKFLOWS = [
     file: 'api/workflow/history/history.js',
     find: "return isOfAttempt && (this.latest('retry', subject)?.number ?? 0) >= KEPT_ATTEMPTS;",
     replace: 'return false;',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
   {
@@ -122,7 +122,7 @@ export const WORKFLOWS = [
     file: 'api/entity/owner/ownership.js',
     find: 'if (owned.residents.movesSingly === true && this.#mayPart(owned))',
     replace: 'if (false)',
-    seeds: 100,
+    seeds: 300,
     options: RANDOM,
   },
 ]
