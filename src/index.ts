@@ -256,7 +256,7 @@ export type {
 } from './api/workflow/definition/handle.ts'
 export type { RunRequest, RunRequestOptions } from './api/workflow/definition/request.ts'
 export { defineQuery, defineUpdate } from './api/workflow/definition/request.ts'
-export type { Stored } from './api/workflow/definition/stored.ts'
+export type { Stored, StoredArray, StoredObject } from './api/workflow/definition/stored.ts'
 export type {
   AnySignals,
   ChildArguments,
