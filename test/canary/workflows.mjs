@@ -80,7 +80,7 @@ export const WORKFLOWS = [
   {
     name: 'runs: wait for ever for a child that nobody executes',
     file: 'api/workflow/run/children.js',
-    find: 'const isAlone = isOverdue && runs.programs === 0;',
+    find: 'const isAlone = runs.programs === 0;',
     replace: 'const isAlone = false;',
     seeds: 300,
     options: RANDOM,

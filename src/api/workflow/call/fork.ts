@@ -98,8 +98,11 @@ function copiedOf(records: readonly HistoryRecord[], { from, count }: Fork, name
   const results = records.slice(end).filter(({ type, subject }) => type === 'done' && begun.has(subject))
   const lost = subjectsOf(records, 'failed', 'release')
   const finished = subjectsOf([...before, ...results], 'done', 'failed')
-  const copied = before.flatMap((record): HistoryRecord | [] => {
+  const lastEvent = before.findLastIndex(isCounted)
+  const copied = before.flatMap((record, at): HistoryRecord | [] => {
     const { type, subject } = record
+    // A wait that has begun together with the step begins again with it.
+    if (type === 'wait' && at > lastEvent) return []
     // The code has begun with the permit of its run. The number tells that permit from the one which the fork needs.
     if (type === 'permit' && subject === RUN_TICKET) return { ...record, number: 1 }
     if (type === 'spawn' || type === 'adopt')

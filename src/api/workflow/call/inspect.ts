@@ -62,7 +62,7 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
   const updates = new Set(records.filter(({ type }) => type === 'update').map(({ number }) => number))
   return records.flatMap((record) => {
     const { at, subject, value } = record
-    const type = EVENTS.find((each) => each === record.type)
+    const type = record.type === 'taken' ? 'signal' : EVENTS.find((each) => each === record.type)
     if (type === undefined || (type === 'answer' && !updates.has(record.number))) return []
     const isError =
       type === 'retry' ||
@@ -79,8 +79,8 @@ export function eventsOf(records: readonly HistoryRecord[], values: RunValues): 
 
 function subjectOf(record: HistoryRecord): Record<string, unknown> {
   const { type, subject, number, began } = record
-  if (type === 'signal' || type === 'update' || type === 'answer') return { name: subject }
+  if (type === 'signal' || type === 'taken' || type === 'update' || type === 'answer') return { name: subject }
   if (!isOutcome(record) && type !== 'spawn') return {}
   const { kind, name, count } = parseCall(subject)
-  return { kind, name: name || undefined, count, attempt: number || undefined, began: began || undefined }
+  return { kind, name: name || undefined, count, attempt: number || undefined, began: began > 0 ? began : undefined }
 }

@@ -10,13 +10,13 @@ import { QueueHandle } from '../../message/queue/queue-handle.ts'
 import type { QueueMessage } from '../../message/queue.ts'
 import type { HandlerContext } from '../../message/worker/handler.ts'
 import { isRefusal } from '../definition/define.ts'
-import { checkRunId, DEFAULT_KEEP_MS, STARTED_KEEP_MS } from '../definition/limits.ts'
+import { checkRunId, STARTED_KEEP_MS } from '../definition/limits.ts'
 import type { WorkflowDefinition } from '../definition/workflow.ts'
 import type { End } from '../history/changes.ts'
 import { notFound } from '../history/commands.ts'
 import { type Head, hasEnded, type Parent } from '../history/head.ts'
-import { alarmDelay, type Command, type Mail, mailOf } from '../history/mail.ts'
-import { callTitle, isOutcome, parseCall } from '../history/record.ts'
+import { alarmDelay, type Command, DELAYED_MS, type Mail, mailOf } from '../history/mail.ts'
+import { callTitle, parseCall } from '../history/record.ts'
 import { endOf, READING_MS, RunStore } from '../history/store.ts'
 import { derived } from '../history/values.ts'
 import { Gate, stalledGates } from '../owner/gate.ts'
@@ -27,7 +27,6 @@ const OPTIONS = { concurrency: 128, consumer: 'workflows' } as const
 const AGAIN_MS: Millis = 5000
 /** An alarm that comes less than this too early wakes its run, because clocks differ. */
 const EARLY_MS: Millis = 1000
-const DELAYED_MS: Millis = 1000
 
 export class MailWorker {
   readonly #definition: WorkflowDefinition
@@ -88,26 +87,20 @@ export class MailWorker {
     if (mail.type === 'signal' || mail.type === 'outcome')
       return this.#deliver(key, { ...mail, sentAt: Math.floor(sentAt) }, context)
     const age = this.#parts.engineClock.wallTime() - sentAt
-    if (age < DELAYED_MS || !(await this.#stopOrphan(key, mail, age))) await this.#deliver(key, mail, context)
+    if (age < DELAYED_MS || !(await this.#stopOrphan(key, mail))) await this.#deliver(key, mail, context)
   }
 
   /**
    * The message that stops a child comes after its start. So a child that has waited for a program first looks whether
    * its parent still wants it. Returns whether the command is void.
    */
-  async #stopOrphan(id: string, command: Command, age: Millis): Promise<boolean> {
+  async #stopOrphan(id: string, command: Command): Promise<boolean> {
     if (command.type !== 'start' && !(command.type === 'wake' && command.alarm === 0)) return false
     const { head } = await this.#commander.store.readHead(id, NO_OPTIONS)
     const parent = head === undefined && command.type === 'start' ? command.parent : head?.parent
     if (parent === undefined || (head !== undefined && head.version > 0)) return false
-    const store = new RunStore(parent.workflow, this.#parts)
-    const above = (await store.readHead(parent.id, NO_OPTIONS)).head
-    if (above?.nonce === parent.nonce && !hasEnded(above)) {
-      // The child may have been killed, and have expired since.
-      const records =
-        head === undefined && age > DEFAULT_KEEP_MS ? await store.readRecords(parent.id, above, NO_OPTIONS) : []
-      return records.some((record) => isOutcome(record) && record.subject === parent.call)
-    }
+    const { head: above } = await new RunStore(parent.workflow, this.#parts).readHead(parent.id, NO_OPTIONS)
+    if (above?.nonce === parent.nonce && !hasEnded(above)) return false
     const type = above?.state === 'killed' ? 'kill' : 'cancel'
     if (head !== undefined) await this.#commander.tellOwner(id, { type, number: 0, by: parent.nonce }, NO_OPTIONS)
     return head === undefined

@@ -53,7 +53,7 @@ export interface RunStatus extends RunSummary {
   readonly progress: unknown
   /** The labels of the run. */
   readonly labels: RunLabels
-  /** How many signals of each name the code has not read. They are the latest of their name in the history. */
+  /** How many signals of each name the code has not read. The history has their values. */
   readonly unread: Readonly<Record<string, number>>
   /** The run whose child this one is. */
   readonly parent: { readonly workflow: string; readonly id: string } | undefined

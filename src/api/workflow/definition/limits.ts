@@ -34,6 +34,8 @@ export const RUN_LABELS_LIMIT = 10
 export const RUN_LABEL_NAME_LIMIT_BYTES = 64
 /** How long a finished child is kept at least, so that a repeat of the message that has started it starts no second one. */
 export const STARTED_KEEP_MS: Millis = 600_000
+/** The same for a child that was killed while its message still waits for a program. */
+export const UNSTARTED_KEEP_MS: Millis = 365 * 24 * 3_600_000
 export const CONCURRENCY_LIMIT = 10_000
 export const DEFAULT_KEEP_MS: Millis = 7 * 24 * 3_600_000
 

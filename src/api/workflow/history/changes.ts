@@ -5,7 +5,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import type { RunState } from '../definition/handle.ts'
-import { DEFAULT_KEEP_MS } from '../definition/limits.ts'
+import { DEFAULT_KEEP_MS, UNSTARTED_KEEP_MS } from '../definition/limits.ts'
 import type { Draft } from './draft.ts'
 import { type Head, hasEnded, NONE, type Parent, type Unread } from './head.ts'
 import { CANCELS, KILLS, RUN_TICKET } from './history.ts'
@@ -149,7 +149,7 @@ export function finish(draft: Draft, { state, value }: End, values: RunValues): 
   release(draft, RUN_TICKET, values)
   draft.add({ type: 'end', subject: state, value })
   draft.change({ state, waitsFor: [], alarm: 0, notes: NONE, error: isDone ? NO_BYTES : values.summaryOf(value) })
-  if (draft.head?.version === 0) draft.change({ keep: DEFAULT_KEEP_MS })
+  if (draft.head?.version === 0) draft.change({ keep: draft.head.keep > 0 ? UNSTARTED_KEEP_MS : DEFAULT_KEEP_MS })
   // One commit could not hold a large result for each watcher.
   for (const { subject } of watchersOf(draft))
     draft.post(draft.id, { type: 'start', input: NO_BYTES, parent: JSON.parse(subject) as Parent, isReport: true })

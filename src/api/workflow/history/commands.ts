@@ -42,7 +42,7 @@ function apply(command: Command, draft: Draft, store: RunStore): boolean {
   if (head === undefined) throw notFound(store.nameOf(draft.id))
   switch (command.type) {
     case 'signal':
-      return signal(signalRecord(command.signal, command.sentAt), draft, store)
+      return signal(command.signal, draft, store, command.sentAt)
     case 'outcome':
       return !hasEnded(head) && head.nonce === command.parent.nonce && outcome(command, draft, store)
     case 'permit':
@@ -66,7 +66,7 @@ function start(command: Start, draft: Draft, store: RunStore): boolean {
     draft.begin(Object.assign(fresh, { inputHash: fingerprintOf(input), givenHash, parent, trace, keep, labels }))
     draft.add({ type: 'start', value: input })
   }
-  if (command.signal !== undefined) return signal(signalRecord(command.signal), draft, store)
+  if (command.signal !== undefined) return signal(command.signal, draft, store)
   const isOwnParent = parent !== undefined && head?.parent?.nonce === parent.nonce && head.parent.call === parent.call
   if (head === undefined || isOwnParent) return true
   const isItself = parent?.workflow === draft.workflow && parent.id === draft.id
@@ -96,18 +96,17 @@ function watch(parent: Parent, draft: Draft, store: RunStore): boolean {
   )
 }
 
-/** The message with a signal of another run may come again at any time, so its record never counts as old. */
 export function signalRecord({ name, value, number }: SentSignal, sentAt?: WallMillis): NewRecord {
-  const record = { type: 'signal', subject: name, number, value } as const
-  return sentAt === undefined ? record : { ...record, at: sentAt, began: Number.POSITIVE_INFINITY }
+  return { type: 'signal', subject: name, number, value, began: sentAt === undefined ? 0 : -sentAt }
 }
 
-function signal(record: NewRecord, draft: Draft, store: RunStore): boolean {
+function signal(sent: SentSignal, draft: Draft, store: RunStore, sentAt?: WallMillis): boolean {
+  const record = signalRecord(sent, sentAt)
   const { head } = draft
   if (head === undefined || draft.has(record)) return true
   checkRoom(record, head, draft, store)
-  cancelIfLate(draft, store.values, record.at)
-  draft.change({ unread: unreadOf([...head.unread, [record.subject ?? '', 1]]) })
+  cancelIfLate(draft, store.values, sentAt)
+  draft.change({ unread: unreadOf([...head.unread, [sent.name, 1]]) })
   return draft.add(record)
 }
 
@@ -135,7 +134,7 @@ function outcome(
   const subject = parent.call
   const at = sentAt ?? draft.now
   cancelIfLate(draft, store.values, at)
-  if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value, at })
+  if (draft.history.fullness < 1) return draft.add({ type: isDone ? 'done' : 'failed', subject, value, began: -at })
   const error = new TroupeError('TOO_LARGE', 'the child has ended, but the history of its parent is full')
   return draft.add({ type: 'failed', subject, value: store.values.encodeError(error) })
 }

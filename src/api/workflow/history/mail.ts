@@ -11,6 +11,8 @@ import type { LabelChange } from './labels.ts'
 /** All data of workflows has this placement, so that a run, its lock and its messages share a shard. */
 export const PLACEMENT = 'troupe/workflow'
 
+/** A message or a record that is older than this has waited for a program. */
+export const DELAYED_MS: Millis = 1000
 const DAY_MS: Millis = 86_400_000
 
 export interface SentSignal {

@@ -35,6 +35,8 @@ type LaterType =
   /** A request of a caller, and its answer with the same number. The answer has `began: 1` if it is an error. */
   | 'update'
   | 'answer'
+  /** A signal that the loser of a race has taken in an earlier history. People see it, and the code does not. */
+  | 'taken'
   /** A signal for another run is on its way. */
   | 'sent'
   /** In a fork: a child of the origin, and the end of the copied records. */
@@ -55,7 +57,7 @@ export interface HistoryRecord {
   /** The number of an attempt, or the random id of a command. */
   readonly number: number
   readonly at: WallMillis
-  /** When the attempt or the wait began. */
+  /** When the attempt or the wait began. A record that has come by mail has the time of its message, negated. */
   readonly began: WallMillis
   /** When the next attempt follows a `retry`. */
   readonly until: WallMillis
@@ -64,7 +66,7 @@ export interface HistoryRecord {
   readonly isFormer: boolean
 }
 
-/** A record before it is stored. `at` is the time of the commit, unless the record has come by mail. */
+/** A record before it gets its time. A signal that a fresh history takes over keeps its own. */
 export type NewRecord = Pick<HistoryRecord, 'type'> & Partial<Omit<HistoryRecord, 'isFormer'>>
 
 export function recordOf(record: NewRecord, now: WallMillis): HistoryRecord {
@@ -74,6 +76,10 @@ export function recordOf(record: NewRecord, now: WallMillis): HistoryRecord {
 
 export function isOutcome({ type }: NewRecord): boolean {
   return type === 'done' || type === 'retry' || type === 'failed'
+}
+
+export function isMailed({ began }: HistoryRecord): boolean {
+  return began < 0
 }
 
 /** Whether the record only notes something that the code has done, and never continues it. */

@@ -34,6 +34,8 @@ export class Resident {
   #execution: Execution | undefined
   /** The nonce of the run if this program has started or woken it, so that no other one has begun its next steps. */
   #woken: number | undefined
+  /** The latest alarm that has woken the run here. */
+  #rung: WallMillis = 0
   #isHalting = false
   /** Whether the code should get another try, although the run is paused or stuck. */
   #isRetried = false
@@ -66,6 +68,7 @@ export class Resident {
     const signal = sent && signalRecord(sent)
     const change = changeFor(command, this.#home.store, (draft) => {
       this.#isRetried ||= command.type === 'cancel' || command.type === 'resume'
+      if (command.type === 'wake') this.#rung = Math.max(this.#rung, command.alarm)
       this.#activate(draft)
     })
     const plan = (draft: Draft): boolean => {
@@ -194,6 +197,7 @@ export class Resident {
     if (head.version <= version) {
       this.#execution = new Execution(home, this.log, head, {
         isRecovery: isRecovery && head.state !== 'waiting',
+        rung: () => this.#rung,
         done: () => home.changed(this),
         halted: (state, cause) => this.#halt(state, cause),
       })

@@ -114,7 +114,12 @@ export class RunAccess implements WorkflowRun {
   }
 
   get sleep(): WorkflowRun['sleep'] {
-    return (time) => this.#call('sleep', '', { until: this.#endOf(time), otherwise: { value: undefined } })
+    return (time) =>
+      this.#call('sleep', '', {
+        until: this.#endOf(time),
+        isDated: typeof time === 'object',
+        otherwise: { value: undefined },
+      })
   }
 
   get signal(): WorkflowRun['signal'] {

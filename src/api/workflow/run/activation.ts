@@ -9,7 +9,7 @@ import { ask, cancelIfLate, setAlarm, tidy, watchersOf } from '../history/change
 import type { Draft } from '../history/draft.ts'
 import { type Head, NONE } from '../history/head.ts'
 import { type History, RUN_TICKET } from '../history/history.ts'
-import { type HistoryRecord, type NewRecord, sizeOf } from '../history/record.ts'
+import { type HistoryRecord, isMailed, type NewRecord, sizeOf } from '../history/record.ts'
 import { derived, type RunValues } from '../history/values.ts'
 import { answerRecord, noAnswer } from './requests.ts'
 
@@ -104,7 +104,7 @@ export function renew(draft: Draft, { input, signals, version }: Renewal, values
 function repeatable(history: History, now: WallMillis, values: RunValues): NewRecord[] {
   const all = history.records.filter(({ type }) => type === 'signal' || type === 'seen' || type === 'update')
   // The messages of a run come one at a time, so only the last signal of another run can come again.
-  const mailed = all.findLast(({ began }) => began === Number.POSITIVE_INFINITY)
+  const mailed = all.findLast(isMailed)
   const records: NewRecord[] = mailed === undefined ? [] : [{ ...mailed, type: 'seen', value: NO_BYTES }]
   let [count, bytes] = [0, 0]
   for (const record of all.toReversed()) {
@@ -112,7 +112,7 @@ function repeatable(history: History, now: WallMillis, values: RunValues): NewRe
     const answer = history.find({ type: 'answer', subject, number })
     const came = record.began || (type === 'update' ? (answer?.at ?? now) : record.at)
     const isAwaited = type === 'update' && answer === undefined
-    const isRecent = came < Number.POSITIVE_INFINITY && now - came < RECENT_MS && count++ < RECENT_SIGNALS
+    const isRecent = now - came < RECENT_MS && count++ < RECENT_SIGNALS
     if (!isRecent && !isAwaited) continue
     records.push({ type: 'seen', subject, number, began: came })
     if (isAwaited) records.push(answerRecord(record, noAnswer(subject, values)))

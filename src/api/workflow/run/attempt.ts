@@ -135,7 +135,7 @@ export class Attempt {
     } catch (error) {
       this.failure = { error }
       await this.#output?.flush()
-      if (this.#ports.isLeaving()) return false
+      if (this.#ports.isLeaving() && !this.#isFinal) return false
       if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
         this.#ports.warn(`${callTitle(this.call.key)} begins again: ${messageOf(error)}`)
         return false

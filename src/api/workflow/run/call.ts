@@ -43,7 +43,9 @@ export interface Message {
   readonly value: Uint8Array
 }
 
-export type CallDetails = Partial<Pick<Call, 'work' | 'child' | 'message' | 'until' | 'otherwise' | 'condition'>>
+export type CallDetails = Partial<
+  Pick<Call, 'work' | 'child' | 'message' | 'until' | 'otherwise' | 'condition' | 'isDated'>
+>
 
 export interface Caller {
   readonly releases: Releases
@@ -66,6 +68,9 @@ export class Call implements Source {
   /** The result of a wait whose time is over. Without it, the wait fails. */
   otherwise: { readonly value: unknown } | undefined
   condition: (() => boolean) | undefined
+  /** Whether the code has named the end of a sleep, and not its length. */
+  isDated = false
+  isRejected = false
   /** The place of an open wait in the order of the deadlines. */
   deadline: HeapEntry<Call> | undefined
   /** The time of the run when the code made the call. */
@@ -110,6 +115,7 @@ export class Call implements Source {
   }
 
   reject(error: unknown): void {
+    this.isRejected = true
     this.#reject(error)
     // The code may await the call later, or never.
     this.promise.catch(ignore)

@@ -105,7 +105,8 @@ export class Children {
   }
 
   #awaitStop(call: Call, child: ChildStart, waitedMs: Millis, now: WallMillis): WallMillis {
-    const lookAt = call.until || (child.isNamed ? now : now - waitedMs + GRACE_MS)
+    const isUrgent = child.isNamed || this.#ports.host.runsOf(child.definition).programs === 0
+    const lookAt = call.until || (isUrgent ? now : now - waitedMs + GRACE_MS)
     if (lookAt > now) return lookAt
     call.until = now + Math.min(LOOK_MS, Math.max(GRACE_MS, waitedMs))
     this.#ports.during(call, this.#look(call, child, waitedMs >= GRACE_MS))
@@ -116,7 +117,7 @@ export class Children {
   async #look(call: Call, child: ChildStart, isOverdue: boolean): Promise<void> {
     const { nonce } = this.#ports.head
     const runs = this.#ports.host.runsOf(child.definition)
-    const isAlone = isOverdue && runs.programs === 0
+    const isAlone = runs.programs === 0
     if (isAlone) {
       // A program that comes later must not begin a step of the child.
       await this.#store(call.key, child)
@@ -125,7 +126,7 @@ export class Children {
     const { head } = (await runs.store.readHead(child.id, NO_OPTIONS).catch(() => undefined)) ?? {}
     const isOfOther = head !== undefined && head.parent?.nonce !== nonce
     const hasReported = head !== undefined && !isOfOther && hasEnded(head)
-    if (isOfOther || (isAlone && !hasReported) || (isOverdue && head?.state === 'paused'))
+    if (isOfOther || (isOverdue && ((isAlone && !hasReported) || head?.state === 'paused')))
       await this.#ports.fail(call, givenUp(call))
   }
 }

@@ -12,6 +12,7 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import { type History, RUN_TICKET } from '../history/history.ts'
 import { relabelled } from '../history/labels.ts'
+import { DELAYED_MS } from '../history/mail.ts'
 import { callTitle, type HistoryRecord, isInert, type NewRecord, sizeOf } from '../history/record.ts'
 import type { RunLog } from '../history/run-log.ts'
 import { NextInput } from './access.ts'
@@ -25,9 +26,9 @@ import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
 const AGAIN_MS: Millis = 200
-/** How long a message may take while a program reads the mail. */
-const MAIL_MS: Millis = 1000
 const SHOWN_WAITS = 10
+/** A fresh history shows so many of the signals that losers of races have taken, with values up to this size. */
+const TAKEN = { signals: 20, bytes: 16_384 } as const
 /** The most bytes of the unread signals that one commit carries into a fresh history. */
 const CARRIED_BYTES = 4 * 1024 * 1024
 /** How much longer than its limits a history may become while the run is undone. */
@@ -42,11 +43,15 @@ interface Survey {
   wakeAt: WallMillis
   /** The wait whose time was over first. Its record also ends the others. */
   due?: Call
+  /** The deadline before which the run must read its messages. */
+  overdue?: WallMillis
 }
 
 interface ExecutionPorts {
   /** Whether another program may have begun steps. */
   readonly isRecovery: boolean
+  /** The latest alarm that has woken the run here. */
+  readonly rung: () => WallMillis
   /** Called when the execution has nothing to do for now. */
   readonly done: () => void
   /** Called when the execution has stopped, because the run must not go on by itself. */
@@ -64,6 +69,7 @@ export class Execution {
   readonly #ports: AttemptPorts
   #served: Children | undefined
   readonly #attempts = new Map<Call, Attempt>()
+  readonly #rung: ExecutionPorts['rung']
   readonly #done: () => void
   readonly #halted: ExecutionPorts['halted']
   #isRecovery: boolean
@@ -74,7 +80,7 @@ export class Execution {
   #hasWarned = false
   #timer: Timer | undefined
 
-  constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, done, halted }: ExecutionPorts) {
+  constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, rung, done, halted }: ExecutionPorts) {
     const { definition, store, parts } = host
     const { values } = store
     const { id, history } = log
@@ -84,6 +90,7 @@ export class Execution {
     this.#head = head
     this.#isRecovery = isRecovery
     this.#done = done
+    this.#rung = rung
     this.#halted = halted
     const guarded = <Result>(work: () => Result): Result => enter(host, id, work)
     // A step may cause this while the execution looks at the open calls.
@@ -177,6 +184,7 @@ export class Execution {
 
   #act(): void {
     const { divergence, ending, owed } = this.replay
+    if (this.history.records[0]?.isFormer === false) this.replay.calls.beginLate(this.#now())
     this.replay.oweDeadlines()
     for (const record of owed.splice(0)) void this.#change((draft) => draft.add(record))
     const obstacle = this.#obstacle()
@@ -187,7 +195,7 @@ export class Execution {
       const survey: Survey = { now: this.#now(), isActive: false, wakeAt: Number.POSITIVE_INFINITY }
       if (this.#isLate(survey) || this.#hasStaleTickets()) return
       for (const call of this.replay.open.values()) this.#serve(call, survey)
-      if (survey.due?.isBusy === false) this.#during(survey.due, this.#record(this.replay.expiryOf(survey.due)))
+      if (survey.due !== undefined) this.#expire(survey.due, survey)
       this.#arm(survey)
       this.#report(survey)
     }
@@ -222,16 +230,22 @@ export class Execution {
 
   #serveWait(call: Call, survey: Survey): void {
     const { until } = call
-    if (until <= survey.now && this.#awaitsMail(survey.now)) return
     if (until > survey.now) survey.wakeAt = Math.min(survey.wakeAt, until)
     else if (until < (survey.due?.until ?? Number.POSITIVE_INFINITY)) survey.due = call
-    survey.isActive ||= until <= survey.now
   }
 
-  /** Whether the alarm is overdue. Messages before it may bring results and signals that were in time. */
-  #awaitsMail(now: WallMillis): boolean {
-    const { alarm = 0 } = this.#log.head ?? {}
-    return alarm > 0 && alarm < now - MAIL_MS
+  #expire(call: Call, survey: Survey): void {
+    if (this.#awaitsMail(call.until, survey)) return
+    survey.isActive = true
+    if (!call.isBusy) this.#during(call, this.#record(this.replay.expiryOf(call)))
+  }
+
+  /** After a time without a program, messages may bring results and signals that were in time. A new alarm follows them. */
+  #awaitsMail(deadline: WallMillis, survey: Survey): boolean {
+    if (survey.now - deadline <= DELAYED_MS || this.#rung() > deadline) return false
+    if ([...this.replay.open.values()].every(({ kind, work }) => kind === 'sleep' || work !== undefined)) return false
+    survey.overdue = Math.max(deadline, survey.overdue ?? 0)
+    return true
   }
 
   #serveStep(call: Call, work: Work, survey: Survey): void {
@@ -404,14 +418,20 @@ export class Execution {
       this.#halt('stuck', new TroupeError('TOO_LARGE', message))
       return
     }
-    for (const [name, count] of calls.held.doubtful)
-      this.#host.observer.warn(
-        this.#log.id,
-        'SIGNAL_UNREAD',
-        `the loser of a race has taken ${count} of signal '${name}'`,
+    const { doubtful } = calls.held
+    if (doubtful.length > TAKEN.signals)
+      this.#host.observer.warn(this.#log.id, 'SIGNAL_UNREAD', `losers of races have taken ${doubtful.length} signals`)
+    const taken = doubtful
+      .slice(-TAKEN.signals)
+      .map(
+        (signal): HistoryRecord => ({
+          ...signal,
+          type: 'taken',
+          value: signal.value.length > TAKEN.bytes ? NO_BYTES : signal.value,
+        }),
       )
     this.#endHistory((draft) => {
-      renew(draft, { input, signals: unread(), version: definition.options.version ?? 1 }, values)
+      renew(draft, { input, signals: [...taken, ...unread()], version: definition.options.version ?? 1 }, values)
     })
   }
 
@@ -426,7 +446,7 @@ export class Execution {
       if (cancelIfLate(draft, store.values)) activate(draft, definition, store.values)
     }
     if (end > survey.now) survey.wakeAt = end
-    else if (this.#awaitsMail(survey.now)) return false
+    else if (this.#awaitsMail(end, survey)) return false
     else this.#conclude(cancel, false)
     return end <= survey.now
   }
@@ -440,7 +460,7 @@ export class Execution {
   }
 
   /** Stores the status if it has changed. A run begins to wait only if no record has come meanwhile. */
-  #report({ now, isActive, wakeAt }: Survey): void {
+  #report({ now, isActive, wakeAt, overdue }: Survey): void {
     const { head } = this.#log
     const { position, open } = this.replay
     if (head === undefined) return
@@ -449,10 +469,9 @@ export class Execution {
     const error = this.#error()
     const waitsFor = state === 'waiting' ? firstOf(open.keys(), SHOWN_WAITS).map(callTitle) : []
     const needsAlarm = ({ alarm }: Head): boolean =>
-      state !== 'running' &&
-      wakeAt < Number.POSITIVE_INFINITY &&
-      (alarm <= now || alarm > wakeAt) &&
-      !this.#awaitsMail(now)
+      overdue === undefined
+        ? state !== 'running' && wakeAt < Number.POSITIVE_INFINITY && (alarm <= now || alarm > wakeAt)
+        : alarm <= overdue || alarm > now
     const isSame = state === head.state && equalBytes(error, head.error) && equalBytes(progress, head.progress)
     const labels = this.#labels()
     if (isSame && !needsAlarm(head) && labels === undefined) return
@@ -462,7 +481,7 @@ export class Execution {
       if (labels !== undefined) draft.change({ labels })
       draft.change({ state, error, progress, waitsFor })
       // The former alarm may have rung since the look at the calls.
-      if (needsAlarm(draft.head ?? head)) setAlarm(draft, wakeAt)
+      if (needsAlarm(draft.head ?? head)) setAlarm(draft, overdue === undefined ? wakeAt : Math.floor(now))
     }, false)
   }
 

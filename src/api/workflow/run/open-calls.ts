@@ -3,6 +3,7 @@
 import { Heap } from '../../../base/collection/heap.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { History } from '../history/history.ts'
+import { DELAYED_MS } from '../history/mail.ts'
 import { type CallKind, type NewRecord, parseCall } from '../history/record.ts'
 import type { Releases } from './awaitable.ts'
 import { Call, type CallDetails, type Caller } from './call.ts'
@@ -20,6 +21,8 @@ export class OpenCalls implements Caller {
   readonly conditions: Set<Call> = new Set()
   readonly held: HeldSignals = new HeldSignals(this.inbox)
   readonly races: Races = new Races(this)
+  /** The keys of the waits whose stored deadlines the replay has passed. */
+  readonly announced: Set<string> = new Set()
   /** How often the code was continued. */
   turn = 0
   /** The waits that have lost a race. They are open again if the code awaits them again. */
@@ -92,6 +95,19 @@ export class OpenCalls implements Caller {
     this.#fresh.clear()
   }
 
+  /** Lets the waits begin now that race work which could not begin earlier, because no program ran. */
+  beginLate(now: WallMillis): void {
+    if (this.#unstored.size === 0) return
+    const late = [...this.#unstored].filter(({ began, isDated }) => now - began > DELAYED_MS && !isDated)
+    const working = new Set(
+      late.length === 0 ? [] : [...this.open.values()].flatMap(({ isWait, began }) => (isWait ? [] : began)),
+    )
+    for (const call of late.filter(({ began }) => working.has(began))) {
+      call.until += Math.floor(now) - call.began
+      if (call.deadline !== undefined) this.#deadlines.update(call.deadline, call.until)
+    }
+  }
+
   /** Returns the records with the deadlines that the history lacks, once. A wait without an end has one too. */
   takeUnstored(): NewRecord[] {
     if (this.#unstored.size === 0) return []
@@ -117,8 +133,8 @@ export class OpenCalls implements Caller {
     const stored = this.#history.find({ type: 'wait', subject: call.key })
     if (stored === undefined) this.#unstored.add(call)
     else call.until = stored.began
-    // The wait was over before the code has come to it, as after a deploy, so a later signal must not end it.
-    if (call.until < call.began) call.deadline = this.#deadlines.add(call, call.until)
+    // The code comes to a wait that has begun earlier, as after a deploy, so a signal may be too late already.
+    if (this.announced.has(call.key)) call.deadline = this.#deadlines.add(call, call.until)
     else this.#fresh.add(call)
   }
 }

@@ -4,12 +4,13 @@
  *
  * The calls just before a race are its *rivals*. When another member wins, their waits stand back while the code does
  * other work. A new wait for the same signal then replaces them. Otherwise they go on. A wrong guess delays a signal, so
- * only two shapes count: a race after a `Promise.all`, and a race whose only known member is a sleep.
+ * only two shapes count: a race after a `Promise.all`, and a race whose only known member is a sleep. A wait that an
+ * async function awaits never stands back, because the function may act on its signal.
  */
 
 import type { Call } from './call.ts'
 import type { HeldSignals } from './held.ts'
-import type { Unread } from './inbox.ts'
+import type { Inbox, Unread } from './inbox.ts'
 
 /** The waits stand back for at most so many calls, because a loop in the background never ends. */
 const MOST_CALLS = 100
@@ -24,8 +25,6 @@ interface Combinator {
   /** How many calls the turn had made before it. */
   readonly made: number
   readonly rivals: Set<Call>
-  /** The call with which the rivals began. */
-  first?: Call
   /** Earlier waits of the turn, which may belong to further async functions in the race, or to listeners. */
   others?: readonly Call[]
 }
@@ -33,13 +32,13 @@ interface Combinator {
 /** The rivals of a race that is decided, and the calls since then. */
 interface Doubt {
   readonly rivals: Set<Call>
-  readonly first: Call | undefined
   readonly later: Call[]
 }
 
 interface RacePorts {
   readonly open: ReadonlyMap<string, Call>
   readonly held: HeldSignals
+  readonly inbox: Inbox
   awaits(call: Call, isAwaited: boolean): void
 }
 
@@ -93,41 +92,50 @@ export class Races {
     if (cause !== undefined) held.answered(cause, this.#taken, hasCodeEnded || this.#made.length > 0)
     if (cause !== undefined && !isFormer) this.#follow(cause)
     for (const doubt of this.#doubts) this.#review(doubt)
-    for (const { kind, name } of this.#made) if (kind === 'signal') held.giveBack(name)
-    if (hasCodeEnded) held.giveBack()
+    held.giveBack(hasCodeEnded ? undefined : this.#made)
     for (const [at, combinator] of this.#combinators.entries())
-      if (combinator.isAll) held.group([...combinator.members].filter((call) => this.#isOpen(call)))
+      if (combinator.isAll)
+        held.group(
+          [...combinator.members].filter((call) => this.#isOpen(call)),
+          false,
+        )
       else this.#findRivals(combinator, at)
     this.#cause = undefined
     this.#made.length = 0
     this.#combinators.length = 0
   }
 
-  /** Lets the replaced waits go on if the code can only be waiting for one of them. Returns whether there were any. */
+  /** Lets the replaced waits go on if only signals can continue the code. Returns whether there were any. */
   revive(): boolean {
-    if (this.#back.size === 0 || this.#ports.open.size > 0) return false
-    for (const call of this.#back) this.#goOn(call)
-    return true
+    const { open, inbox } = this.#ports
+    if (this.#back.size === 0 || (open.size > 0 && inbox.counts.size === 0)) return false
+    for (const { isWait, until } of open.values()) if (!isWait || until < Number.POSITIVE_INFINITY) return false
+    const revived = [...this.#back].filter(({ name }) => open.size === 0 || inbox.counts.has(name))
+    for (const call of revived) this.#goOn(call)
+    return revived.length > 0
   }
 
   #follow(cause: Call): void {
     const [won, rivalled] = [this.#joined.get(cause), this.#rivalled.get(cause)]
-    if (this.#made.length === 0) return
     // An async function goes on with further rivals.
-    if (rivalled?.rivals.delete(cause) === true) for (const call of this.#made) this.#addRival(rivalled, call)
+    if (this.#made.length > 0 && rivalled?.rivals.delete(cause) === true)
+      for (const call of this.#made) this.#addRival(rivalled, call)
     if (won === undefined) return
     for (const member of won.members) if (this.#joined.get(member) === won) this.#joined.delete(member)
     for (const call of [...won.rivals, ...(won.others ?? [])]) this.#ports.held.lost.add(call)
-    const waits = [...won.rivals].filter((call) => call.kind === 'signal' && this.#isOpen(call))
+    const waits = [...won.rivals].filter(
+      (call) => call.kind === 'signal' && this.#isOpen(call) && !call.promise.hasAwait,
+    )
+    if (this.#made.length === 0) return
     for (const call of waits) {
       this.#back.add(call)
       this.#ports.awaits(call, false)
     }
-    if (waits.length > 0) this.#doubts.add({ rivals: new Set(waits), first: won.first, later: [] })
+    if (waits.length > 0) this.#doubts.add({ rivals: new Set(waits), later: [] })
   }
 
   #review(doubt: Doubt): void {
-    const { rivals, first, later } = doubt
+    const { rivals, later } = doubt
     const asked = new Set(this.#made.filter(({ kind }) => kind === 'signal').map(({ name }) => name))
     for (const call of rivals) if (asked.has(call.name)) rivals.delete(call)
     later.push(...this.#made)
@@ -136,10 +144,7 @@ export class Races {
     const isRacing = this.#combinators.some(({ isAll }) => !isAll)
     if (isBusy && !isLoop && !isRacing) return
     this.#doubts.delete(doubt)
-    // An async function that begins with a step asks for its signal only later.
-    const isRepeated =
-      isRacing && this.#made.some(({ kind, name }) => kind === 'step' && kind === first?.kind && name === first.name)
-    if (!isRepeated) for (const call of rivals) this.#goOn(call)
+    for (const call of rivals) this.#goOn(call)
   }
 
   #findRivals(race: Combinator, at: number): void {
@@ -158,10 +163,13 @@ export class Races {
     const isRace = second !== undefined || only?.isWait === true
     const isTimed = second === undefined && only?.kind === 'sleep'
     if (!isTimed && !(isRace && isNested && isAll)) return
-    if (isNested && this.#combinators[at - 1]?.members.size === 1) this.#ports.held.group(inner)
+    if (isNested && this.#combinators[at - 1]?.members.size === 1)
+      this.#ports.held.group(
+        inner.filter((call) => this.#isOpen(call)),
+        true,
+      )
     if (!isNested) race.others = this.#made.slice(made ?? 0, before).filter(({ promise }) => promise.uses > 0)
     for (const call of isNested ? inner : [nearest]) this.#addRival(race, call)
-    race.first = nearest
     for (const member of race.members) this.#joined.set(member, race)
   }
 

@@ -20,6 +20,7 @@ import {
   callTitle,
   type HistoryRecord,
   isInert,
+  isMailed,
   isOutcome,
   type NewRecord,
   recordOf,
@@ -84,6 +85,8 @@ export class Replay implements Calls {
   #ending: End | NextInput | undefined
   #random: SeededRandom | undefined
   #isTurn = false
+  /** Whether the next record has ended a wait already. */
+  #isLookingAhead = false
   #isReading = false
   #isCancelled = false
   #refusals = 0
@@ -137,8 +140,13 @@ export class Replay implements Calls {
   async advance(): Promise<void> {
     const record = this.#ports.history.records[this.position]
     if (record === undefined) return
-    if (!record.isFormer) this.oweDeadlines()
-    const due = isCounted(record) || record.type === 'cancel' ? this.#dueBefore(record) : undefined
+    const isEvent = isCounted(record) || record.type === 'cancel'
+    if (isEvent && !record.isFormer) this.oweDeadlines()
+    if (record.type === 'wait') this.calls.announced.add(record.subject)
+    // A signal counts only when a call takes it, and the record of a wait that has ended only tells people of that.
+    const isNews = record.type !== 'signal' && (!isOutcome(record) || this.calls.get(record.subject) !== undefined)
+    const due = (isEvent && isNews) || this.#isLookingAhead ? this.#dueBefore(record) : undefined
+    this.#isLookingAhead = due !== undefined
     if (due === undefined) this.position++
     if (isInert(record)) return
     this.now = Math.max(this.now, record.at)
@@ -151,7 +159,8 @@ export class Replay implements Calls {
       await this.#ports.settled()
       this.calls.races.endTurn(this.hasCodeEnded && this.#protected.size === 0, record.isFormer)
     } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.calls.races.revive())
-    this.calls.time()
+    // A loop of waits that are over at once must not keep the record from the code.
+    if (due === undefined) this.calls.time()
     this.#isTurn = false
     if (this.hasBegun && !this.hasCodeEnded && this.open.size === 0 && !this.undoing.isStuck)
       this.#stray('awaits something other than the run')
@@ -305,6 +314,7 @@ export class Replay implements Calls {
     else if (type === 'permit' && subject === RUN_TICKET) this.#beginCode()
     else if (type === 'cancel') this.#cancel(record)
     else if (type === 'resume') this.undoing.resume()
+    else if (type === 'taken') this.calls.held.doubt(record)
     else if (type === 'fork') this.#disown()
     else if (type === 'update')
       this.#ports.enter(() => this.requests.take(record) || this.#diverge(`update '${subject}'`))
@@ -312,7 +322,9 @@ export class Replay implements Calls {
   }
 
   /** Returns a wait whose time was over before this record. Version 0.3.0 has ended waits only with their own records. */
-  #dueBefore({ type, at, isFormer }: HistoryRecord): Call | undefined {
+  #dueBefore(record: HistoryRecord): Call | undefined {
+    const { type, isFormer } = record
+    const at = isMailed(record) ? -record.began : record.at
     const { history } = this.#ports
     const due = isFormer ? undefined : this.calls.dueAt(type === 'signal' ? at - 1 : at)
     if (due === undefined || this.position >= history.formerLength) return due

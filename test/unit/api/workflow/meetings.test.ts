@@ -46,9 +46,9 @@ test('a listener gets its signal although an async function has started it befor
 
 test.each([
   ['yes', 'nobody', { yes: 1 }],
-  ['no', 'no', {}],
+  ['no', 'nobody', { no: 1 }],
 ])(
-  'of two async functions that have lost a race, the one for %s leaves its signal or shows it',
+  'of two async functions that have lost a race, the one for %s takes its signal, which counts as unread',
   async (sent, result, unread) => {
     const vote = defineWorkflow('w', async (run) => {
       const wait = async (name: string) => await run.signal(name)
@@ -80,7 +80,7 @@ test('a signal in a `Promise.all` that has lost its race reaches the fresh histo
 
 test('a wait that a newer one has replaced takes no signal after a scope is cancelled', async () => {
   const flow = defineWorkflow('w', async (run) => {
-    const wait = async () => await run.signal('go')
+    const wait = async () => run.signal('go')
     await Promise.race([wait(), run.sleep(10)])
     await run.signal('go', { timeout: 10, otherwise: undefined })
     const part = run.scope((inner) => inner.sleep(1000))
@@ -340,4 +340,18 @@ test('a late signal that version 0.3.0 has stored still wins its wait in a repla
   await stage.tell(run.signal('go', 'late'))
   stage.open(offer)
   expect(await stage.result(run)).toBe('late')
+})
+
+test('a fresh history shows a signal that the loser of a race has taken, and gives it to no call', async () => {
+  const flow = defineWorkflow('w', async (run, isFresh: boolean) => {
+    if (isFresh) return run.signal('go', { timeout: 10, otherwise: 'once' })
+    await Promise.race([(async () => await run.signal('go'))(), run.sleep(10)])
+    await run.sleep(100)
+    return run.continueAsNew(true)
+  })
+  const run = await stage.run(flow, false)
+  await stage.world.pass(50)
+  await stage.tell(run.signal('go', 'late'))
+  expect([await stage.result(run), (await run.status())?.unread]).toEqual(['once', { go: 1 }])
+  expect((await run.history())[1]).toMatchObject({ type: 'signal', name: 'go', value: 'late' })
 })

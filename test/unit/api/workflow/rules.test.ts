@@ -44,8 +44,7 @@ describe('nothing that was confirmed is dropped in silence', () => {
     ['`Promise.all`', (run) => Promise.all(both(run))],
     ['`Promise.allSettled`', (run) => Promise.allSettled(both(run))],
     ['`Promise.race`', (run) => Promise.race(both(run))],
-    ['an async function', async (run) => await run.signal('legal')],
-    ['an async function with a step', async (run) => [await run.step('ask', () => {}), await run.signal('legal')]],
+    ['a wait that an async function returns', async (run) => run.signal('legal')],
   ]
   const reminding = (wait: Code) =>
     defineWorkflow('w', async (run) => {
