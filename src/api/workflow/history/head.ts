@@ -8,7 +8,7 @@ import type { RunState } from '../definition/handle.ts'
 import type { Label } from './labels.ts'
 import { type HistoryRecord, readRecords, writeRecord } from './record.ts'
 
-/** The position in this list is the stored number of a state. The states of ended runs come last. */
+/** The position in this list is the stored number of a state. */
 export const RUN_STATES: readonly RunState[] = [
   'queued',
   'running',
@@ -128,7 +128,7 @@ export function copyOf(head: Head): OpenHead {
 }
 
 export function hasEnded({ state }: Pick<Head, 'state'>): boolean {
-  return RUN_STATES.indexOf(state) >= RUN_STATES.indexOf('completed')
+  return state === 'completed' || state === 'failed' || state === 'cancelled' || state === 'killed'
 }
 
 /** The records come first, so that the value changes only near its end. Its last four bytes say where they end. */

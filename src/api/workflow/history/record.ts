@@ -99,8 +99,13 @@ export function callKey(kind: CallKind, count: number, name: string): string {
 }
 
 export function parseCall(key: string): { readonly kind: CallKind; readonly count: number; readonly name: string } {
-  const [kind, count, ...name] = key.split(' ')
-  return { kind: kind as CallKind, count: Number(count), name: name.join(' ') }
+  const first = key.indexOf(' ')
+  const second = key.indexOf(' ', first + 1)
+  return {
+    kind: key.slice(0, first) as CallKind,
+    count: Number(key.slice(first + 1, second)),
+    name: key.slice(second + 1),
+  }
 }
 
 /** Describes a call for people: `step 'charge'`, or `step 'charge' #2`. */

@@ -7,7 +7,7 @@ import type { Draft } from '../history/draft.ts'
 import { type Head, hasEnded } from '../history/head.ts'
 import type { History } from '../history/history.ts'
 import type { SentSignal } from '../history/mail.ts'
-import { advance, enter, type RunHost, settled } from '../run/host.ts'
+import { enter, needsBreak, type RunHost, settled, takeBreak } from '../run/host.ts'
 import { Replay } from '../run/replay.ts'
 import { answerOf, noAnswer, type RequestKind } from '../run/requests.ts'
 
@@ -74,7 +74,10 @@ async function replayOf(host: RunHost, head: Head, { id, history }: Draft): Prom
     enter: (work) => parts.contexts.run(undefined, work, ignore),
     strayed: ignore,
   })
-  while (replay.isBehind) await advance(replay, parts)
+  while (replay.isBehind) {
+    await replay.advance()
+    if (needsBreak(replay, parts)) await takeBreak(parts)
+  }
   return replay
 }
 

@@ -6,6 +6,7 @@ import type { Clock, Millis, Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
+import { isPromise } from '../../data/waiting.ts'
 import { decide } from '../../message/retry.ts'
 import { transactWith } from '../../message/transaction.ts'
 import type { Transaction, TransactionParts } from '../../message/transaction-run.ts'
@@ -40,6 +41,7 @@ export class Attempt {
   #abortion: { readonly reason: unknown } | undefined
   #value = NO_BYTES
   #isFinal = false
+  #isOver = false
   #output: Output | undefined
   /** Whether the function runs, and the attempt still waits for it. */
   #isWorking = false
@@ -92,7 +94,7 @@ export class Attempt {
 
   /** Aborts the attempt, and gives it up if it does not end soon. */
   cancel(reason: () => unknown): void {
-    if (this.#timers.grace !== undefined) return
+    if (this.#isOver || this.#timers.grace !== undefined) return
     const what = `has ignored its cancellation for ${GRACE_MS} ms. It is not undone, but may still have its effect`
     this.#timers.grace = this.#after(GRACE_MS, () => {
       this.#isFinal = true
@@ -113,15 +115,6 @@ export class Attempt {
       this.#timers.timeout = this.#after(timeout, () =>
         this.#giveUp(`did not finish within its \`timeout\` of ${timeout} ms`),
       )
-    try {
-      return await this.#run()
-    } finally {
-      this.#timers.timeout?.cancel()
-      this.#timers.grace?.cancel()
-    }
-  }
-
-  async #run(): Promise<boolean> {
     const { parts } = this.#ports
     const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.engineClock.wallTime()) }
     const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
@@ -142,6 +135,10 @@ export class Attempt {
       }
       await this.#ports.record({ ...base, ...(await this.#failureOf(error)) })
       return true
+    } finally {
+      this.#isOver = true
+      this.#timers.timeout?.cancel()
+      this.#timers.grace?.cancel()
     }
     if (!isCommitted) await this.#ports.record(done())
     return true
@@ -178,7 +175,8 @@ export class Attempt {
     if (this.#work.heartbeatTimeout < Number.POSITIVE_INFINITY) this.#watchHeart()
     if (log.history.latest('wrote', key) !== undefined) this.output?.repeat()
     try {
-      result = await this.#unlessLate(this.#work.run(new Context(this, transaction)))
+      result = this.#work.run(new Context(this, transaction))
+      if (isPromise(result)) result = await this.#unlessLate(result)
     } finally {
       this.#isWorking = false
       this.#spentMs += Math.max(LOST.leastMs, parts.clock.now() - began)

@@ -21,7 +21,7 @@ import { Attempt, type AttemptPorts } from './attempt.ts'
 import type { Call, Work } from './call.ts'
 import { checkedInput } from './checked.ts'
 import { Children, givenUp } from './children.ts'
-import { advance, enter, type RunHost, settled } from './host.ts'
+import { enter, needsBreak, type RunHost, settled, takeBreak } from './host.ts'
 import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
@@ -172,7 +172,10 @@ export class Execution {
   async #pump(): Promise<void> {
     const { replay } = this
     this.#isPumping = true
-    while (replay.isBehind && !this.isOver) await advance(replay, this.#host.parts)
+    while (replay.isBehind && !this.isOver) {
+      await replay.advance()
+      if (needsBreak(replay, this.#host.parts)) await takeBreak(this.#host.parts)
+    }
     this.#isPumping = false
     if (this.isOver) return
     replay.takeNotes()
@@ -421,15 +424,13 @@ export class Execution {
     const { doubtful } = calls.held
     if (doubtful.length > TAKEN.signals)
       this.#host.observer.warn(this.#log.id, 'SIGNAL_UNREAD', `losers of races have taken ${doubtful.length} signals`)
-    const taken = doubtful
-      .slice(-TAKEN.signals)
-      .map(
-        (signal): HistoryRecord => ({
-          ...signal,
-          type: 'taken',
-          value: signal.value.length > TAKEN.bytes ? NO_BYTES : signal.value,
-        }),
-      )
+    const taken = doubtful.slice(-TAKEN.signals).map(
+      (signal): HistoryRecord => ({
+        ...signal,
+        type: 'taken',
+        value: signal.value.length > TAKEN.bytes ? NO_BYTES : signal.value,
+      }),
+    )
     this.#endHistory((draft) => {
       renew(draft, { input, signals: [...taken, ...unread()], version: definition.options.version ?? 1 }, values)
     })

@@ -47,11 +47,13 @@ export function settled({ scheduler }: TimePorts): Promise<void> {
   })
 }
 
-/** Gives the code its next record. Now and then, and before a fresh history, the program does other work first. */
-export async function advance(replay: Replay, { scheduler }: TimePorts): Promise<void> {
-  await replay.advance()
-  const isDue = replay.position % SLICE === 0 || replay.isRenewing
-  if (isDue && scheduler.isFaked !== true) await new Promise<void>((resolve) => scheduler.defer(resolve))
+/** Whether the program should do other work before the next record: now and then, and before a fresh history. */
+export function needsBreak({ position, isRenewing }: Replay, { scheduler }: TimePorts): boolean {
+  return (position % SLICE === 0 || isRenewing) && scheduler.isFaked !== true
+}
+
+export function takeBreak({ scheduler }: TimePorts): Promise<void> {
+  return new Promise((resolve) => scheduler.defer(resolve))
 }
 
 /** Runs code of the application in an empty async context. A promise that it forgets does not end the process. */

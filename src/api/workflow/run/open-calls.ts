@@ -16,11 +16,12 @@ export class OpenCalls implements Caller {
   /** The calls that the code may await, by their keys. */
   readonly open: Map<string, Call> = new Map()
   readonly inbox: Inbox = new Inbox()
-  readonly releases: Releases = new WeakMap()
   /** The open calls of `run.until`. */
   readonly conditions: Set<Call> = new Set()
-  readonly held: HeldSignals = new HeldSignals(this.inbox)
-  readonly races: Races = new Races(this)
+  /** The calls of this turn. */
+  made: Call[] = []
+  /** Undefined until the code uses a combinator. Most runs never do, and weak maps slow the garbage collector. */
+  races: Races | undefined
   /** The keys of the waits whose stored deadlines the replay has passed. */
   readonly announced: Set<string> = new Set()
   /** How often the code was continued. */
@@ -29,6 +30,8 @@ export class OpenCalls implements Caller {
   readonly #losers = new Map<string, Call>()
   readonly #counts = new Map<string, number>()
   readonly #history: History
+  #held: HeldSignals | undefined
+  #releases: Releases | undefined
   /** The open waits that have no place in `#deadlines` yet, and those whose deadlines the history lacks. */
   readonly #fresh = new Set<Call>()
   readonly #unstored = new Set<Call>()
@@ -36,6 +39,16 @@ export class OpenCalls implements Caller {
 
   constructor(history: History) {
     this.#history = history
+  }
+
+  get held(): HeldSignals {
+    this.#held ??= new HeldSignals(this.inbox)
+    return this.#held
+  }
+
+  get releases(): Releases {
+    this.#releases ??= new WeakMap()
+    return this.#releases
   }
 
   /** The open calls and the losers. */
@@ -57,11 +70,11 @@ export class OpenCalls implements Caller {
     return count <= this.countOf(kind, name)
   }
 
-  begin(kind: CallKind, name: string, scope: Scope, details: CallDetails & Pick<Call, 'began'>): Call {
+  begin(kind: CallKind, name: string, scope: Scope, details: CallDetails): Call {
     const count = this.countOf(kind, name) + 1
     this.#counts.set(kind + name, count)
     const call = Object.assign(new Call({ kind, count, name, scope }, this), details)
-    this.races.made(call)
+    this.made.push(call)
     this.#open(call)
     return call
   }
@@ -85,6 +98,7 @@ export class OpenCalls implements Caller {
   }
 
   combined(call: Call, onValue: object, onError: object): void {
+    this.races ??= new Races(this)
     this.races.combined(call, onValue, onError)
   }
 

@@ -39,6 +39,7 @@ interface RacePorts {
   readonly open: ReadonlyMap<string, Call>
   readonly held: HeldSignals
   readonly inbox: Inbox
+  readonly made: readonly Call[]
   awaits(call: Call, isAwaited: boolean): void
 }
 
@@ -50,18 +51,13 @@ export class Races {
   readonly #doubts = new Set<Doubt>()
   /** The waits that stand back, also those that newer ones have replaced. */
   readonly #back = new Set<Call>()
-  /** The answered call, the new calls and the combinators of this turn. */
+  /** The answered call and the combinators of this turn. */
   #cause: Call | undefined
   #taken: Unread | undefined
-  readonly #made: Call[] = []
   readonly #combinators: Combinator[] = []
 
   constructor(ports: RacePorts) {
     this.#ports = ports
-  }
-
-  made(call: Call): void {
-    this.#made.push(call)
   }
 
   /** The members of one combinator come one after the other, and share a function. Those of `allSettled` share none. */
@@ -101,7 +97,6 @@ export class Races {
         )
       else this.#findRivals(combinator, at)
     this.#cause = undefined
-    this.#made.length = 0
     this.#combinators.length = 0
   }
 
@@ -182,6 +177,10 @@ export class Races {
 
   #goOn(call: Call): void {
     if (this.#back.delete(call)) this.#ports.awaits(call, true)
+  }
+
+  get #made(): readonly Call[] {
+    return this.#ports.made
   }
 
   #isOpen(call: Call): boolean {

@@ -157,8 +157,9 @@ export class Replay implements Calls {
     do {
       this.calls.turn++
       await this.#ports.settled()
-      this.calls.races.endTurn(this.hasCodeEnded && this.#protected.size === 0, record.isFormer)
-    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.calls.races.revive())
+      this.calls.races?.endTurn(this.hasCodeEnded && this.#protected.size === 0, record.isFormer)
+      this.calls.made = []
+    } while (this.#giveSignal() || this.#meetCondition() || this.undoing.beginNext() || this.calls.races?.revive())
     // A loop of waits that are over at once must not keep the record from the code.
     if (due === undefined) this.calls.time()
     this.#isTurn = false
@@ -294,7 +295,9 @@ export class Replay implements Calls {
   }
 
   #begin(kind: CallKind, name: string, scope: Scope, details: CallDetails): Promise<unknown> {
-    return this.calls.begin(kind, name, scope, Object.assign(details, { began: this.now })).promise
+    const call = this.calls.begin(kind, name, scope, details)
+    call.began = this.now
+    return call.promise
   }
 
   #refuse(cancellation: Uint8Array): Promise<never> {
@@ -469,7 +472,7 @@ export class Replay implements Calls {
 
   #close(call: Call, taken?: Unread): Call {
     this.calls.close(call)
-    this.calls.races.answered(call, taken)
+    this.calls.races?.answered(call, taken)
     return call
   }
 
