@@ -16,6 +16,9 @@ import type { RunHost } from '../run/host.ts'
 import type { Replay } from '../run/replay.ts'
 import { type Asked, answerQuery, isTooNew, offerUpdate } from './questions.ts'
 
+/** How often a call lets a deadline come first. In a loop of short sleeps, one is always due. */
+const MOST_POSTPONED = 8
+
 export interface Home extends RunHost {
   readonly writer: Writer
   /** Offers the shard to the programs with a newer version, from now on. */
@@ -66,6 +69,7 @@ export class Resident {
   command(command: Command, caller: Caller): Promise<boolean> {
     const sent = 'signal' in command ? command.signal : undefined
     const signal = sent && signalRecord(sent)
+    let postponed = 0
     const change = changeFor(command, this.#home.store, (draft) => {
       this.#isRetried ||= command.type === 'cancel' || command.type === 'resume'
       if (command.type === 'wake') this.#rung = Math.max(this.#rung, command.alarm)
@@ -76,7 +80,8 @@ export class Resident {
       if (command.type === 'wake' && command.alarm === 0) this.#isRetried = true
       if (signal !== undefined && draft.head !== undefined && !draft.has(signal)) {
         if (this.#replay?.isDeaf === true) throw tooLate(signal, this.#home.store.nameOf(draft.id), draft.head)
-        if (this.#postpones(draft, 'sentAt' in command ? command.sentAt : undefined)) return false
+        if (postponed++ < MOST_POSTPONED && this.#postpones(draft, 'sentAt' in command ? command.sentAt : undefined))
+          return false
       }
       return change.plan(draft)
     }
@@ -105,12 +110,13 @@ export class Resident {
 
   /** Plans a change when the code has seen everything that any program has stored. */
   #ask<Result>(caller: Caller, answer: (draft: Draft) => Result): Promise<Result | undefined> {
+    let postponed = 0
     const plan = (draft: Draft): Result | undefined => {
       const { head } = draft
       this.#see(draft)
       if (head?.state === 'queued') this.#activate(draft)
       draft.isPartial = draft.head !== head
-      return draft.isPartial || this.#postpones(draft) ? undefined : answer(draft)
+      return draft.isPartial || (postponed++ < MOST_POSTPONED && this.#postpones(draft)) ? undefined : answer(draft)
     }
     return this.log.write({ plan, reads: 'again', caller, code: this.#view() })
   }

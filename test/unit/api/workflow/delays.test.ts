@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { defineWorkflow } from '../../../../src/index.ts'
+import { defineQuery, defineWorkflow } from '../../../../src/index.ts'
 import { DAY, Stage, statesOf } from './stage.ts'
 
 let stage: Stage
@@ -235,4 +235,19 @@ test.each([1, 2, 3])('each step executes once while programs come and drain, wit
   }
   await stage.world.pass(30_000)
   expect([new Set(await statesOf(...runs)), stage.done.length]).toEqual([new Set(['completed']), 320])
+})
+
+test('a run whose sleeps are shorter than a commit takes queries and signals', async () => {
+  const flow = defineWorkflow('w', async (run) => {
+    let isStopped = false
+    run.handle(defineQuery('stopped'), () => isStopped)
+    void run.signal('stop').then(() => (isStopped = true))
+    for (let round = 0; !isStopped && round < 200; round++) await run.sleep(1)
+    return isStopped
+  })
+  stage.around = (commit) => stage.world.sleep(2).then(commit)
+  const run = await stage.run(flow)
+  expect(await stage.tell(run.query('stopped'))).toBe(false)
+  await stage.tell(run.signal('stop'))
+  expect(await stage.result(run)).toBe(true)
 })
