@@ -16,13 +16,13 @@ export interface Ended {
   readonly code: number | null
   readonly signal: string | null
   readonly stdout: string
-  /** Without a command's notices of what it waits for, because the speed of the machine decides whether they appear. */
+  /** Without the notices of what a command or `open` waits for, because the speed of the machine decides whether they appear. */
   readonly stderr: string
 }
 
 /** How long a test waits for a process. It is so long that no test fails only because the machine is busy. */
 const PATIENCE_MS = 180_000
-const WAIT_NOTICE = /^troupe [a-z -]+ waits for .*\n/gm
+const WAIT_NOTICE = /^(troupe [a-z -]+|.*TroupeWarning: `open`) waits for .*\n(\(Use `node --trace-warnings .*\n)?/gm
 
 const running = new Set<OsProcess>()
 
