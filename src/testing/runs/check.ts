@@ -19,7 +19,7 @@ export interface StoredRun {
   readonly stream: readonly RunStreamEntry[]
 }
 
-/** What the API shows at the end. */
+/** The state that the API shows at the end. */
 export interface Audit {
   readonly runs: ReadonlyMap<string, StoredRun>
   readonly effects: ReadonlyMap<string, number>

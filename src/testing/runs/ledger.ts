@@ -1,4 +1,4 @@
-/** What the callers, the code and the steps of random workflows have seen. It outlasts their programs. */
+/** Records the observations of the callers, the code and the steps of random workflows. It outlasts their programs. */
 
 import { isTroupeError, messageOf } from '../../base/error.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'

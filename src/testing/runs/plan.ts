@@ -29,7 +29,7 @@ type Shape =
       readonly kind: 'child'
       readonly plan: Plan
       readonly sort: 'awaited' | 'named' | 'signalled' | 'cancelled'
-      /** What the parent does before it awaits the child. */
+      /** The parent does this before it awaits the child. */
       readonly body: readonly Part[]
     }
 
