@@ -30,6 +30,7 @@ import { QUEUE_TAKING } from './schema/queue-taking.ts'
 import { RANGE_CHECKS } from './schema/range-checks.ts'
 import { RATE_FUNCTIONS } from './schema/rate-functions.ts'
 import { SCHEDULE_TABLES } from './schema/schedule-tables.ts'
+import { SHORT_KEYS } from './schema/short-keys.ts'
 import { TOPIC_READING } from './schema/topic-reading.ts'
 import { TOPIC_RETENTION } from './schema/topic-retention.ts'
 import { TOPIC_TABLES } from './schema/topic-tables.ts'
@@ -77,7 +78,7 @@ export const VERSIONS: readonly string[] = [
     LOAD_OPERATIONS,
     QUEUE_LIMITS,
   ].join('\n'),
-  [RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES, TURN_TABLES, KEPT_RIGHTS].join('\n'),
+  [SHORT_KEYS, RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES, TURN_TABLES, KEPT_RIGHTS].join('\n'),
 ]
 
 /**
