@@ -2,12 +2,14 @@
 
 import { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
-import type { Client, ClientConfig, Pool } from 'pg'
+import type { Client, ClientConfig } from 'pg'
 import { missingClient } from '../../contract/errors.ts'
 import type { Secret } from '../shared/secret.ts'
 import { warn } from '../shared/warning.ts'
 import { type Address, addTlsFiles, type Host } from './address.ts'
+import { TYPES } from './encoding.ts'
 import { loginFailureOf } from './failure.ts'
+import { isCancelledWait } from './schema/confirmation.ts'
 
 export interface Login {
   readonly address: Address
@@ -19,22 +21,41 @@ export interface Route {
   /** Undefined for the only host of the address. */
   readonly host: Host | undefined
   /** The name under which the server lists the connection. */
-  readonly name?: string
+  readonly name?: string | undefined
+  /** The IP address to dial. By default, the host's name is looked up. */
+  readonly ip?: string | undefined
   /** Runs after the login. If it rejects, the attempt to connect fails. */
-  readonly admit?: (client: Client) => Promise<void>
+  readonly admit?: (client: OwnClient) => Promise<void>
   /** Runs before a failed attempt to connect rejects. It may reject with a better error. */
   readonly failed?: () => Promise<void>
 }
 
-export interface ClientPackage {
-  readonly Client: new (route: Route) => Client
-  readonly Pool: typeof Pool
+/** A connection of the driver. */
+export interface OwnClient extends Client {
+  /** The id of the server's process, as told at the login. */
+  readonly processID: number
+  /** Names the server's process. It is undefined behind a pooler, where each statement may have another. */
+  backend: string | undefined
+  readonly isBroken: boolean
+  /** Whether a statement has committed without the confirmation of the standby. */
+  readonly isUnconfirmed: boolean
+  logIn(): Promise<OwnClient>
+  /** Runs short statements, and returns the rows of the last one. */
+  ask<Row>(text: string, values?: readonly unknown[]): Promise<Row[]>
+  /** Asks the server to cancel the present statement. Resolves when the request has arrived or failed. */
+  cancelStatement(): Promise<void>
+  keepProcessAlive(isKept: boolean): void
+}
+
+export type NewClient = (route: Route) => OwnClient
+
+/** The members of a connection of `pg` that its types lack. */
+interface Wire {
+  startup(): void
+  cancel(processID: number, secretKey: number): void
 }
 
 const ANY_NAME: ConnectionOptions = { checkServerIdentity: () => undefined }
-
-/** The callback of `pg` for the end of an attempt to connect. */
-type Connected = ((error: Error) => void) | ((error: null, client: Client) => void)
 
 /** `pg` names the host of a connection to TLS, whatever `servername` says. So it gets that name, and this the host. */
 class AimedSocket extends Socket {
@@ -45,56 +66,82 @@ class AimedSocket extends Socket {
   }
 }
 
-export async function loadClient({ address, password }: Login): Promise<ClientPackage> {
+export async function loadClient(login: Login): Promise<NewClient> {
   const { default: pg } = await import('pg').catch((cause: unknown) => {
     throw missingClient('PostgreSQL', 'pg@8', cause)
   })
-  const binding = new ChannelBinding(address)
-  const OwnClient = class extends pg.Client {
-    readonly #route: Route
-    readonly #tls: Address['tls']
+  const binding = new ChannelBinding(login.address)
+  return (route) => adapt((other) => prepare(pg.Client, login, other), route, login.address, binding)
+}
 
-    constructor(route: Route) {
-      const tls = address.tls && { ...(address.tls.acceptsAnyName === true && ANY_NAME), ...address.tls }
-      const socket = typeof tls === 'object' && tls.servername ? new AimedSocket() : undefined
-      super({ ...configOf(address, route, tls), ...(socket && { stream: () => socket }) })
-      this.#route = route
-      this.#tls = tls
-      // `pg` gives the address priority over its options, so set these afterwards.
-      Object.assign(this, route.host, password === undefined ? {} : { password })
-      if (tls && socket !== undefined && !this.host.startsWith('/')) {
-        socket.realHost = this.host
-        this.host = tls.servername ?? this.host
-      }
-      // Without a listener, a broken connection would end the process. Its statement rejects in any case.
-      this.on('error', () => {})
-    }
+/** A client that has not connected yet. */
+interface Prepared {
+  readonly client: Client & { readonly processID: number; readonly secretKey: number }
+  readonly socket: Socket
+  readonly connect: () => Promise<void>
+}
 
-    override connect(): Promise<Client>
-    override connect(callback: Connected): void
-    override connect(callback?: Connected): Promise<Client> | undefined {
-      const connecting = this.#logIn()
-      if (callback === undefined) return connecting
-      const tell = callback as (error: unknown, client?: Client) => void
-      connecting.then((client) => tell(null, client), tell)
-      return undefined
-    }
+function prepare(PgClient: typeof Client, { address, password }: Login, route: Route): Prepared {
+  const tls = address.tls && { ...(address.tls.acceptsAnyName === true && ANY_NAME), ...address.tls }
+  const socket = new AimedSocket()
+  const client = new PgClient({ ...configOf(address, route, tls), stream: () => socket }) as Prepared['client']
+  // `pg` gives the address and its global defaults priority over its options, so set these afterwards.
+  Object.assign(client, route.host, { binary: false }, password === undefined ? {} : { password })
+  Object.assign(Reflect.get(client, 'connectionParameters'), { query_timeout: false })
+  socket.realHost = route.ip ?? client.host
+  if (typeof tls === 'object' && tls.servername && !client.host.startsWith('/')) client.host = tls.servername
+  // Without a listener, a broken connection would end the process. Its statement rejects in any case.
+  client.on('error', () => {})
+  const connect = async (): Promise<void> => {
+    if (tls) await addTlsFiles(tls, address)
+    await client.connect()
+  }
+  return { client, socket, connect }
+}
 
-    async #logIn(): Promise<Client> {
+function adapt(make: (route: Route) => Prepared, route: Route, address: Address, binding: ChannelBinding): OwnClient {
+  const { client, socket, connect } = make(route)
+  const own = Object.assign(client, {
+    backend: undefined,
+    isBroken: false as boolean,
+    isUnconfirmed: false as boolean,
+    async logIn(): Promise<OwnClient> {
       try {
-        if (this.#tls) await addTlsFiles(this.#tls, address)
-        await binding.check(this, () => super.connect())
-        await this.#route.admit?.(this)
-        return this
+        await binding.check(client, connect)
+        await route.admit?.(own)
+        return own
       } catch (error) {
         // Close the connection, which would otherwise stay open after a refused login and keep the process alive.
-        this.end().catch(() => {})
-        await this.#route.failed?.()
+        client.end().catch(() => {})
+        await route.failed?.()
         throw loginFailureOf(error)
       }
-    }
-  }
-  return { Client: OwnClient, Pool: pg.Pool }
+    },
+    async ask<Row>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
+      const query = { text, values: [...values], query_timeout: address.connectMs }
+      return [await client.query(query)].flat().at(-1)?.rows ?? []
+    },
+    cancelStatement: () => cancel(client, make({ host: route.host, ip: socket.remoteAddress })),
+    keepProcessAlive: (isKept: boolean): void => void (isKept ? socket.ref() : socket.unref()),
+  })
+  for (const event of ['error', 'end'] as const)
+    client.once(event, () => {
+      own.isBroken = true
+    })
+  client.on('notice', (notice) => {
+    own.isUnconfirmed ||= isCancelledWait(notice)
+  })
+  return own
+}
+
+/** Sends a cancel request in the place of a login. That of `pg` has no TLS, by which proxies find the server. */
+async function cancel({ processID, secretKey }: Prepared['client'], messenger: Prepared): Promise<void> {
+  const wire = messenger.client.connection as unknown as Wire
+  wire.startup = () => wire.cancel(processID, secretKey)
+  messenger.socket.unref()
+  // The server answers by closing the connection.
+  await messenger.connect().catch(() => {})
+  messenger.socket.destroy()
 }
 
 function configOf(address: Address, { name }: Route, tls: ConnectionOptions | false | undefined): ClientConfig {
@@ -102,6 +149,7 @@ function configOf(address: Address, { name }: Route, tls: ConnectionOptions | fa
   const config = {
     connectionString: rest,
     keepAlive: true,
+    types: TYPES,
     connectionTimeoutMillis: connectMs,
     application_name: name ?? parameters.get('application_name'),
     enableChannelBinding: ['require', 'prefer'].includes(parameters.get('channel_binding') ?? ''),

@@ -1,18 +1,29 @@
 /** Sends statements to PostgreSQL over a pool of connections. */
 
 import { performance } from 'node:perf_hooks'
-import type { Client, Pool, PoolClient } from 'pg'
-import { isTroupeError, type TroupeError } from '../../base/error.ts'
+import type { Client } from 'pg'
+import { isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { atDeadline } from '../../call/deadlines.ts'
-import { orAborted } from '../../call/pause.ts'
 import { isRetryable, type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions, Receipt } from '../../contract/contract.ts'
 import { Calls } from '../shared/calls.ts'
 import { REAL_TIME } from '../shared/time.ts'
+import type { OwnClient } from './client.ts'
 import { type StoredValues, TYPES } from './encoding.ts'
-import { failureOf, heldKeys, LATE, late, unconfirmed } from './failure.ts'
-import { confirmed, isCancelledWait } from './schema/confirmation.ts'
+import {
+  causeOf,
+  failureOf,
+  heldKeys,
+  isCancelled,
+  LATE,
+  late,
+  needsNewConnection,
+  overdue,
+  unconfirmed,
+} from './failure.ts'
+import { Pool } from './pool.ts'
+import { confirmed } from './schema/confirmation.ts'
 import type { Servers } from './servers.ts'
 
 export interface Statement {
@@ -22,6 +33,8 @@ export interface Statement {
   readonly isWrite: boolean
   /** Whether a failover may undo the statement, as with unlogged tables, so that it need not wait for a standby. */
   readonly isUnlogged?: boolean
+  /** How long the statement may take until it is cancelled; default 10 s. */
+  readonly answerMs?: Millis
 }
 
 export type Values = readonly (string | number | bigint | boolean | Uint8Array | readonly string[] | null)[]
@@ -38,9 +51,8 @@ interface DatabaseOptions {
   readonly durability: Receipt['durability']
 }
 
-/** How long a statement may take until its connection is closed. */
 const ANSWER_MS: Millis = 10_000
-/** A statement that has met a turn needs neither a new connection nor a plain repetition: its caller joins the line. */
+/** A statement that has met a turn is not simply repeated: its caller joins the line. */
 const isTransient = (error: unknown): boolean => isRetryable(error) && heldKeys(error) === undefined
 const RETRY: RetryPolicy = { firstMs: 20, longestMs: 1000, isTransient }
 
@@ -59,25 +71,30 @@ export class Database {
   /** The receipt of each write and each linearizable read. */
   readonly receipt: Receipt
   readonly #servers: Servers
-  readonly #connections: number
+  readonly #pool: Pool
   readonly #texts = new Map<string, string>()
-  /** Connections whose statement has committed without the confirmation of the standby. */
-  readonly #unconfirmed = new WeakSet<PoolClient>()
+  /** For each statement that is under way, the function that gives it up. */
+  readonly #running = new Set<() => void>()
   #isConfirming = false
-  #opening: Promise<Pool> | undefined
-  #pool: Pool | undefined
 
   constructor(servers: Servers, { schema, connections, values, durability }: DatabaseOptions) {
     this.schema = schema
     this.values = values
     this.receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability }
     this.#servers = servers
-    this.#connections = connections
+    this.#pool = new Pool(servers, connections)
   }
 
   /** Runs a statement, and repeats it as long as it had no effect and may succeed. */
   run<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
-    return retry(REAL_TIME, RETRY, signal, () => this.attempt<Row>(statement, values, signal))
+    let next = statement
+    return retry(REAL_TIME, RETRY, signal, () =>
+      this.attempt<Row>(next, values, signal).catch((error: unknown) => {
+        // Without more time, a long statement would never end.
+        if (isCancelled(causeOf(error))) next = { ...next, answerMs: 2 * (next.answerMs ?? ANSWER_MS) }
+        throw error
+      }),
+    )
   }
 
   /** Like `run`, for a call that consists of one statement. */
@@ -94,9 +111,11 @@ export class Database {
   async attempt<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     let mayHaveHappened = false
     try {
-      const client = await this.#connect(signal)
+      const client = await this.#pool.lend(signal)
+      if (signal.aborted) this.#pool.release(client)
+      signal.throwIfAborted()
       mayHaveHappened = statement.isWrite
-      return await this.#ask<Row>(client, this.#queryOf(statement, values), signal)
+      return await this.#ask<Row>(client, statement, values, signal)
     } catch (error) {
       if (signal.aborted && error === signal.reason && !mayHaveHappened) throw error
       throw failureOf(error === signal.reason ? late() : error, { mayHaveHappened })
@@ -126,7 +145,8 @@ export class Database {
 
   async close(): Promise<void> {
     this.calls.close()
-    if (this.#pool?.ending === false) await this.#pool.end()
+    for (const giveUp of this.#running) giveUp()
+    await this.#pool.close()
   }
 
   #queryOf({ text, isUnlogged = false }: Statement, values: Values): object {
@@ -138,75 +158,38 @@ export class Database {
     return { text: full, values, types: TYPES }
   }
 
-  async #connect(signal: AbortSignal): Promise<PoolClient> {
-    this.#opening ??= this.#open()
-    const pool = this.#pool ?? (await orAborted(this.#opening, signal))
-    for (;;) {
-      const connecting = pool.connect()
-      try {
-        const client = await orAborted(connecting, signal)
-        if (!this.#servers.isOutdated(client)) return client
-        client.release(true)
-      } catch (error) {
-        connecting.then(
-          (client) => client.release(),
-          () => {},
-        )
-        throw error
-      }
-    }
-  }
-
-  async #open(): Promise<Pool> {
-    const pool = await this.#servers.pool(this.#connections).catch((error: unknown) => {
-      this.#opening = undefined
-      throw error
-    })
-    this.calls.throwIfClosed()
-    pool.on('connect', (client) =>
-      client.on('notice', (notice) => {
-        if (isCancelledWait(notice)) this.#unconfirmed.add(client)
-      }),
-    )
-    this.#pool = pool
-    return pool
-  }
-
   /**
-   * Runs a statement on a connection of the pool. The connection returns to the pool when the server has answered, even
-   * if the caller has left. The connection is closed if the server is silent or cannot run other statements.
+   * Runs a statement on a connection of the pool. The statement is cancelled when its time or that of its call is over,
+   * and when the driver closes. It goes on if its caller has only left.
    */
-  #ask<Row extends object>(client: PoolClient, query: object, signal: AbortSignal): Promise<Row[]> {
+  #ask<Row>(client: OwnClient, statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     return new Promise((resolve, reject) => {
-      let isOver = false
-      const end = (isBroken: boolean): void => {
-        if (isOver) return
-        isOver = true
+      const answer = client.query(this.#queryOf(statement, values) as { text: string })
+      const giveBack = (how: 'release' | 'discard' | 'abandon'): void => {
+        if (!this.#running.delete(giveUp)) return
         timer.cancel()
-        signal.removeEventListener('abort', aborted)
-        client.release(isBroken)
-        if (isBroken && !this.calls.closing.aborted) this.#servers.doubt()
+        this.#pool[how](client, answer)
       }
-      const giveUp = (error: TroupeError): void => {
-        end(true)
-        reject(error)
-      }
+      const giveUp = (): void => giveBack('abandon')
       const aborted = (): void => {
-        if (isTroupeError(signal.reason, 'TIMEOUT', 'CLOSED')) end(true)
+        if (isTroupeError(signal.reason, 'TIMEOUT', 'CLOSED')) giveUp()
         reject(signal.reason)
       }
-      const timer = atDeadline(REAL_TIME, performance.now() + ANSWER_MS, () => giveUp(late()))
+      // The caller waits for the cancellation, which tells whether a write has happened.
+      const timer = atDeadline(REAL_TIME, performance.now() + (statement.answerMs ?? ANSWER_MS), giveUp)
+      this.#running.add(giveUp)
       signal.addEventListener('abort', aborted, { once: true })
-      client.query(query as { text: string }).then(
+      answer.then(
         ({ rows }) => {
-          const isUnconfirmed = this.#unconfirmed.has(client)
-          end(isUnconfirmed)
-          if (isUnconfirmed) reject(unconfirmed())
+          signal.removeEventListener('abort', aborted)
+          giveBack(client.isUnconfirmed ? 'discard' : 'release')
+          if (client.isUnconfirmed) reject(unconfirmed())
           else resolve(rows as Row[])
         },
         (error: unknown) => {
-          end(isTransient(failureOf(error, { mayHaveHappened: false })))
-          reject(error)
+          signal.removeEventListener('abort', aborted)
+          reject(this.#running.has(giveUp) ? error : overdue(error))
+          giveBack(needsNewConnection(error) ? 'discard' : 'release')
         },
       )
     })

@@ -152,6 +152,28 @@ export function heldKeys(error: unknown): readonly number[] | undefined {
   return code === 'TTURN' ? detail.split(',').map(Number) : undefined
 }
 
+/** Whether the server has cancelled a statement, which then had no effect. */
+export function isCancelled(error: unknown): boolean {
+  return stateOf(error) === '57014'
+}
+
+/** Returns the error of a statement that has failed after the driver has given it up. */
+export function overdue(error: unknown): unknown {
+  if (!isCancelled(error)) return stateOf(error) === undefined ? late() : error
+  const message = 'a statement took too long in PostgreSQL, and was cancelled: look for locks in `pg_stat_activity`'
+  return new TroupeError('OVERLOADED', message, { cause: error })
+}
+
+/** Whether another connection may do better. It would not after a refusal by Troupe's SQL, or a conflict over locks. */
+export function needsNewConnection(error: unknown): boolean {
+  return !/^(T|40|55P03)/.test(stateOf(error) ?? '') && failureOf(error, { mayHaveHappened: false }).retryable
+}
+
+function stateOf(error: unknown): string | undefined {
+  const { code } = error as { readonly code?: unknown }
+  return typeof code === 'string' && SQLSTATE.test(code) ? code : undefined
+}
+
 function kindOf(error: unknown, state: string): Kind | undefined {
   // Each error of PostgreSQL itself names the routine that has raised it.
   const { routine } = error as { readonly routine?: string }

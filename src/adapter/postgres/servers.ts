@@ -1,32 +1,31 @@
 /** Opens connections to the primary of PostgreSQL, and finds it again after a failover. */
 
-import type { Client, Pool } from 'pg'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { warn } from '../shared/warning.ts'
 import type { Host } from './address.ts'
-import { type ClientPackage, type Login, loadClient, type Route } from './client.ts'
+import { type Login, loadClient, type NewClient, type OwnClient, type Route } from './client.ts'
 import { failureOf } from './failure.ts'
+import { beginSession } from './session.ts'
 
 /** How long a search waits for the other hosts after a primary has answered. */
 const GRACE_MS: Millis = 1000
-const IS_STANDBY = 'SELECT pg_is_in_recovery()::text AS answer'
 /** Each promotion begins a later timeline. The answer is null for a server that accepts no writes. */
 const TIMELINE = `SELECT CASE WHEN current_setting('transaction_read_only') = 'off'
   THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END AS answer`
 
 export class Servers {
   readonly #login: Login
-  #package: Promise<ClientPackage> | undefined
+  #package: Promise<NewClient> | undefined
   /** The host that was the primary at the last search. */
   #primary: Host | undefined
   #search: Promise<void> | undefined
   /** The reads of a standby may be old. So only a program that has never seen a primary may use one. */
   #needsPrimary: boolean
   #hasWarned = false
-  readonly #dialled = new Set<Client>()
+  readonly #dialled = new Set<OwnClient>()
   readonly #hostOf = new WeakMap<object, Host | undefined>()
 
   constructor(login: Login) {
@@ -35,30 +34,18 @@ export class Servers {
     this.#needsPrimary = hosts.length > 0 || /^(read-write|primary)$/.test(parameters.get('target_session_attrs') ?? '')
   }
 
+  /** How long an attempt to connect may take. */
+  get connectMs(): Millis {
+    return this.#login.address.connectMs
+  }
+
   /** Opens a connection that the caller ends. */
-  async dial(name: string): Promise<Client> {
-    const { Client: OwnClient } = await this.#prepare()
-    const client = await new OwnClient({ ...this.#route(), name }).connect()
+  async dial(name?: string): Promise<OwnClient> {
+    const newClient = await this.#prepare()
+    const client = await newClient({ ...this.#route(), name }).logIn()
     this.#dialled.add(client)
     client.once('end', () => this.#dialled.delete(client))
     return client
-  }
-
-  async pool(connections: number): Promise<Pool> {
-    const { Client: OwnClient, Pool: PgPool } = await this.#prepare()
-    const route = (): Route => this.#route()
-    const pool = new PgPool({
-      max: connections,
-      connectionTimeoutMillis: this.#login.address.connectMs,
-      Client: class extends OwnClient {
-        constructor() {
-          super(route())
-        }
-      },
-    })
-    // Without a listener, an idle connection that breaks would end the process.
-    pool.on('error', () => {})
-    return pool
   }
 
   /** Whether a connection leads to a host that is no longer the primary. */
@@ -66,17 +53,17 @@ export class Servers {
     return this.#primary !== undefined && this.#hostOf.get(client) !== this.#primary
   }
 
-  /** Looks for the primary in the background, because a connection has failed. */
-  doubt(): void {
-    this.#find().catch(() => {})
+  /** Looks for the primary, because a connection has failed. */
+  doubt(): Promise<void> {
+    return this.#find().catch(() => {})
   }
 
-  async #prepare(): Promise<ClientPackage> {
+  async #prepare(): Promise<NewClient> {
     if (this.#primary === undefined) await this.#find()
     return this.#load()
   }
 
-  #load(): Promise<ClientPackage> {
+  #load(): Promise<NewClient> {
     this.#package ??= loadClient(this.#login).catch((error: unknown) => {
       this.#package = undefined
       throw error
@@ -86,9 +73,9 @@ export class Servers {
 
   #route(): Route {
     const host = this.#primary
-    const admit = async (client: Client): Promise<void> => {
+    const admit = async (client: OwnClient): Promise<void> => {
       this.#hostOf.set(client, host)
-      if ((await this.#ask(client, IS_STANDBY)) !== 'true') this.#needsPrimary = true
+      if (!(await beginSession(client)).isStandby) this.#needsPrimary = true
       else if (this.#needsPrimary) throw noPrimary()
       else this.#warnOfStandby()
     }
@@ -124,20 +111,15 @@ export class Servers {
   }
 
   async #timelineOf(host: Host): Promise<string> {
-    const { Client: OwnClient } = await this.#load()
-    const client = await new OwnClient({ host, name: 'troupe' }).connect()
+    const newClient = await this.#load()
+    const client = await newClient({ host, name: 'troupe' }).logIn()
     try {
-      const timeline = await this.#ask(client, TIMELINE)
-      if (timeline === null) throw noPrimary()
-      return timeline
+      const [row] = await client.ask<{ answer: string | null }>(TIMELINE)
+      if (!row?.answer) throw noPrimary()
+      return row.answer
     } finally {
       client.end().catch(() => {})
     }
-  }
-
-  async #ask(client: Client, text: string): Promise<string | null> {
-    const query = { text, query_timeout: this.#login.address.connectMs }
-    return (await client.query<{ answer: string | null }>(query)).rows[0]?.answer ?? null
   }
 }
 

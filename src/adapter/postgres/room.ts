@@ -1,0 +1,61 @@
+/** Decides whether the server has room for a further connection of the pool. */
+
+import type { OwnClient } from './client.ts'
+import { BACKEND } from './session.ts'
+
+/** A pool leaves this many free connections for each of its own, and at most half of a limit. */
+const LEFT = 10
+
+const LIMITS = `SELECT most, most - used::int AS free FROM (
+    SELECT count(*) AS every, count(*) FILTER (WHERE datname = current_database()) AS here,
+      count(*) FILTER (WHERE usename = session_user) AS own
+    FROM pg_stat_activity WHERE datid IS NOT NULL AND usesysid IS NOT NULL
+  ) counts, LATERAL (VALUES
+    (current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int, every),
+    ((SELECT datconnlimit FROM pg_database WHERE datname = current_database()), here),
+    ((SELECT rolconnlimit FROM pg_roles WHERE rolname = session_user), own)
+  ) limits (most, used) WHERE most > 0`
+const END_LOST = `SELECT ${BACKEND} AS backend, pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${BACKEND} = ANY ($1)`
+
+export class Room {
+  readonly #most: number
+  /** The server's processes that may have outlived their connections. */
+  readonly #lost = new Set<string>()
+  /** Whether such processes have filled the pool at the last look. */
+  isUsedUp = false
+
+  constructor(most: number) {
+    this.#most = most
+  }
+
+  /** Notes a connection that was closed without a word from the server. */
+  noteLost({ backend }: OwnClient): void {
+    if (backend !== undefined) this.#lost.add(backend)
+  }
+
+  /**
+   * Asks on a new connection whether it may stay. A pooler has limits of its own.
+   *
+   * @param size how many others the pool has
+   * @param isStuck whether none of them answers
+   */
+  async admits(client: OwnClient, size: number, isStuck: boolean): Promise<boolean> {
+    if (client.backend === undefined) return true
+    this.isUsedUp = size + (await this.#endLost(client)) >= this.#most
+    if (this.isUsedUp) return false
+    if (size === 0 || (size === 1 && isStuck)) return true
+    // A user who may not ask still gets connections.
+    const limits = await client.ask<{ most: number; free: number }>(LIMITS).catch(() => [])
+    return limits.every(({ most, free }) => free >= Math.min(LEFT * (size + 1), most / (isStuck ? 5 : 2)))
+  }
+
+  /** Tells the lost processes to end, and returns how many were still there. */
+  async #endLost(client: OwnClient): Promise<number> {
+    const asked = [...this.#lost]
+    if (asked.length === 0) return 0
+    const left = await client.ask<{ backend: string }>(END_LOST, [asked]).catch(() => [])
+    for (const backend of asked) this.#lost.delete(backend)
+    for (const { backend } of left) this.#lost.add(backend)
+    return left.length
+  }
+}
