@@ -25,6 +25,7 @@ import { printGrowth } from './mode/growth.mjs'
 import { printIdle } from './mode/idle.mjs'
 import { printKeys } from './mode/keys.mjs'
 import { benchOutage } from './mode/outage.mjs'
+import { benchPostgres, ON_POSTGRES } from './mode/postgres/jobs.mjs'
 import { printScan } from './mode/scan.mjs'
 import { printStart } from './mode/start.mjs'
 import { benchTracing } from './mode/tracing.mjs'
@@ -33,7 +34,8 @@ import { benchWorkflows, WORKFLOWS } from './mode/workflows.mjs'
 
 const USAGE = `npm run bench -- [mode] [options]
 
-Without a mode, the bench measures each workload on three nodes. Choose at most one mode.
+Without a mode, the bench measures each workload on three nodes. Unless options select what it measures, it then runs
+--postgres. Choose at most one mode.
 
 Modes that compare
   --against DIR        compares this version with another, built checkout. Both warm up, and then take 50 short turns.
@@ -51,6 +53,9 @@ Modes that compare
   --workflows          compares workflows of three steps on one node with DBOS on PostgreSQL and with Restate, which it
                        installs, and measures them on PostgreSQL and on three nodes. Its systems are one-node,
                        on-postgres, dbos, restate and three-nodes; default 1,64 in flight and 3 rounds
+  --postgres           prints what an idle program costs PostgreSQL, also behind PgBouncer. Then compares queues with
+                       pg-boss and graphile-worker on one server. Its systems are troupe, pg-boss and graphile. Its
+                       workloads are idle, send in transaction, work and work prefetched; default 16 in flight, 3 rounds
   --eventual           compares writes of an eventually consistent map with those of a strong one, with 256 in flight;
                        default 15 rounds
   --tracing            prints the processor time that it costs to trace 1 % of an application's requests. With
@@ -145,6 +150,7 @@ const ARGUMENTS = {
   actors: { type: 'boolean', default: false },
   entities: { type: 'boolean', default: false },
   workflows: { type: 'boolean', default: false },
+  postgres: { type: 'boolean', default: false },
   eventual: { type: 'boolean', default: false },
   tracing: { type: 'boolean', default: false },
   start: { type: 'boolean', default: false },
@@ -161,7 +167,7 @@ const ARGUMENTS = {
 }
 
 const options = readOptions()
-const site = new Site()
+let site = new Site()
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => void site.close().then(() => process.exit(130)))
 try {
   if (options.syncMs > 0) slowDownSyncs(site, options.syncMs)
@@ -170,6 +176,7 @@ try {
   else if (options.actors) await benchActors(options)
   else if (options.entities) await benchEntities(site, CLIENT, options)
   else if (options.workflows) await benchWorkflows(site, options)
+  else if (options.postgres) await benchPostgres(site, options)
   else if (options.eventual) await printEventual(site, options)
   else if (options.tracing) await benchTracing(options)
   else if (options.start) await printStart(site, options)
@@ -183,6 +190,11 @@ try {
     const rows = await measureAll(await startAll(site, CLIENT, options), { ...options, pids: () => site.pids })
     const ours = options.systems.find((name) => OURS.includes(name))
     if (ours !== undefined && options.systems.length > 1) printRatios(rows, ours, options)
+    if (options.isWhole) {
+      await site.close()
+      site = new Site()
+      await benchPostgres(site, { ...options, ...ON_POSTGRES, inflights: [Number(ON_POSTGRES.inflight)] })
+    }
   }
 } finally {
   await site.close()
@@ -201,17 +213,18 @@ function benchEngines(names, seconds, rounds = '5') {
   process.exit(status ?? 1)
 }
 
-/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, workflows: boolean, eventual: boolean, start: boolean }} values */
-function usualRounds({ against, tracing, outage, actors, entities, workflows, eventual, start }) {
+/** @param {{ against?: string | undefined, tracing: boolean, outage: boolean, actors: boolean, entities: boolean, workflows: boolean, postgres: boolean, eventual: boolean, start: boolean }} values */
+function usualRounds({ against, tracing, outage, actors, entities, workflows, postgres, eventual, start }) {
   if (start) return 21
   if (eventual) return 15
   if (tracing || outage) return 5
   if (against !== undefined) return 50
-  return actors || entities || workflows ? 3 : 1
+  return actors || entities || workflows || postgres ? 3 : 1
 }
 
-/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean }} values */
-function usualCells({ against, embedded, peers, workflows }) {
+/** @param {{ against?: string | undefined, embedded: boolean, peers: boolean, workflows: boolean, postgres: boolean }} values */
+function usualCells({ against, embedded, peers, workflows, postgres }) {
+  if (postgres) return ON_POSTGRES
   if (workflows) return WORKFLOWS
   const inProcess = peers ? BESIDE_JOB_QUEUES : EMBEDDED
   const onNodes = { systems: peers ? SYSTEMS : ['troupe'], workloads: WORKLOADS, inflight: '1,64,256' }
@@ -229,7 +242,7 @@ function readOptions() {
     const seconds = Number(values.seconds ?? (values.idle === '0' ? 5 : 60))
     if (values.engines !== undefined) benchEngines(values.engines, `${seconds}`, values.rounds)
     const usual = usualCells(values)
-    const known = values.workflows ? WORKFLOWS : KNOWN
+    const known = values.workflows || values.postgres ? usual : KNOWN
     if (values.against !== undefined) process.env.BENCH_AGAINST = resolve(values.against)
     if (values.sampled !== undefined) process.env.BENCH_SAMPLED = checkPart('sampled', values)
     if (values.exported !== undefined) process.env.BENCH_EXPORTED = checkPart('exported', values)
@@ -246,18 +259,9 @@ function readOptions() {
     const profile = values.profile === undefined ? undefined : resolve(values.profile)
     if (profile !== undefined) mkdirSync(profile, { recursive: true })
     return {
-      json: values.json,
-      actors: values.actors,
-      entities: values.entities,
-      workflows: values.workflows,
-      eventual: values.eventual,
-      tracing: values.tracing,
-      outage: values.outage,
-      start: values.start,
-      goals: values.goals,
-      growth: values.growth,
+      ...values,
+      isWhole: ![values.system, values.workload, values.inflight, values.embedded, profile, syncMs].some(Boolean),
       against: values.against === undefined ? undefined : resolve(values.against),
-      cpu: values.cpu,
       systems,
       workloads,
       inflights,

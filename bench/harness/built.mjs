@@ -14,7 +14,16 @@ const require = createRequire(import.meta.url)
 export const VALUE_BYTES = 256
 export const PACKAGE = packageIn(new URL('../../', import.meta.url))
 
-const CLIENTS = ['etcd3', '@nats-io/kv', '@nats-io/jetstream', '@nats-io/transport-node', 'amqplib', 'bullmq']
+const CLIENTS = [
+  'etcd3',
+  '@nats-io/kv',
+  '@nats-io/jetstream',
+  '@nats-io/transport-node',
+  'amqplib',
+  'bullmq',
+  'pg-boss',
+  'graphile-worker',
+]
 /** The folder into which `npm run engines -- --peers` builds current servers. */
 const BUILT_SERVERS = fileURLToPath(new URL('../../node_modules/.cache/engines/bin', import.meta.url))
 

@@ -51,6 +51,8 @@ export interface SystemClient {
 export interface System {
   readonly name: string
   readonly workloads: readonly (WorkloadName | 'workflow')[]
+  /** The settings that differ from the system's defaults. */
+  readonly settings?: string
   /** Names a program that is missing on this machine, and how to install it; undefined if the system can run. */
   missing(): string | undefined
   /** Starts the servers. Another process passes the result to `connect`. */

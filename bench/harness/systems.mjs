@@ -41,7 +41,7 @@ export async function startAll(site, program, options, folder = '') {
 
 /** @param {string} name */
 function needsClients(name) {
-  return ['etcd', 'nats', 'rabbitmq', 'redis', 'redis-3', 'bullmq'].includes(name)
+  return ['etcd', 'nats', 'rabbitmq', 'redis', 'redis-3', 'bullmq', 'pg-boss', 'graphile'].includes(name)
 }
 
 /**

@@ -11,6 +11,7 @@ export const workloads = ['queue.send', 'queue.receive+ack']
 const DEBIAN = '/usr/lib/postgresql'
 /** PostgreSQL refuses to run as root, so root starts it as the user `nobody`. */
 const NOBODY = 65_534
+const isRoot = process.getuid?.() === 0
 const CONNECTIONS = 16
 const value = Buffer.alloc(VALUE_BYTES)
 const initdb = find('initdb', existsSync(DEBIAN) ? readdirSync(DEBIAN).map((each) => join(DEBIAN, each, 'bin')) : [])
@@ -28,20 +29,41 @@ export function serve(site) {
  * Starts a server, whose folder and log are named after the system that uses it.
  * @param {import('../harness/site.mjs').Site} site
  * @param {string} system
+ * @param {string[]} [settings] further arguments of the server
  */
-export async function serveAs(site, system) {
+export async function serveAs(site, system, settings = []) {
   const [port = 0] = await freePorts(1)
   const data = site.folder(system)
-  const isRoot = process.getuid?.() === 0
   if (isRoot) {
     chmodSync(site.directory, 0o711)
     chownSync(data, NOBODY, NOBODY)
   }
-  const [as = '', ...user] = isRoot ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : ['env']
-  await site.run(as, [...user, String(initdb), '-D', data, '-U', 'bench', '-A', 'trust', '-N'])
+  await site.run(...withoutRoot(String(initdb), '-D', data, '-U', 'bench', '-A', 'trust', '-N'))
   const server = [join(dirname(String(initdb)), 'postgres'), '-D', data, '-h', '127.0.0.1', '-p', `${port}`, '-k', '']
-  site.start(`${system}-n0`, as, [...user, ...server])
+  site.start(`${system}-n0`, ...withoutRoot(...server, ...settings))
   return `postgres://bench@127.0.0.1:${port}/postgres`
+}
+
+/**
+ * @param {string[]} command
+ * @returns {[program: string, words: string[]]}
+ */
+export function withoutRoot(...command) {
+  return isRoot
+    ? ['setpriv', [`--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups', ...command]]
+    : ['env', command]
+}
+
+/**
+ * Connects as soon as the server has started.
+ * @param {string} address
+ */
+export function connectionTo(address) {
+  return eventually(async () => {
+    const connection = new pg.Client(address).on('error', () => undefined)
+    await connection.connect()
+    return connection
+  }, 30_000)
 }
 
 /** @param {string} connectionString */
