@@ -380,8 +380,9 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     await expect(lossy).rejects.toMatchObject({ code: 'UNSERIALIZABLE' })
   })
 
-  test('a key that PostgreSQL cannot index is refused, and other keys that are written with it are stored', async () => {
+  test("a key that an operator's index refuses fails alone, and other keys that are written with it are stored", async () => {
     const troupe = await connect()
+    await server.run(`CREATE INDEX ON test_${tests}.changes (key)`)
     // Use random text, which cannot be compressed.
     const key = randomBytes(2000).toString('hex')
     const long = troupe.map(notes).set(key, 'note')

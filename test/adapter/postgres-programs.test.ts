@@ -70,11 +70,11 @@ function testPrograms(schema: string, reach: () => Promise<string>): void {
     expect(states.map(({ rings }) => rings)).toEqual(IDS.map(() => 1))
   })
 
-  test('an id that is too long for PostgreSQL fails alone', async () => {
+  test('an entity may have an id that fits no index of PostgreSQL', async () => {
     const long = Buffer.from(crypto.getRandomValues(new Uint8Array(3000))).toString('base64')
-    const [refused, ...others] = await Promise.allSettled([long, ...IDS].map((id) => entity(`${id}.`).add(1)))
-    expect(refused).toMatchObject({ status: 'rejected', reason: { code: 'TOO_LARGE' } })
-    expect(others.map(({ status }) => status)).toEqual(IDS.map(() => 'fulfilled'))
+    await entity(long).add(1)
+    await entity(long).add(1)
+    expect(await entity(long).read()).toMatchObject({ sum: 2 })
   })
 
   test('a handler that blocks its event loop for longer than its lock lasts commits once', async () => {

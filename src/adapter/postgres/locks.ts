@@ -155,5 +155,6 @@ export class PostgresLocks implements Locks, Elections {
 
 function statusOf(name: string, candidates: readonly Candidate[]): LockStatus {
   const holders = candidates.flatMap(({ token, value, permits }) => (token === null ? [] : { token, value, permits }))
+  holders.sort((one, other) => Number(one.token - other.token))
   return { name, holders, waiting: candidates.length - holders.length }
 }

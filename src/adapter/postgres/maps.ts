@@ -19,6 +19,7 @@ import type {
 import { PostgresBatches } from './batches.ts'
 import type { Statement } from './database.ts'
 import { bytesOf, textOf } from './encoding.ts'
+import { END_OF_MAP, type KeyPages, keyPages, readKeyPage } from './key-pages.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { isExpired, type Row, readKeys } from './reads.ts'
@@ -114,20 +115,14 @@ const LARGEST_PAGE = 1000
 /** The size that a page of entries should have, so that a page with large values fits into memory. */
 const PAGE_BYTES = 1024 * 1024
 
-const COLUMNS =
-  'SELECT key, value, revision, (expires_at - (SELECT @.clock()))::float8 AS ttl FROM @.entries WHERE @.may_read() AND map = $1'
-/**
- * The statement that reads a page. Forwards, `$2` is the first key of the page. In reverse, `$3` is the key after it;
- * null stands for the end.
- */
-const FORWARDS: Statement = {
-  text: `${COLUMNS} AND key >= $2 AND ($3::bytea IS NULL OR key < $3) ORDER BY key LIMIT $4`,
-  isWrite: false,
-}
-const REVERSE: Statement = {
-  text: `${COLUMNS} AND key >= $2 AND ($3::bytea IS NULL OR key < $3) ORDER BY key DESC LIMIT $4`,
-  isWrite: false,
-}
+const pagesIn = (order: 'ASC' | 'DESC'): KeyPages =>
+  keyPages(order, '@.may_read()', (rows) => ({
+    text: `SELECT key, value, revision, (expires_at - (SELECT @.clock()))::float8 AS ttl FROM ${rows}
+      ORDER BY key ${order} LIMIT $4`,
+    isWrite: false,
+  }))
+const FORWARDS = pagesIn('ASC')
+const REVERSE = pagesIn('DESC')
 
 interface Entry extends Row {
   readonly key: Uint8Array
@@ -140,15 +135,15 @@ export async function* scan(
   range: KeyRange,
   options: ScanOptions,
 ): AsyncGenerator<ScannedEntry> {
-  const statement = options.reverse ? REVERSE : FORWARDS
+  const pages = options.reverse ? REVERSE : FORWARDS
   let left = options.limit
   let skipped = 0
   let from = bytesOf(range.from)
-  let until = range.until === '' ? null : bytesOf(range.until)
+  let until = range.until === '' ? END_OF_MAP : bytesOf(range.until)
   for (let size = FIRST_PAGE; left > 0; ) {
     // Pages grow beyond the limit while they have expired keys.
     const most = Math.min(size, left + skipped)
-    const page = await parts.database.query<Entry>(options, statement, [map, from, until, most])
+    const page = await readKeyPage<Entry>(parts.database, pages, [map, from, until, most], options)
     const entries = (await presentOf(parts, map, page, options)).slice(0, left)
     for (const entry of entries) {
       options.signal?.throwIfAborted()

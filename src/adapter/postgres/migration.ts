@@ -15,9 +15,11 @@ import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
 import { GUARD_TABLES } from './schema/guard-tables.ts'
 import { KEPT_RIGHTS } from './schema/kept-rights.ts'
+import { KEY_FUNCTIONS } from './schema/key-functions.ts'
 import { LOAD_OPERATIONS } from './schema/load-operations.ts'
 import { LOCK_TABLES } from './schema/lock-tables.ts'
 import { LOCK_WAITING } from './schema/lock-waiting.ts'
+import { LONG_KEYS } from './schema/long-keys.ts'
 import { MAP_OPERATIONS } from './schema/map-operations.ts'
 import { MAP_TABLES } from './schema/map-tables.ts'
 import { MARK_TABLES } from './schema/mark-tables.ts'
@@ -78,7 +80,17 @@ export const VERSIONS: readonly string[] = [
     LOAD_OPERATIONS,
     QUEUE_LIMITS,
   ].join('\n'),
-  [SHORT_KEYS, RANGE_CHECKS, CACHE_LIMITS, RATE_FUNCTIONS, GUARD_TABLES, TURN_TABLES, KEPT_RIGHTS].join('\n'),
+  [
+    SHORT_KEYS,
+    RANGE_CHECKS,
+    CACHE_LIMITS,
+    RATE_FUNCTIONS,
+    GUARD_TABLES,
+    LONG_KEYS,
+    KEY_FUNCTIONS,
+    TURN_TABLES,
+    KEPT_RIGHTS,
+  ].join('\n'),
 ]
 
 /**

@@ -16,6 +16,7 @@ import { WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
 import { messageId } from '../../contract/convention/message.ts'
 import type { Database, Statement } from './database.ts'
 import { bytesArray, bytesOf, textOf } from './encoding.ts'
+import { END_OF_MAP, keyPages, readKeyPage } from './key-pages.ts'
 
 /** When a flow is due whose children are not done. */
 export const NEVER: number = Math.floor(WAITING_FOR_CHILDREN / 1000)
@@ -25,20 +26,20 @@ const PAGE_BYTES = 2 * 2 ** 20
 const reading = (text: string): Statement => ({ text, isWrite: false })
 
 /** Limits the rows of a query, which has the column `size`, to the bytes of a page. */
-const paged = (query: string, order: string): Statement =>
+const paged = (query: string, order: string, most = `${PAGE_ROWS}`): Statement =>
   reading(`SELECT * FROM (
     SELECT *, (sum(size) OVER (ORDER BY ${order}) - size)::float8 AS before
-    FROM (${query} ORDER BY ${order} LIMIT ${PAGE_ROWS}) found
+    FROM (${query} ORDER BY ${order} LIMIT ${most}) found
   ) page WHERE before < ${PAGE_BYTES} ORDER BY ${order}`)
 
 const KEY_COLUMNS = 'e.key, e.value, e.revision, (e.expires_at - (SELECT @.clock()))::float8 AS ttl'
 const IS_KEPT = 'e.lease IS NULL AND (e.expires_at IS NULL OR e.expires_at > (SELECT @.clock()))'
-const KEYS = paged(
-  `SELECT ${KEY_COLUMNS}, octet_length(value) AS size FROM @.entries e WHERE map = $1 AND key >= $2 AND ${IS_KEPT}`,
-  'key',
+const KEYS = keyPages('ASC', IS_KEPT, (rows) =>
+  paged(`SELECT ${KEY_COLUMNS}, octet_length(value) AS size FROM ${rows}`, 'key', '$4'),
 )
 const FIND = reading(`SELECT g.at::int, e.* FROM unnest($1::text[], $2::bytea[]) WITH ORDINALITY g(map, key, at),
-  LATERAL (SELECT ${KEY_COLUMNS} FROM @.entries e WHERE e.map = g.map AND e.key = g.key AND ${IS_KEPT} OFFSET 0) e`)
+  LATERAL (SELECT ${KEY_COLUMNS} FROM @.entries e
+    WHERE e.map = g.map AND e.key = @.stored_key(g.map, g.key) AND ${IS_KEPT} OFFSET 0) e`)
 
 /** Jumps from map to map in the index. A row without a key has the position of its map before the listed changes. */
 const CHANGES = reading(`WITH RECURSIVE changed (map) AS (
@@ -87,7 +88,7 @@ interface KeyRow {
 
 export async function* keysOf(database: Database, map: string, call: CallOptions): AsyncGenerator<MovedKey[]> {
   for (let from: Uint8Array = new Uint8Array(0); ; ) {
-    const rows = await database.query<KeyRow>(call, KEYS, [map, from])
+    const rows = await readKeyPage<KeyRow>(database, KEYS, [map, from, END_OF_MAP, PAGE_ROWS], call)
     const last = rows.at(-1)
     if (last === undefined) return
     yield rows.map((row) => movedKey(database, { map, key: textOf(row.key) }, row))

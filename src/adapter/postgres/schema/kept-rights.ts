@@ -10,8 +10,8 @@ BEGIN
     SELECT 'TABLE @.guards, @.tickets' AS target, coalesce(relacl, acldefault('r', relowner)) AS rights
     FROM pg_class WHERE oid = '@.entries'::regclass
     UNION ALL SELECT target, coalesce(proacl, acldefault('f', proowner)) FROM pg_proc JOIN (VALUES
-      ('FUNCTION @.write', '@.write_unguarded'), ('FUNCTION @.clear', '@.clear_unguarded'),
-      ('FUNCTION @.transact_all', '@.transact_all_unguarded'), ('FUNCTION @.define', '@.define_rules'),
+      ('FUNCTION @.short, @.stored_key, @.stored_long_key', '@.find_keys'), ('FUNCTION @.fits_index', '@.write'),
+      ('FUNCTION @.define', '@.define_rules'),
       ('FUNCTION @.rate_state', '@.apply')
     ) pairs (target, model) ON oid = model::regproc
   ) objects, aclexplode(rights) LOOP

@@ -13,7 +13,7 @@ const EFFECTS = `maps text[], kinds text[], map_keys bytea[], map_values bytea[]
 const EFFECT_NAMES = EFFECTS.replaceAll(/ (\w+\[\]|boolean)/g, '')
 
 /** The parts of `apply` that later versions keep. They are released, and must not change. */
-export const APPLY: Readonly<Record<'head' | 'begin' | 'readAndIncrement' | 'throttleAndWrite' | 'store', string>> = {
+export const APPLY: Readonly<Record<'head' | 'begin' | 'read' | 'increment' | 'throttleAndWrite' | 'store', string>> = {
   head: `FUNCTION @.apply(
   maps text[], kinds text[], keys bytea[], in_values bytea[], conditions bigint[], ttls bigint[], keeps bigint[],
   amounts bigint[], lows bigint[], highs bigint[], in_sent_at bigint, in_id bigint, in_fence bytea, in_token bigint
@@ -37,13 +37,14 @@ BEGIN
   micros := extract(epoch FROM clock_timestamp()) * 1000000;
   moment := (micros + 500) / 1000;
   first := @.draw(cardinality(keys));`,
-  readAndIncrement: `FOR each IN SELECT * FROM unnest(maps, kinds, keys, in_values, conditions, ttls, keeps, amounts, lows, highs)
+  read: `FOR each IN SELECT * FROM unnest(maps, kinds, keys, in_values, conditions, ttls, keeps, amounts, lows, highs)
     WITH ORDINALITY g(map, kind, key, value, condition, ttl, keeps, amount, low, high, at)
     ORDER BY g.map COLLATE "C", g.key, g.at
   LOOP
     IF held.key IS DISTINCT FROM each.key OR held.map <> each.map THEN
       SELECT * INTO held FROM @.entries e
-        WHERE e.map = each.map AND e.key = each.key AND (e.expires_at IS NULL OR e.expires_at > moment);
+        WHERE e.map = each.map AND e.key =`,
+  increment: `AND (e.expires_at IS NULL OR e.expires_at > moment);
       held.map := each.map;
       held.key := each.key;
     END IF;
@@ -146,7 +147,7 @@ END $$;
 -- Executes calls, those of each key in their order. 'Operation' and 'Applied' in writes.ts describe arguments and rows.
 CREATE ${APPLY.head}
   ${APPLY.begin}
-  ${APPLY.readAndIncrement}
+  ${APPLY.read} each.key ${APPLY.increment}
     ELSIF each.kind = 'throttle' THEN
       number := greatest(0, CASE WHEN present IS NOT NULL THEN @.counter_of(held.value, is_json) END - micros) + each.amount;
       ${APPLY.throttleAndWrite}

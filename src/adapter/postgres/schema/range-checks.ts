@@ -1,5 +1,6 @@
 /** Contains the SQL that protects the ranges which a transaction has scanned. It belongs to version 4 of the tables. */
 
+import { isBetween } from './long-keys.ts'
 import { PLANS } from './plans.ts'
 
 export const RANGE_CHECKS: string = `
@@ -15,6 +16,7 @@ DECLARE
   moment bigint;
   passed int := 0;
   present bigint[];
+  until bytea;
 BEGIN
   IF in_fence IS NOT NULL AND NOT @.is_held(in_fence, in_token) THEN RETURN false; END IF;
   FOR each IN SELECT DISTINCT map FROM unnest(written || maps) map ORDER BY map LOOP
@@ -26,12 +28,12 @@ BEGIN
   moment := @.clock();
   FOR at IN 1 .. cardinality(maps) LOOP
     -- No key of UTF-8 has the byte 255.
-    present := ARRAY(
-      SELECT e.revision FROM @.entries e
-      WHERE e.map = maps[at] AND e.key >= froms[at] AND e.key < coalesce(nullif(untils[at], ''), decode('ff', 'hex'))
-        AND (e.expires_at IS NULL OR e.expires_at > moment)
+    until := coalesce(nullif(untils[at], ''), decode('ff', 'hex'));
+    present := ARRAY(SELECT revision FROM (
+      SELECT e.revision, coalesce(e.long_key, e.key) AS whole FROM @.entries e
+      WHERE e.map = maps[at] AND ${isBetween('froms[at]', 'until')} AND (e.expires_at IS NULL OR e.expires_at > moment)
       ORDER BY e.key LIMIT counts[at] + 1
-    );
+    ) page ORDER BY whole);
     IF present <> revisions[passed + 1 : passed + counts[at]::int] THEN
       RAISE EXCEPTION '%', maps[at] USING ERRCODE = 'TRANG';
     END IF;
