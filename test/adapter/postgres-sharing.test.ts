@@ -206,7 +206,7 @@ describe.skipIf(Postgres.programs() === undefined)('the driver for PostgreSQL (s
     test.each([
       ['shared commits replace', (effects: TransactionEffect[]) => effects.map((effect) => [effect])],
       ['one commit replaces', (effects: TransactionEffect[]) => [effects]],
-    ])('%s debounced messages in the order in which acknowledgements lock them', async (_, commitsOf) => {
+    ])('%s debounced messages without holding one during the wait for another', async (_, commitsOf) => {
       const driver = await connect()
       const timer = (id: string) => send(9, { deduplication: { id, mode: 'debounce', window: 0 } })
       await commitAll(driver, commitsOf([timer('b'), timer('a')]))
@@ -215,8 +215,8 @@ describe.skipIf(Postgres.programs() === undefined)('the driver for PostgreSQL (s
       await other.connect()
       await other.query(`BEGIN; SELECT FROM ${schema}.messages ORDER BY id LIMIT 1 FOR UPDATE`)
       const committing = commitAll(driver, commitsOf([timer('a'), timer('b')]))
-      await until(async () => (await sql('SELECT count(*) FROM pg_locks WHERE NOT granted')) !== '0')
-      const { rowCount } = await other.query(`SELECT FROM ${schema}.messages FOR UPDATE SKIP LOCKED`)
+      await until(async () => (await sql("SELECT count(*) FROM pg_stat_activity WHERE query ~ '[.]busy_rows'")) !== '0')
+      const { rowCount } = await other.query(`SELECT FROM ${schema}.messages FOR UPDATE`)
       await other.query('COMMIT')
       expect(rowCount).toBe(2)
       for (const revision of await committing) expect(revision).toBeTypeOf('bigint')

@@ -19,7 +19,6 @@ const LACKED: readonly Lack[] = [
   'registers',
   'nodes',
   'maps.changedKeys',
-  'flows.outcomes',
   'expiry.use',
   'delivery.begin',
 ]

@@ -9,7 +9,7 @@ import { isRetryable } from '../../call/retry.ts'
 import { Backlog } from '../shared/backlog.ts'
 import type { Calls } from '../shared/calls.ts'
 import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
-import { heldKeys, late, unclear } from './failure.ts'
+import { isHeldUp, late, unclear } from './failure.ts'
 
 export const BATCH_RULES: Pick<
   BatchRules<unknown, unknown>,
@@ -38,8 +38,8 @@ export interface StatementRules<Item, Answer>
   ) => Promise<readonly (Answer | TroupeError)[]>
   /** Called before each attempt. Returns true if the call stays out of the statement, and is settled elsewhere. */
   readonly takeOver?: (name: string, call: BatchedCall<Item, Answer>) => boolean
-  /** Waits for the turns that have failed a statement. Without it, `takeOver` must take the calls that they hold. */
-  readonly afterTurns?: () => Promise<void>
+  /** Waits for the turns or rows that have held a statement up. Without it, `takeOver` must take their calls. */
+  readonly whenFree?: () => Promise<void>
 }
 
 /** Gathers calls for each of many names, such as those of maps. */
@@ -84,7 +84,7 @@ export async function sendCalls<Item, Answer>(
     } catch (error) {
       if (!closing.aborted && isRetryable(error)) {
         for (const call of calls) call.noteFailure(error, false)
-        if (heldKeys(error) !== undefined) await rules.afterTurns?.()
+        if (isHeldUp(error)) await rules.whenFree?.()
         else await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), closing)
         continue
       }

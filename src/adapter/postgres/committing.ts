@@ -5,6 +5,7 @@ import { orAborted } from '../../call/pause.ts'
 import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
 import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
+import { claimsIds, rowsOf } from './busy-rows.ts'
 import type { Statement } from './database.ts'
 import { effectsPassLine, effectValues, parametersAfter, prepareEffects } from './effects.ts'
 import { causeOf } from './failure.ts'
@@ -16,7 +17,13 @@ import { topicRefusalOf } from './topic-rules.ts'
 import type { PostgresWrites } from './writes.ts'
 
 const COMMIT: Statement = { text: `SELECT @.finish(${parametersAfter(6)})`, isWrite: true }
-const COMMIT_KEYS: Statement = { text: `${COMMIT.text} WHERE ${effectsPassLine(6)}`, isWrite: true }
+/** Adds the conditions that no open transaction holds the message, and then another. */
+const commitIf = (condition: string): Statement => ({
+  text: `${COMMIT.text} WHERE CASE WHEN (SELECT @.claim_rows(ARRAY[$1], NULL, ARRAY[$2])) THEN ${condition} END`,
+  isWrite: true,
+})
+const COMMIT_MESSAGES = commitIf(claimsIds(14, 'true'))
+const COMMIT_KEYS = commitIf(effectsPassLine(6))
 
 /** Stands for "for ever". A time plus this duration still fits a `bigint`. */
 const FOR_EVER_MS: Millis = 2 ** 52
@@ -58,6 +65,7 @@ export async function commit(
     throw refusalOf(error, `0.${id}`)
   }
   const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
+  const rows = [{ queue, number: id }, ...rowsOf(prepared.targets, prepared.messages)]
   const earlier = writes.ended(changed)
   const sendKeys = (ticket: bigint | null, left: CallOptions): Promise<unknown> =>
     database.calls.run(left, async (signal) => {
@@ -65,9 +73,9 @@ export async function commit(
       return database.run(COMMIT_KEYS, [...values, ticket], signal)
     })
   const send = (call: CallOptions): Promise<unknown> =>
-    changed.length === 0 ? database.query(call, COMMIT, values) : line.pass(changed, call, sendKeys)
+    changed.length === 0 ? database.query(call, COMMIT_MESSAGES, values) : line.pass(changed, call, sendKeys)
   if (client !== undefined) await database.runOn(client, COMMIT, values).catch(refuse)
-  else await surely(options, (call) => send(call).catch(refuse))
+  else await surely(options, (call) => parts.busy.pass(rows, call, send).catch(refuse))
   for (const topic of [...topics, topicOf('room', queue), ...prepared.topics]) {
     if (client === undefined) notifier.notify(topic)
     else await notifier.notifyWithin(client, topic)

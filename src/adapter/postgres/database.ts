@@ -14,8 +14,8 @@ import { type StoredValues, TYPES } from './encoding.ts'
 import {
   causeOf,
   failureOf,
-  heldKeys,
   isCancelled,
+  isHeldUp,
   LATE,
   late,
   needsNewConnection,
@@ -52,8 +52,8 @@ interface DatabaseOptions {
 }
 
 const ANSWER_MS: Millis = 10_000
-/** A statement that has met a turn is not simply repeated: its caller joins the line. */
-const isTransient = (error: unknown): boolean => isRetryable(error) && heldKeys(error) === undefined
+/** A statement that is held up is not simply repeated: its caller waits without a connection. */
+const isTransient = (error: unknown): boolean => isRetryable(error) && !isHeldUp(error)
 const RETRY: RetryPolicy = { firstMs: 20, longestMs: 1000, isTransient }
 
 /**

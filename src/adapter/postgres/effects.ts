@@ -1,6 +1,7 @@
 /** Prepares the changes and messages that a transaction or a handler commits together. */
 
 import type { Effect, OutgoingMessage, TransactionEffect } from '../../contract/contract.ts'
+import { claimsIds } from './busy-rows.ts'
 import type { Values } from './database.ts'
 import { passesLine } from './line.ts'
 import { topicOf } from './notifier.ts'
@@ -36,9 +37,9 @@ export function parametersAfter(own: number, skipped = 0): string {
   return Array.from({ length: own + EFFECT_VALUES }, (_, at) => `$${skipped + at + 1}`).join(', ')
 }
 
-/** Returns {@link passesLine} for a statement with so many parameters before the effects, and the ticket after them. */
+/** Returns the conditions of a statement with so many parameters before the effects, and the ticket after them. */
 export function effectsPassLine(before: number): string {
-  return passesLine(before + EFFECT_VALUES + 1, before + 1)
+  return claimsIds(before + 8, passesLine(before + EFFECT_VALUES + 1, before + 1))
 }
 
 /** Returns the arguments of the SQL function `take_effect`. */

@@ -37,7 +37,7 @@ const KINDS: readonly Kind[] = [
   },
   { states: ['40001', '40P01', '55P03'], code: 'OVERLOADED', hint: 'try again' },
   { states: ['TWAIT'], code: 'OVERLOADED', hint: 'wait until `troupe migrate` has switched, or cancel it' },
-  { states: ['TTURN'], code: 'TIMEOUT', hint: 'try again, or allow more time' },
+  { states: ['TTURN', 'TBUSY'], code: 'TIMEOUT', hint: 'try again, or allow more time' },
   { states: ['TMOVD'], code: 'MIGRATED', hint: 'start the program with that engine' },
   { states: ['TSTEP'], code: 'FENCED', hint: 'let that one finish' },
   { states: ['57014'], code: 'OVERLOADED', hint: 'raise `statement_timeout`' },
@@ -172,6 +172,17 @@ export function needsNewConnection(error: unknown): boolean {
 function stateOf(error: unknown): string | undefined {
   const { code } = error as { readonly code?: unknown }
   return typeof code === 'string' && SQLSTATE.test(code) ? code : undefined
+}
+
+/** If an open transaction has failed a statement, returns the positions of the messages whose rows it holds. */
+export function busyRows(error: unknown): readonly number[] | undefined {
+  const { code, detail = '' } = causeOf(error)
+  return code === 'TBUSY' ? detail.split(',').map((at) => Number(at) - 1) : undefined
+}
+
+/** Whether some calls of a failed statement must wait for others, before it makes sense to repeat them. */
+export function isHeldUp(error: unknown): boolean {
+  return (heldKeys(error) ?? busyRows(error)) !== undefined
 }
 
 function kindOf(error: unknown, state: string): Kind | undefined {

@@ -3,10 +3,20 @@
 import { checkInteger } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { CHILDREN_LIMIT } from '../../base/limit.ts'
-import type { CallOptions, Flows, OutgoingFlow, OutgoingMessage, Sent } from '../../contract/contract.ts'
-import { headerOf, NO_RESULT, WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
+import type {
+  CallOptions,
+  DeathReason,
+  EndOfChild,
+  Flows,
+  OutgoingChild,
+  OutgoingFlow,
+  OutgoingMessage,
+  Sent,
+} from '../../contract/contract.ts'
+import { headerOf, NO_RESULT } from '../../contract/convention/flow.ts'
 import { messageId, readMessageId } from '../../contract/convention/message.ts'
 import { deadLetter, removedMessage } from '../../contract/errors.ts'
+import { rowsOf } from './busy-rows.ts'
 import { refusalOf } from './committing.ts'
 import type { Statement } from './database.ts'
 import { bytesOf } from './encoding.ts'
@@ -16,15 +26,40 @@ import type { PostgresParts } from './parts.ts'
 import { columnsOf, storable } from './sending.ts'
 
 const SEND: Statement = {
-  text: `SELECT * FROM @.send_flow(${Array.from({ length: 14 }, (_, at) => `$${at + 1}`).join(', ')})`,
+  text: `SELECT * FROM @.send_family(${Array.from({ length: 13 }, (_, at) => `$${at + 1}`).join(', ')})`,
   isWrite: true,
 }
+export const CHILD_COLUMNS =
+  'result, ending, dead_queue AS "deadQueue", dead_id AS "deadId", death, last_error AS "lastError"'
 const CHILDREN: Statement = {
-  text: 'SELECT result FROM @.children WHERE queue = $1 AND flow = $2 ORDER BY child',
+  text: `SELECT ${CHILD_COLUMNS} FROM @.children WHERE queue = $1 AND flow = $2 ORDER BY child`,
   isWrite: false,
 }
 
-/** The driver omits `outcomes`, so flows always wait for dead letters. */
+/** A row of the table `children`. Only a dead child has the last four columns. */
+export interface ChildRow {
+  /** Null until the child has ended. */
+  readonly result: Uint8Array | null
+  readonly ending: EndOfChild['state']
+  readonly deadQueue: string
+  readonly deadId: bigint
+  readonly death: DeathReason
+  readonly lastError: Uint8Array | null
+}
+
+export function endOf({
+  result,
+  ending: state,
+  deadQueue,
+  deadId,
+  death,
+  lastError,
+}: ChildRow): EndOfChild | undefined {
+  if (result === null) return undefined
+  if (state !== 'dead') return state === 'done' ? { state, result } : { state }
+  return { state, queue: deadQueue, id: messageId(0, Number(deadId)), death, lastError: lastError ?? undefined }
+}
+
 export class PostgresFlows implements Flows {
   readonly #parts: PostgresParts
   readonly #messages: PostgresMessages
@@ -40,21 +75,23 @@ export class PostgresFlows implements Flows {
     own.refuse('a flow')
     const queues = [queue, ...children.map((child) => child.queue)]
     for (const each of queues) await defined.define(each)
-    const asChild = (child: OutgoingMessage, at: number): OutgoingMessage => {
-      const header = headerOf({ shard: 0, child: at, flow: name, queue: queue.name })
+    const asChild = ({ message: child, ifDead }: OutgoingChild, at: number): OutgoingMessage => {
+      const header = headerOf({ shard: 0, child: at, flow: name, queue: queue.name, ifDead })
       return { ...child, headers: { ...child.headers, [PARENT_HEADER]: header } }
     }
-    const messages = [message, ...children.map((child, at) => asChild(child.message, at))]
+    const messages = [message, ...children.map(asChild)]
+    const targets = queues.map((each) => each.name)
     const values = [
       bytesOf(name),
-      NO_RESULT,
-      Math.floor(WAITING_FOR_CHILDREN / 1000),
-      queues.map((each) => each.name),
+      ['wait', ...children.map(({ ifDead = 'wait' }) => ifDead)],
+      targets,
       ...columnsOf(messages.map((each) => storable(each, database.values))),
     ]
     try {
-      const [sent] = await database.query<{ id: bigint; isDuplicate: boolean }>(options, SEND, values)
-      for (const each of new Set(queues.map((target) => target.name))) notifier.notify(topicOf('queue', each))
+      const [sent] = await this.#parts.busy.pass(rowsOf(targets, messages), options, (call) =>
+        database.query<{ id: bigint; isDuplicate: boolean }>(call, SEND, values),
+      )
+      for (const each of new Set(targets)) notifier.notify(topicOf('queue', each))
       return {
         id: messageId(0, Number(sent?.id)),
         isDuplicate: sent?.isDuplicate === true,
@@ -66,10 +103,13 @@ export class PostgresFlows implements Flows {
   }
 
   async children(queue: string, id: string, options: CallOptions): Promise<readonly (Uint8Array | undefined)[]> {
-    const { database } = this.#parts
+    const ends = await this.outcomes(queue, id, options)
+    return ends.map((end) => end && (end.state === 'done' ? end.result : NO_RESULT))
+  }
+
+  async outcomes(queue: string, id: string, options: CallOptions): Promise<readonly (EndOfChild | undefined)[]> {
     const { number } = readMessageId(id, 1)
-    const rows = await database.query<{ result: Uint8Array | null }>(options, CHILDREN, [queue, number])
-    return rows.map(({ result }) => result ?? undefined)
+    return (await this.#parts.database.query<ChildRow>(options, CHILDREN, [queue, number])).map(endOf)
   }
 
   result(queue: string, id: string, options: CallOptions): Promise<Uint8Array | undefined> {

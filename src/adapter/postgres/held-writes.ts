@@ -70,7 +70,7 @@ export class HeldWrites<Write extends Holdable, Answer> {
     }
     try {
       if (calls.some(({ item }) => item.isHeld)) await afterTurns()
-      await sendCalls({ ...this.#rules, afterTurns }, map, calls, database.calls.closing)
+      await sendCalls({ ...this.#rules, whenFree: afterTurns }, map, calls, database.calls.closing)
     } finally {
       ticket?.release()
     }

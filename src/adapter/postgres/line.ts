@@ -5,11 +5,11 @@
 
 import { isTroupeError } from '../../base/error.ts'
 import { rangeOfKey, rangesOverlap } from '../../base/key/key-ranges.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import { timeLeft } from '../../call/deadlines.ts'
+import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import { isRetryable } from '../../call/retry.ts'
 import type { CallOptions, Place, Reserved, Turn } from '../../contract/contract.ts'
+import { countdown } from '../shared/calls.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { PostgresBatches } from './batches.ts'
 import type { Database, Statement } from './database.ts'
@@ -101,9 +101,7 @@ export class PostgresLine {
     send: (ticket: bigint | null, options: CallOptions) => Promise<Result>,
     turn?: Ticket,
   ): Promise<Result> {
-    const { clock } = REAL_TIME
-    const end = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    const left = (): CallOptions => ({ ...options, timeout: timeLeft(end, clock.now()) })
+    const left = countdown(options)
     for (let ticket = turn; ; ticket = await this.afterTurns(changed, left())) {
       try {
         const result = await send(ticket?.id ?? null, left())

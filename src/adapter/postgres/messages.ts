@@ -22,7 +22,7 @@ const PAGE = 100
 /** The number of shards that ids of messages name: ids are unique in the whole database, so one is enough. */
 const SHARDS = 1
 
-const COLUMNS = `id, key, payload, headers::text, priority, attempts, death, consumer, progress,
+const COLUMNS = `id, coalesce(long_key, key) AS key, payload, headers::text, priority, attempts, death, consumer, progress,
   first_error AS "firstError", last_error AS "lastError", sent_at::float8 AS "sentAt", due_at::float8 AS "dueAt",
   died_at::float8 AS "diedAt", taken_at::float8 AS "takenAt", @.shown(state, due_at) AS state`
 const PEEK: Statement = {

@@ -12,6 +12,7 @@ import { CONFIRMATION } from './schema/confirmation.ts'
 import { COUNTER_VALUES } from './schema/counter-values.ts'
 import { DEATH_NOTICES } from './schema/death-notices.ts'
 import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
+import { FLOW_OUTCOMES } from './schema/flow-outcomes.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
 import { GUARD_TABLES } from './schema/guard-tables.ts'
 import { KEPT_RIGHTS } from './schema/kept-rights.ts'
@@ -24,8 +25,13 @@ import { MAP_OPERATIONS } from './schema/map-operations.ts'
 import { MAP_TABLES } from './schema/map-tables.ts'
 import { MARK_TABLES } from './schema/mark-tables.ts'
 import { PEER_TABLES } from './schema/peer-tables.ts'
+import { QUEUE_COLUMNS } from './schema/queue-columns.ts'
+import { QUEUE_DUPLICATES } from './schema/queue-duplicates.ts'
+import { QUEUE_ENDINGS } from './schema/queue-endings.ts'
 import { QUEUE_LIMITS } from './schema/queue-limits.ts'
 import { QUEUE_OPERATIONS } from './schema/queue-operations.ts'
+import { QUEUE_ORDER } from './schema/queue-order.ts'
+import { QUEUE_SENDING } from './schema/queue-sending.ts'
 import { QUEUE_SETTLING } from './schema/queue-settling.ts'
 import { QUEUE_TABLES } from './schema/queue-tables.ts'
 import { QUEUE_TAKING } from './schema/queue-taking.ts'
@@ -89,6 +95,12 @@ export const VERSIONS: readonly string[] = [
     LONG_KEYS,
     KEY_FUNCTIONS,
     TURN_TABLES,
+    QUEUE_COLUMNS,
+    QUEUE_DUPLICATES,
+    QUEUE_SENDING,
+    QUEUE_ORDER,
+    QUEUE_ENDINGS,
+    FLOW_OUTCOMES,
     KEPT_RIGHTS,
   ].join('\n'),
 ]

@@ -1,6 +1,7 @@
 /** The parts of the driver that its facets share. */
 
 import type { WatchStarts } from '../shared/watch-starts.ts'
+import type { BusyRows } from './busy-rows.ts'
 import type { PostgresCaches } from './caches.ts'
 import type { Database } from './database.ts'
 import type { PostgresDeputy } from './deputy.ts'
@@ -20,6 +21,7 @@ export interface PostgresParts {
   readonly own: OwnTransactions
   readonly caches: PostgresCaches
   readonly outcomes: PostgresOutcomes
+  readonly busy: BusyRows
   readonly line: PostgresLine
   readonly starts: WatchStarts
 }

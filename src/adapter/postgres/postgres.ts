@@ -7,6 +7,7 @@ import type { Connection, Facets, Feature } from '../../contract/contract.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
 import { addressOf } from './address.ts'
 import { PostgresAtomics } from './atomics.ts'
+import { BusyRows } from './busy-rows.ts'
 import { PostgresCaches } from './caches.ts'
 import { Database, type PostgresClient } from './database.ts'
 import { deputyOf, type PostgresDeputy } from './deputy.ts'
@@ -152,6 +153,7 @@ function partsOf(database: Database, deputy: PostgresDeputy, url: string): Postg
     definedTopics: new DefinedTopics(database),
     caches: new PostgresCaches(database, notifier),
     outcomes: new PostgresOutcomes(database, url),
+    busy: new BusyRows(database),
     line: new PostgresLine(database),
     starts: new WatchStarts(),
   }

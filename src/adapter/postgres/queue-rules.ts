@@ -29,6 +29,7 @@ const RULES: Readonly<Record<string, keyof QueueRules>> = {
   key_rate_ms: 'keyRatePeriodMs',
   dead_ms: 'deadKeepMs',
   weights: 'keyWeights',
+  is_single: 'single',
 }
 
 export class DefinedQueues {
@@ -80,6 +81,7 @@ export function rowOf(rules: QueueRules): string {
     attempts: Math.min(rules.maxAttempts, ENDLESS_ATTEMPTS),
     lease_ms: Math.ceil(rules.leaseMs),
     attempt_ms: rules.attemptMs === undefined ? null : Math.ceil(rules.attemptMs),
+    is_single: rules.single,
     most: rules.limit,
     overflow: rules.overflow,
     concurrency: rules.concurrency,
@@ -111,7 +113,7 @@ export function rulesOfRow(text: string): QueueRules {
     keyRate: limit('key_rate'),
     keyRatePeriodMs: row.key_rate_ms,
     deadKeepMs: limit('dead_ms'),
-    single: row.concurrency !== null || row.rate !== null,
+    single: row.is_single === true || row.concurrency !== null || row.rate !== null,
     keyWeights: Object.fromEntries(weights.map(([key, weight]) => [Buffer.from(key, 'hex').toString(), weight])),
     ...(row.attempt_ms !== null && { attemptMs: row.attempt_ms }),
   }

@@ -3,16 +3,20 @@
  */
 
 import { performance } from 'node:perf_hooks'
+import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Receipt, Sent } from '../../contract/contract.ts'
 import { messageId } from '../../contract/convention/message.ts'
 import { fenced } from '../../contract/errors.ts'
-import { PostgresBatches } from './batches.ts'
+import { PostgresBatches, type StatementRules } from './batches.ts'
 import type { PostgresClient, Statement, Values } from './database.ts'
 import { bytesArray, bytesOf, numbersArray, type StoredValues } from './encoding.ts'
+import { busyRows } from './failure.ts'
+import { HeldSends, type HoldableSend } from './held-sends.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
+import { PAYLOAD_LIMIT_BYTES } from './schema/queue-sending.ts'
 
 /** A sender that waits for room makes its last attempt at least so many milliseconds before a long timeout. */
 const LAST_ATTEMPT_MS = 1000
@@ -21,14 +25,12 @@ const SEND: Statement = {
   text: 'SELECT * FROM @.send($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)',
   isWrite: true,
 }
-/**
- * The largest payload of a message. PostgreSQL returns bytes as text of twice their length, and V8 limits the length of
- * a text.
- */
-const PAYLOAD_LIMIT_BYTES = 64 * 1024 * 1024
+const SEND_IF_FREE: Statement = {
+  text: `${SEND.text} WHERE (SELECT @.claim_rows(array_fill($1::text, ARRAY[cardinality($2)]), $9, NULL))`,
+  isWrite: true,
+}
 
-interface Outgoing {
-  readonly message: OutgoingMessage
+interface Outgoing extends HoldableSend {
   readonly fence: Fence | undefined
 }
 
@@ -46,12 +48,17 @@ export class Sending {
 
   constructor(parts: PostgresParts) {
     this.#parts = parts
-    this.#batches = new PostgresBatches(parts.database.calls, {
+    const rules: StatementRules<Outgoing, Answer> = {
       send: (queue, items, signal) => this.#send(queue, items, signal),
       concurrency: 1,
       isWrite: true,
       bytesOf: ({ message }) => message.payload.length + message.key.length,
       uniqueOf: ({ message, fence }) => (fence === undefined ? (message.deduplication?.id ?? '') : undefined),
+    }
+    const held = new HeldSends(parts, rules)
+    this.#batches = new PostgresBatches(parts.database.calls, {
+      ...rules,
+      takeOver: (queue, call) => held.takeOver(queue, call),
     })
   }
 
@@ -110,7 +117,13 @@ export class Sending {
     items: readonly Outgoing[],
     signal: AbortSignal,
   ): Promise<readonly (Answer | TroupeError)[]> {
-    const answers = await this.#parts.database.attempt<Answer>(SEND, valuesOf(queue, items), signal)
+    const statement = items.some(({ message }) => message.deduplication !== undefined) ? SEND_IF_FREE : SEND
+    const answers = await this.#parts.database
+      .attempt<Answer>(statement, valuesOf(queue, items), signal)
+      .catch((error: unknown) => {
+        for (const at of busyRows(error) ?? []) required(items[at], 'a held message').isBusy = true
+        throw error
+      })
     const [{ fence } = { fence: undefined }] = items
     if (answers.length === 0 && fence !== undefined) return items.map(() => fenced(fence))
     this.#parts.notifier.notify(topicOf('queue', queue))

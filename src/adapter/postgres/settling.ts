@@ -5,15 +5,16 @@ import { isTroupeError, type TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import type { CallOptions, DeathReason } from '../../contract/contract.ts'
 import { staleDelivery } from '../../contract/errors.ts'
+import { countdown } from '../shared/calls.ts'
 import { PostgresBatches } from './batches.ts'
-import type { PostgresClient, Statement } from './database.ts'
+import type { PostgresClient, Statement, Values } from './database.ts'
 import { bytesArray, numbersArray } from './encoding.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 
 const CONCURRENT_STATEMENTS = 2
 const ACKNOWLEDGE: Statement = { text: 'SELECT @.acknowledge($1, $2, $3) AS id', isWrite: true }
-const SETTLE: Statement = { text: 'SELECT @.settle($1, $2, $3, $4, $5, $6) AS id', isWrite: true }
+const SETTLE: Statement = { text: 'SELECT @.settle_free($1, $2, $3, $4, $5, $6) AS id', isWrite: true }
 
 /** A delivery: the number of its message, and the token under which the consumer has it. */
 export interface Lease {
@@ -33,22 +34,22 @@ export interface Change extends Lease {
 
 export class Settling {
   readonly #parts: PostgresParts
-  readonly #done: PostgresBatches<Lease, true>
-  readonly #changes: PostgresBatches<Change, true>
+  readonly #done: PostgresBatches<Lease, boolean>
+  readonly #changes: PostgresBatches<Change, boolean>
 
   constructor(parts: PostgresParts) {
     const { database } = parts
     this.#parts = parts
     // A statement answers with the ids of messages, so it can have only one delivery of each.
     const shared = { concurrency: CONCURRENT_STATEMENTS, isWrite: true, uniqueOf: ({ id }: Lease) => `${id}` }
-    this.#done = new PostgresBatches<Lease, true>(database.calls, {
+    this.#done = new PostgresBatches<Lease, boolean>(database.calls, {
       ...shared,
-      send: (queue, leases) => this.#settle(ACKNOWLEDGE, queue, leases, () => []),
+      send: (queue, leases) => this.#settle(queue, leases, () => [null, null, null]),
       bytesOf: () => 0,
     })
-    this.#changes = new PostgresBatches<Change, true>(database.calls, {
+    this.#changes = new PostgresBatches<Change, boolean>(database.calls, {
       ...shared,
-      send: (queue, changes) => this.#settle(SETTLE, queue, changes, changeValues),
+      send: (queue, changes) => this.#settle(queue, changes, changeValues),
       bytesOf: ({ error }) => error?.length ?? 0,
     })
   }
@@ -56,7 +57,7 @@ export class Settling {
   acknowledge(queue: string, lease: Lease, options: CallOptions): Promise<void> {
     const { client } = this.#parts.own
     if (client !== undefined) return this.#acknowledgeWithin(client, queue, lease)
-    return surely(options, (call) => this.#done.add(queue, lease, call))
+    return this.#add(this.#done, queue, lease, options)
   }
 
   async #acknowledgeWithin(client: PostgresClient, queue: string, { id, token }: Lease): Promise<void> {
@@ -68,26 +69,39 @@ export class Settling {
 
   async change(queue: string, change: Change, options: CallOptions): Promise<void> {
     this.#parts.own.refuse('a failure or the return of a message')
-    await surely(options, (call) => this.#changes.add(queue, change, call))
+    await this.#add(this.#changes, queue, change, options)
+  }
+
+  /** The answer of a batch is false while an open transaction holds the message. */
+  #add<Item extends Lease>(
+    batches: PostgresBatches<Item, boolean>,
+    queue: string,
+    item: Item,
+    options: CallOptions,
+  ): Promise<void> {
+    return surely(options, async (call) => {
+      const left = countdown(call)
+      while (!(await batches.add(queue, item, left())))
+        await this.#parts.busy.whenFree([{ queue, number: item.id }], left())
+    })
   }
 
   async #settle<Item extends Lease>(
-    statement: Statement,
     queue: string,
     leases: readonly Item[],
-    more: (sorted: readonly Item[]) => readonly (Uint8Array | readonly string[])[],
-  ): Promise<readonly (true | TroupeError)[]> {
+    more: (sorted: readonly Item[]) => Values,
+  ): Promise<readonly (boolean | TroupeError)[]> {
     const { closing } = this.#parts.database.calls
     // All statements lock messages in the order of their numbers, so that they do not deadlock.
     const sorted = leases.toSorted((one, other) => (one.id < other.id ? -1 : 1))
     const [ids, tokens] = [sorted.map(({ id }) => id), sorted.map(({ token }) => token)]
     const values = [queue, numbersArray(ids), numbersArray(tokens), ...more(sorted)]
     const settled = new Set(
-      (await this.#parts.database.attempt<{ id: bigint }>(statement, values, closing)).map(({ id }) => id),
+      (await this.#parts.database.attempt<{ id: bigint }>(SETTLE, values, closing)).map(({ id }) => id),
     )
     this.#parts.notifier.notify(topicOf('queue', queue))
     this.#parts.notifier.notify(topicOf('room', queue))
-    return leases.map(({ id }) => settled.has(id) || staleDelivery(`0.${id}`))
+    return leases.map(({ id }) => !settled.has(-id) && (settled.has(id) || staleDelivery(`0.${id}`)))
   }
 }
 

@@ -1,6 +1,7 @@
 /** Lets concurrent transactions share one statement, and so one sync. Each keeps its own fence and result. */
 
 import type { Fence, RangeExpectation, TransactionEffect } from '../../contract/contract.ts'
+import { claimsIds } from './busy-rows.ts'
 import type { Statement, Values } from './database.ts'
 import type { PreparedEffects } from './effects.ts'
 import { bytesArray, bytesOf, numbersArray } from './encoding.ts'
@@ -12,7 +13,7 @@ import { keyColumns } from './writes.ts'
 /** Its first two arguments are the id of the statement, and {@link sharedValues} returns the others. */
 export const TRANSACT_ALL: Statement = {
   text: `SELECT * FROM @.transact_all(${Array.from({ length: 24 }, (_, at) => `$${at + 1}`).join(', ')})
-    WHERE ${passesLine(25, 6)}`,
+    WHERE ${claimsIds(14, passesLine(25, 6))}`,
   isWrite: true,
 }
 
@@ -23,7 +24,7 @@ export interface Commit extends Recorded {
   /** Whether the commit needs a statement of its own. */
   isAlone: boolean
   ticket: bigint | null
-  /** The error of the last attempt, if a turn holds a key that the commit changes. */
+  /** The error of the last attempt, if the commit must wait for a turn or a deduplication id. */
   held?: unknown
 }
 

@@ -5,7 +5,7 @@ import { required } from '../../base/assert.ts'
 import { hashText } from '../../base/binary/hash.ts'
 import { TroupeError } from '../../base/error.ts'
 import { TRANSACTION_LIMIT, TURN_LIMIT_MS } from '../../base/limit.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import type { Millis } from '../../base/time.ts'
 import { orAborted } from '../../call/pause.ts'
 import type {
   Absent,
@@ -26,12 +26,13 @@ import type {
 } from '../../contract/contract.ts'
 import { placedShards } from '../../contract/convention/placed-shards.ts'
 import { fenced, wrongRevision } from '../../contract/errors.ts'
-import { REAL_TIME } from '../shared/time.ts'
+import { countdown } from '../shared/calls.ts'
 import { PostgresBatches } from './batches.ts'
+import { rowsOf } from './busy-rows.ts'
 import { refusalOf } from './committing.ts'
 import type { Statement } from './database.ts'
 import { effectsPassLine, effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
-import { heldKeys } from './failure.ts'
+import { busyRows, heldKeys, isHeldUp } from './failure.ts'
 import { Ticket } from './line.ts'
 import { scan } from './maps.ts'
 import type { PostgresParts } from './parts.ts'
@@ -125,9 +126,7 @@ export class PostgresTransactions implements Transactions {
     const ranges = effects.filter((effect) => effect.type === 'expectRange')
     const conditions = ranges.length > 0 && options.fence === undefined ? onlyRanges(effects) : undefined
     if (conditions !== undefined) return this.#check(conditions, options).finally(() => turn?.release())
-    const { clock } = REAL_TIME
-    const end = clock.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
-    const left = (): CallOptions => ({ ...options, timeout: Math.max(1, end - clock.now()) })
+    const left = countdown(options)
     const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
     const earlier = this.#earlierWrites(effects, turn)
     const [prepared] = await database.calls.run(options, (signal) =>
@@ -145,7 +144,8 @@ export class PostgresTransactions implements Transactions {
       }
     }
     try {
-      return await line.pass(changed, left(), send, turn)
+      const rows = rowsOf(prepared.targets, prepared.messages)
+      return await this.#parts.busy.pass(rows, left(), (call) => line.pass(changed, call, send, turn))
     } catch (error) {
       throw outcomes.errorOf(error, commit)
     }
@@ -188,6 +188,8 @@ export class PostgresTransactions implements Transactions {
       .catch((error: unknown) => {
         const owners = shared.flatMap((commit) => commit.effects.calls.map(() => commit))
         for (const at of heldKeys(error) ?? []) required(owners[at], 'a held commit').held = error
+        const senders = shared.flatMap((commit) => commit.effects.messages.map(() => commit))
+        for (const at of busyRows(error) ?? []) required(senders[at], 'a held commit').held = error
         throw error
       })
     let at = 0
@@ -206,7 +208,7 @@ export class PostgresTransactions implements Transactions {
       const [row] = await database.attempt<Pick<Verdict, 'revision'>>(statement, all, signal)
       return this.#answerOf(commit, row)
     } catch (error) {
-      if (heldKeys(error) !== undefined) commit.held = error
+      if (isHeldUp(error)) commit.held = error
       const refusal = refusalOf(error, '')
       // A refusal is an answer, so the statement is not repeated.
       if (refusal !== error && refusal instanceof TroupeError) return refusal

@@ -5,7 +5,7 @@ import { performance } from 'node:perf_hooks'
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
 import { JoinedSignal } from '../../call/aborts.ts'
-import { atDeadline } from '../../call/deadlines.ts'
+import { atDeadline, timeLeft } from '../../call/deadlines.ts'
 import { type PendingCall, PendingCalls } from '../../call/pending-calls.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
@@ -99,4 +99,10 @@ export class Calls {
     this.#closing.abort(closed())
     for (const call of this.#watched.clear()) call.end(this.closing.reason)
   }
+}
+
+/** Returns a function that gives the options of a call with the rest of its timeout. */
+export function countdown(options: CallOptions): () => CallOptions {
+  const end = performance.now() + (options.timeout ?? DEFAULT_TIMEOUT_MS)
+  return () => ({ ...options, timeout: timeLeft(end, performance.now()) })
 }

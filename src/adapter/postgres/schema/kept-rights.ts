@@ -11,7 +11,6 @@ BEGIN
     FROM pg_class WHERE oid = '@.entries'::regclass
     UNION ALL SELECT target, coalesce(proacl, acldefault('f', proowner)) FROM pg_proc JOIN (VALUES
       ('FUNCTION @.short, @.stored_key, @.stored_long_key', '@.find_keys'), ('FUNCTION @.fits_index', '@.write'),
-      ('FUNCTION @.define', '@.define_rules'),
       ('FUNCTION @.rate_state', '@.apply')
     ) pairs (target, model) ON oid = model::regproc
   ) objects, aclexplode(rights) LOOP

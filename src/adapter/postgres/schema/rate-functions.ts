@@ -57,18 +57,4 @@ BEGIN
     units, micros
   ];
 END $$;
-
--- The messages that the former rate of their key holds back are visited at once. Those that wait for a retry are not due.
-ALTER FUNCTION @.define RENAME TO define_rules;
-CREATE FUNCTION @.define(in_queue text, rules json) RETURNS text LANGUAGE plpgsql AS $$
-DECLARE
-  replaced text := @.define_rules(in_queue, rules);
-BEGIN
-  IF replaced LIKE '%key_rate%' THEN
-    UPDATE @.visits SET at = 0 WHERE queue = in_queue AND id IN (
-      SELECT id FROM @.messages WHERE queue = in_queue AND state = 'retrying' AND due_at <= (SELECT @.clock())
-    );
-  END IF;
-  RETURN replaced;
-END $$;
 `

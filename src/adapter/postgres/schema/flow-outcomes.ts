@@ -1,0 +1,139 @@
+/** Contains the SQL by which flows learn how their children have ended. It belongs to version 4 of the tables. */
+
+import { NO_RESULT, WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
+import { PLANS } from './plans.ts'
+
+/** When a flow is due whose children are not done. */
+export const NEVER: number = Math.floor(WAITING_FOR_CHILDREN / 1000)
+export const NO_RESULT_SQL: string = `decode('${Buffer.from(NO_RESULT).toString('hex')}', 'hex')`
+
+export const FLOW_OUTCOMES: string = `
+CREATE FUNCTION @.has_all_children(in_queue text, in_flow bigint) RETURNS boolean LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN NOT EXISTS (SELECT FROM @.children WHERE queue = in_queue AND flow = in_flow AND result IS NULL)
+    AND EXISTS (SELECT FROM @.children WHERE queue = in_queue AND flow = in_flow);
+END $$;
+
+-- The failure record of a flow that dies with this child.
+CREATE FUNCTION @.dead_child_error(queue text, id bigint, death text, error bytea) RETURNS bytea LANGUAGE plpgsql AS $$
+DECLARE
+  cause text;
+BEGIN
+  BEGIN
+    cause := nullif(convert_from(error, 'UTF8'), '');
+    cause := coalesce((cause::json ->> 'name') || ': ' || (cause::json ->> 'message'), cause);
+  EXCEPTION WHEN data_exception THEN
+    -- Other programs also write errors, which need not be JSON.
+  END;
+  RETURN convert_to('{"name":"DeadChild","code":"DEAD_LETTER","message":' || to_json(concat_ws(': ',
+    format('its child 0.%s of queue ''%s'' is a dead letter (%s)', id, queue, death), left(cause, 256)))::text || '}', 'UTF8');
+END $$;
+
+-- Tells flows that messages are 'done', 'removed' or 'dead'. A child may end in an open transaction, so it does not lock
+-- its flow. If the last two end at once, neither sees the other, and the visit finds that the flow is due.
+CREATE FUNCTION @.tell_flows(in_queue text, ids bigint[], in_ending text, in_result bytea) RETURNS void
+LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  each record;
+  error bytea;
+BEGIN
+  FOR each IN SELECT p.*, m.death, m.last_error FROM @.parents p
+    LEFT JOIN LATERAL (
+      SELECT * FROM @.messages WHERE in_ending = 'dead' AND queue = in_queue AND id = p.message OFFSET 0
+    ) m ON true
+    WHERE p.queue = in_queue AND p.message = ANY (ids) ORDER BY flow_queue, flow, child
+  LOOP
+    CONTINUE WHEN each.if_dead = 'wait' AND each.death <> 'expired';
+    IF each.if_dead = 'fail' AND in_ending = 'dead' THEN
+      error := @.dead_child_error(in_queue, each.message, each.death, each.last_error);
+      UPDATE @.messages SET first_error = coalesce(first_error, error), last_error = error
+      WHERE queue = each.flow_queue AND id = each.flow AND state <> 'dead';
+      IF FOUND THEN PERFORM @.bury(each.flow_queue, ARRAY[each.flow], 'rejected'); END IF;
+      CONTINUE;
+    END IF;
+    -- A dead child that was redriven still counts while the flow waits for other children.
+    UPDATE @.children SET result = coalesce(in_result, ${NO_RESULT_SQL}), ending = in_ending, dead_queue = in_queue,
+      dead_id = each.message, death = each.death, last_error = each.last_error
+    WHERE queue = each.flow_queue AND flow = each.flow AND child = each.child
+      AND (result IS NULL OR in_ending <> 'removed' AND NOT @.has_all_children(each.flow_queue, each.flow));
+    CONTINUE WHEN NOT FOUND;
+    IF @.has_all_children(each.flow_queue, each.flow) THEN
+      UPDATE @.messages SET due_at = @.clock() WHERE queue = each.flow_queue AND due_at >= ${NEVER} AND id = (
+        SELECT id FROM @.messages WHERE queue = each.flow_queue AND id = each.flow FOR UPDATE SKIP LOCKED
+      );
+    END IF;
+    INSERT INTO @.visits (queue, at, id) VALUES (each.flow_queue, @.clock(), each.flow);
+  END LOOP;
+  IF FOUND AND in_ending <> 'dead' THEN DELETE FROM @.parents WHERE queue = in_queue AND message = ANY (ids); END IF;
+END $$;
+
+CREATE OR REPLACE FUNCTION @.arrive(in_queue text, ids bigint[], in_result bytea) RETURNS void LANGUAGE plpgsql AS
+$$ BEGIN PERFORM @.tell_flows(in_queue, ids, 'done', in_result); END $$;
+
+-- Called when messages are gone: flows that wait for them go on, and flows among them are forgotten.
+CREATE OR REPLACE FUNCTION @.leave(in_queue text, ids bigint[], in_result bytea) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM @.tell_flows(in_queue, ids, 'removed', in_result);
+  DELETE FROM @.children WHERE queue = in_queue AND flow = ANY (ids);
+  IF FOUND THEN DELETE FROM @.flows WHERE queue = in_queue AND message = ANY (ids); END IF;
+END $$;
+
+-- Sends a flow and its children, or none of them. The first item of each array is the flow's own message.
+CREATE FUNCTION @.send_family(
+  in_name bytea, if_deads text[], targets text[],
+  keys bytea[], payloads bytea[], headers text[], priorities bigint[], delays bigint[], dues bigint[], ttls bigint[],
+  ids bytea[], modes text[], windows bigint[], OUT id bigint, OUT "isDuplicate" boolean
+) LANGUAGE plpgsql ${PLANS} AS $$
+#variable_conflict use_column
+DECLARE
+  own bigint;
+  sent record;
+  child_state text;
+BEGIN
+  PERFORM @.claim_rows(targets, ids, NULL);
+  PERFORM pg_advisory_xact_lock(hashtext('@.flows'), hashtext(targets[1] || encode(in_name, 'hex')));
+  id := (SELECT message FROM @.flows f WHERE queue = targets[1] AND name = @.short(in_name)
+    AND EXISTS (SELECT FROM @.messages m WHERE m.queue = f.queue AND m.id = f.message OFFSET 0));
+  "isDuplicate" := id IS NOT NULL;
+  IF "isDuplicate" THEN RETURN; END IF;
+  dues[1] := ${NEVER};
+  FOR n IN 1 .. cardinality(targets) LOOP
+    SELECT s.* INTO sent FROM @.send(targets[n], keys[n:n], payloads[n:n], headers[n:n], priorities[n:n], delays[n:n],
+      dues[n:n], ttls[n:n], ids[n:n], modes[n:n], windows[n:n], NULL, NULL) s;
+    IF sent.id IS NULL THEN RAISE EXCEPTION '%', targets[n] USING ERRCODE = 'TFULL'; END IF;
+    IF n = 1 THEN
+      own := sent.id;
+      -- Only its children decide when the flow is due.
+      DELETE FROM @.visits WHERE queue = targets[1] AND at = ${NEVER} AND id = own;
+      INSERT INTO @.flows VALUES (targets[1], @.short(in_name), own, @.long(in_name))
+        ON CONFLICT (queue, name) DO UPDATE SET message = excluded.message;
+      INSERT INTO @.children SELECT targets[1], own, generate_series(0, cardinality(targets) - 2);
+      CONTINUE;
+    END IF;
+    IF sent."isDuplicate" AND modes[n] <> 'drop' THEN
+      sent.id := coalesce((
+        SELECT max(id + 0) FROM @.messages WHERE queue = targets[n] AND deduplication = @.short(ids[n]) AND state = 'next'
+      ), sent.id);
+    END IF;
+    INSERT INTO @.parents VALUES (targets[n], sent.id, targets[1], own, n - 2, coalesce(if_deads[n], 'wait'));
+    CONTINUE WHEN NOT sent."isDuplicate";
+    SELECT state INTO child_state FROM @.messages WHERE queue = targets[n] AND id = sent.id FOR UPDATE;
+    IF NOT FOUND THEN
+      PERFORM @.arrive(targets[n], ARRAY[sent.id], (SELECT value FROM @.results WHERE queue = targets[n] AND id = sent.id));
+    ELSIF child_state = 'dead' THEN
+      PERFORM @.tell_flows(targets[n], ARRAY[sent.id], 'dead', NULL);
+    END IF;
+  END LOOP;
+  id := own;
+END $$;
+
+-- Older drivers call this function, and wait for its ids.
+CREATE OR REPLACE FUNCTION @.send_flow(
+  in_name bytea, no_result bytea, waits_until bigint, targets text[],
+  keys bytea[], payloads bytea[], headers text[], priorities bigint[], delays bigint[], dues bigint[], ttls bigint[],
+  ids bytea[], modes text[], windows bigint[], OUT id bigint, OUT "isDuplicate" boolean
+) LANGUAGE sql AS $$
+  SELECT @.lock_ids(targets, ids);
+  SELECT * FROM @.send_family(in_name, NULL, targets, keys, payloads, headers, priorities, delays, dues, ttls, ids, modes, windows)
+$$;
+`

@@ -1,0 +1,191 @@
+/** Contains the SQL by which messages end, and by which operators move them. It belongs to version 4 of the tables. */
+
+import { NEVER, NO_RESULT_SQL } from './flow-outcomes.ts'
+import { PLANS } from './plans.ts'
+
+export const QUEUE_ENDINGS: string = `
+-- Acknowledges deliveries. Returns the ids of those that the consumer still had.
+CREATE OR REPLACE FUNCTION @.acknowledge(in_queue text, ids bigint[], tokens bigint[]) RETURNS SETOF bigint
+LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  gone record;
+  done bigint[];
+  same bytea[];
+  freed @.visits[];
+BEGIN
+  -- Only messages that are held have a token.
+  FOR gone IN DELETE FROM @.messages WHERE queue = in_queue AND id = ANY (ids) AND token = tokens[array_position(ids, id)]
+    RETURNING id, key, deduplication, CASE WHEN turns_left > 0 THEN turn END AS turn, turns_left
+  LOOP
+    done := done || gone.id;
+    IF gone.deduplication IS NOT NULL THEN same := same || gone.deduplication; END IF;
+    IF gone.key IS NOT NULL THEN
+      freed := freed || (in_queue, 0, NULL, gone.key, gone.turn, gone.turns_left, nextval('@.numbers'))::@.visits;
+    END IF;
+    RETURN NEXT gone.id;
+  END LOOP;
+  IF freed IS NOT NULL THEN INSERT INTO @.visits SELECT * FROM unnest(freed); END IF;
+  IF same IS NOT NULL THEN PERFORM @.follow(in_queue, same); END IF;
+  IF EXISTS (SELECT FROM @.parents WHERE queue = in_queue AND message = ANY (done))
+    OR EXISTS (SELECT FROM @.children WHERE queue = in_queue AND flow = ANY (done))
+  THEN
+    PERFORM @.arrive(in_queue, done, ${NO_RESULT_SQL}), @.leave(in_queue, done, NULL);
+  END IF;
+END $$;
+
+-- Like 'settle', or without kinds like 'acknowledge'. Returns the negative id for a message that an open transaction holds.
+-- Senders hold only messages with a deduplication id.
+CREATE FUNCTION @.settle_free(in_queue text, ids bigint[], tokens bigint[], kinds text[], delays bigint[], errors bytea[])
+RETURNS SETOF bigint LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  busy bigint;
+BEGIN
+  FOR busy IN SELECT id FROM @.messages m WHERE queue = in_queue AND id = ANY (ids) AND CASE
+    WHEN kinds IS NOT NULL OR deduplication IS NOT NULL
+    THEN (SELECT id FROM @.messages WHERE queue = in_queue AND id = m.id FOR UPDATE SKIP LOCKED) IS NULL
+  END LOOP
+    tokens[array_position(ids, busy)] := NULL;
+    RETURN NEXT -busy;
+  END LOOP;
+  IF kinds IS NULL THEN RETURN QUERY SELECT @.acknowledge(in_queue, ids, tokens);
+  ELSE RETURN QUERY SELECT @.settle(in_queue, ids, tokens, kinds, delays, errors); END IF;
+END $$;
+
+-- Turns messages into dead letters.
+CREATE OR REPLACE FUNCTION @.bury_quietly(in_queue text, ids bigint[], reason text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  same bytea[];
+BEGIN
+  WITH dead AS (
+    UPDATE @.messages SET state = 'dead', death = reason, died_at = @.clock(), token = NULL, consumer = NULL
+    WHERE queue = in_queue AND id = ANY (ids) AND state <> 'dead' RETURNING key, deduplication
+  ), visited AS (
+    INSERT INTO @.visits (queue, at, key) SELECT DISTINCT in_queue, 0, key FROM dead WHERE key IS NOT NULL
+  )
+  SELECT array_agg(deduplication) FILTER (WHERE deduplication IS NOT NULL) INTO same FROM dead;
+  IF same IS NOT NULL THEN PERFORM @.follow(in_queue, same); END IF;
+  PERFORM @.tell_flows(in_queue, ids, 'dead', NULL);
+END $$;
+
+-- A death notice has the whole key.
+DO $$ BEGIN
+  EXECUTE replace(pg_get_functiondef('@.bury'::regproc), 'array_agg(key)', 'array_agg(coalesce(long_key, key))');
+END $$;
+
+-- Ends leases, messages, dead letters and windows whose time is over. The lock of the queue must be held.
+CREATE OR REPLACE FUNCTION @.tend_alone(in_queue text, rules @.queues) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  moment bigint := @.clock();
+  late record;
+  ids bigint[];
+  forgotten bytea[];
+BEGIN
+  IF EXISTS (SELECT FROM @.undecided WHERE queue = in_queue) THEN PERFORM @.decide_free(in_queue); END IF;
+  FOR late IN SELECT id, consumer FROM @.messages WHERE queue = in_queue AND state = 'held' AND lease_ends <= moment
+    ORDER BY lease_ends LIMIT 1000 FOR UPDATE SKIP LOCKED
+  LOOP
+    PERFORM @.fail(in_queue, late.id, convert_to(json_build_object('name', 'WorkerLost', 'message',
+      format('the worker ''%s'' did not extend its lease while it worked on this message', late.consumer))::text, 'UTF8'), 0, true);
+  END LOOP;
+  ids := ARRAY(
+    SELECT id FROM @.messages WHERE queue = in_queue AND expires_at <= moment AND state <> 'dead'
+    ORDER BY expires_at LIMIT 10000 FOR UPDATE SKIP LOCKED
+  );
+  IF cardinality(ids) > 0 THEN PERFORM @.bury(in_queue, ids, 'expired'); END IF;
+  ids := ARRAY(
+    SELECT id FROM @.messages WHERE queue = in_queue AND state = 'dead' AND died_at <= moment - rules.dead_ms
+    ORDER BY died_at LIMIT 10000 FOR UPDATE SKIP LOCKED
+  );
+  IF cardinality(ids) > 0 THEN PERFORM @.remove(in_queue, ids); END IF;
+  forgotten := ARRAY(
+    SELECT id FROM @.known WHERE queue = in_queue AND look_at <= moment ORDER BY look_at LIMIT 1000 FOR UPDATE SKIP LOCKED
+  );
+  IF cardinality(forgotten) = 0 THEN RETURN; END IF;
+  DELETE FROM @.known WHERE queue = in_queue AND id = ANY (forgotten) AND until <= moment;
+  UPDATE @.known SET look_at = until WHERE queue = in_queue AND id = ANY (forgotten);
+END $$;
+
+-- Deletes messages, whatever their state is. Returns their number. Like 'move', it may wait for an open transaction, so
+-- it does without the lock of the queue.
+CREATE OR REPLACE FUNCTION @.remove(in_queue text, ids bigint[]) RETURNS bigint LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  gone record;
+BEGIN
+  WITH removed AS (
+    DELETE FROM @.messages WHERE queue = in_queue AND id = ANY (ids) RETURNING id, key, deduplication, state
+  ), visited AS (
+    INSERT INTO @.visits (queue, at, key) SELECT DISTINCT in_queue, 0, key FROM removed WHERE key IS NOT NULL
+  )
+  SELECT count(*) AS count, array_agg(id) AS numbers, array_agg(deduplication) AS same,
+    array_agg(deduplication) FILTER (WHERE deduplication IS NOT NULL AND state <> 'dead') AS followed
+  INTO gone FROM removed;
+  WITH followers AS (
+    DELETE FROM @.messages WHERE queue = in_queue AND deduplication = ANY (gone.followed) AND state = 'next' RETURNING id
+  )
+  SELECT gone.numbers || array_agg(id) INTO ids FROM followers;
+  PERFORM @.free_ids(in_queue, gone.same, gone.numbers), @.leave(in_queue, ids, NULL);
+  RETURN gone.count;
+END $$;
+
+-- Changes when a message is due. False if it does not exist.
+CREATE OR REPLACE FUNCTION @.move(in_queue text, in_id bigint, due bigint) RETURNS boolean LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  moved record;
+BEGIN
+  UPDATE @.messages SET state = 'delayed', due_at = greatest(due, @.clock()), token = NULL, consumer = NULL
+  WHERE queue = in_queue AND id = in_id AND state NOT IN ('dead', 'next') AND due_at < ${NEVER} RETURNING key, due_at INTO moved;
+  IF NOT FOUND THEN RETURN false; END IF;
+  INSERT INTO @.visits (queue, at, id) VALUES (in_queue, moved.due_at, in_id);
+  IF moved.key IS NOT NULL THEN INSERT INTO @.visits (queue, at, key) VALUES (in_queue, 0, moved.key); END IF;
+  RETURN true;
+END $$;
+
+-- Sends dead letters back to their old places. A flow waits for its children again. Returns their number.
+CREATE OR REPLACE FUNCTION @.redrive(in_queue text, ids bigint[], reason text, most bigint) RETURNS bigint
+LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  back bigint;
+  keys bytea[];
+BEGIN
+  PERFORM @.lock_queue(in_queue);
+  WITH revived AS (
+    UPDATE @.messages SET state = CASE WHEN due_at >= ${NEVER} THEN 'delayed' WHEN key IS NULL THEN 'ready' ELSE 'behind' END,
+      due_at = CASE WHEN due_at >= ${NEVER} THEN due_at ELSE @.clock() END,
+      turn = id, attempts = 0, death = NULL, died_at = NULL, expires_at = NULL
+    WHERE queue = in_queue AND id = ANY (ARRAY(
+      SELECT id FROM @.messages WHERE queue = in_queue AND state = 'dead' AND (ids IS NULL OR id = ANY (ids))
+        AND (reason IS NULL OR death = reason) ORDER BY id LIMIT most
+    )) RETURNING id, key, state
+  ), visited AS (
+    INSERT INTO @.visits (queue, at, id, key)
+    SELECT DISTINCT in_queue, 0, CASE WHEN state = 'delayed' THEN id END, key FROM revived WHERE state <> 'ready'
+  )
+  SELECT count(*), array_agg(DISTINCT key) FILTER (WHERE key IS NOT NULL) INTO back, keys FROM revived;
+  PERFORM @.demote(in_queue, keys), @.forget_room(in_queue);
+  RETURN back;
+END $$;
+
+-- Deletes dead letters that have not been sent back since the given times, or moves them to another queue. Returns their
+-- number; -1 if the other queue is full.
+CREATE OR REPLACE FUNCTION @.forget(in_queue text, ids bigint[], times bigint[], target text) RETURNS bigint
+LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  letter @.messages%ROWTYPE;
+BEGIN
+  -- Flows do not move, because they would lose their children.
+  ids := ARRAY(
+    SELECT m.id FROM @.messages m JOIN unnest(ids, times) g(id, at) USING (id)
+    WHERE queue = in_queue AND m.id = ANY (ids) AND state = 'dead' AND died_at = g.at
+      AND (target IS NULL OR NOT EXISTS (SELECT FROM @.children c WHERE c.queue = in_queue AND c.flow = m.id))
+    ORDER BY m.id FOR UPDATE OF m
+  );
+  FOR letter IN SELECT * FROM @.messages WHERE target IS NOT NULL AND queue = in_queue AND id = ANY (ids) ORDER BY id LOOP
+    PERFORM FROM @.send(target, ARRAY[coalesce(letter.long_key, letter.key)], ARRAY[letter.payload], ARRAY[letter.headers::text],
+      ARRAY[letter.priority::bigint], NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL) sent WHERE sent.id IS NOT NULL;
+    IF NOT FOUND THEN RAISE SQLSTATE 'TFULL'; END IF;
+  END LOOP;
+  RETURN @.remove(in_queue, ids);
+EXCEPTION WHEN SQLSTATE 'TFULL' THEN
+  RETURN -1;
+END $$;
+`
