@@ -1,6 +1,6 @@
 /** `troupe/postgres`: the driver that keeps maps, locks and queues in a PostgreSQL database. */
 
-export type { PostgresClient } from './adapter/postgres/database.ts'
+export type { AnyPostgresTransaction, PostgresClient, PostgresTransaction } from './adapter/postgres/libraries.ts'
 export type { PostgresDriver, PostgresOptions } from './adapter/postgres/postgres.ts'
 export { postgres } from './adapter/postgres/postgres.ts'
 export type { PostgresSetupOptions } from './adapter/postgres/setup.ts'

@@ -202,3 +202,11 @@ export function replacedRules(what: string, rules: object, changed: readonly str
     `its rules are now ${now.join(', ')}. Share one definition.`
   )
 }
+
+/** The refusal of a call in a transaction of the application, which a rollback could not undo. */
+export function outsideOnly(what: string): TroupeError {
+  return new TroupeError(
+    'UNSUPPORTED',
+    `${what} cannot take part in a transaction of the application: begin this call outside of \`within\``,
+  )
+}

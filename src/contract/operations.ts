@@ -61,6 +61,11 @@ interface Row<Args extends readonly unknown[], Roles, Result> {
   readonly isUncounted?: true
   /** The features that a call may need, depending on its arguments. */
   readonly needs?: readonly Feature[]
+  /**
+   * In a transaction of the application, a call `'joins'` that transaction, or `'reads'` what is committed. Without this
+   * column, the call is refused there.
+   */
+  readonly within?: 'joins' | 'reads'
   /** A driver may omit the method. */
   readonly isOptional?: true
   /** The method returns no promise, so it throws instead of rejecting. */
@@ -94,8 +99,8 @@ const MESSAGE = [
   'queues.maxAttempts',
 ] as const
 const TOPIC_RULES = ['topics.compact', 'topics.count'] as const
-const READ = { label: 'map.get', needs: ['maps.linearizable'] } as const
-const LIST = { args: ['options'], result: 'list' } as const
+const READ = { label: 'map.get', needs: ['maps.linearizable'], within: 'reads' } as const
+const LIST = { args: ['options'], result: 'list', within: 'reads' } as const
 
 export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = {
   maps: {
@@ -113,19 +118,19 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
         isOptional: true,
       },
       clear: { args: ['name', 'options'], isOptional: true },
-      scan: { args: ['name', 'plain', 'options'], needs: ['maps.linearizable'], isSync: true },
+      scan: { args: ['name', 'plain', 'options'], within: 'reads', needs: ['maps.linearizable'], isSync: true },
       list: { ...LIST, isOptional: true },
-      time: { args: ['name', 'plain', 'options'], isOptional: true },
+      time: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
       mark: { args: ['name', 'plain', 'options'], isOptional: true },
       convey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
-      peek: { args: ['name', 'plain', 'options'], isOptional: true },
-      changedKeys: { args: ['name', 'plain', 'options'], isOptional: true },
+      peek: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      changedKeys: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
     },
   },
   watches: {
     use: 'watches of maps',
     data: 'maps',
-    methods: { watch: { args: ['name', 'plain', 'plain'], isSync: true } },
+    methods: { watch: { args: ['name', 'plain', 'plain'], within: 'reads', isSync: true } },
   },
   expiry: {
     use: 'keys that expire',
@@ -150,23 +155,23 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
   eventualMaps: {
     use: 'eventually consistent maps',
     methods: {
-      read: { args: ['name', 'plain', 'options'] },
+      read: { args: ['name', 'plain', 'options'], within: 'reads' },
       write: { args: ['name', 'plain', 'plain', 'options'] },
       writeTimed: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
-      watch: { args: ['name', 'plain', 'plain'], isOptional: true, isSync: true },
-      scan: { args: ['name', 'plain', 'options'], isSync: true },
+      watch: { args: ['name', 'plain', 'plain'], within: 'reads', isOptional: true, isSync: true },
+      scan: { args: ['name', 'plain', 'options'], within: 'reads', isSync: true },
       list: LIST,
-      warrant: { args: ['name', 'plain', 'options'], isOptional: true },
-      release: { args: ['plain', 'options'], isOptional: true },
+      warrant: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      release: { args: ['plain', 'options'], within: 'reads', isOptional: true },
     },
   },
   registers: {
     use: "maps with `consensus: 'paxos'`",
     methods: {
-      get: { args: ['name', 'plain', 'options'] },
+      get: { args: ['name', 'plain', 'options'], within: 'reads' },
       set: { args: ['name', 'plain', 'plain', 'options'] },
       delete: { args: ['name', 'plain', 'options'] },
-      scan: { args: ['name', 'plain', 'options'], isSync: true },
+      scan: { args: ['name', 'plain', 'options'], within: 'reads', isSync: true },
       list: LIST,
     },
   },
@@ -176,10 +181,11 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     methods: {
       send: {
         args: ['queue', 'message', 'options'],
+        within: 'joins',
         label: 'queue.send',
         needs: [...QUEUE_RULES, ...MESSAGE, 'queues.fence', 'queues.large'],
       },
-      consume: { args: ['queue', 'plain'], result: 'deliveries', needs: QUEUE_RULES, isSync: true },
+      consume: { args: ['queue', 'plain'], within: 'reads', result: 'deliveries', needs: QUEUE_RULES, isSync: true },
     },
   },
   queueAdmin: {
@@ -187,7 +193,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     data: 'queues',
     methods: {
       queues: LIST,
-      stats: { args: ['name', 'options'] },
+      stats: { args: ['name', 'options'], within: 'reads' },
       pause: { args: ['name', 'plain', 'options'], needs: ['queues.pause'] },
       purge: { args: ['name', 'plain', 'options'] },
       delete: { args: ['name', 'options'] },
@@ -198,10 +204,10 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     use: 'access to single messages',
     data: 'queues',
     methods: {
-      peek: { args: ['name', 'plain', 'options'], isSync: true },
-      held: { args: ['name', 'options'], isOptional: true, isSync: true },
-      find: { args: ['name', 'plain', 'options'], isOptional: true },
-      inspect: { args: ['name', 'plain', 'options'] },
+      peek: { args: ['name', 'plain', 'options'], within: 'reads', isSync: true },
+      held: { args: ['name', 'options'], within: 'reads', isOptional: true, isSync: true },
+      find: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      inspect: { args: ['name', 'plain', 'options'], within: 'reads' },
       move: { args: ['name', 'plain', 'plain', 'options'] },
       remove: { args: ['name', 'plain', 'options'] },
       redrive: { args: ['name', 'plain', 'options'] },
@@ -214,9 +220,9 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     data: 'queues',
     methods: {
       sendFlow: { args: ['flow', 'options'], label: 'queue.sendFlow', isUncounted: true },
-      children: { args: ['name', 'plain', 'options'] },
-      outcomes: { args: ['name', 'plain', 'options'], result: 'outcomes', isOptional: true },
-      result: { args: ['name', 'plain', 'options'] },
+      children: { args: ['name', 'plain', 'options'], within: 'reads' },
+      outcomes: { args: ['name', 'plain', 'options'], within: 'reads', result: 'outcomes', isOptional: true },
+      result: { args: ['name', 'plain', 'options'], within: 'reads' },
     },
   },
   schedules: {
@@ -226,7 +232,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       schedule: { args: ['queue', 'plain', 'rule', 'options'], label: 'queue.schedule', isUncounted: true },
       unschedule: { args: ['name', 'plain', 'options'] },
       pauseSchedule: { args: ['schedule', 'plain', 'options'] },
-      schedules: { args: ['options'], result: 'scheduleList' },
+      schedules: { args: ['options'], within: 'reads', result: 'scheduleList' },
     },
   },
   topics: {
@@ -235,11 +241,13 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     methods: {
       publish: {
         args: ['topic', 'record', 'options'],
+        within: 'joins',
         label: 'topic.publish',
         needs: [...TOPIC_RULES, 'topics.fence'],
       },
       subscribe: {
         args: ['topic', 'subscription'],
+        within: 'reads',
         result: 'batches',
         needs: [...TOPIC_RULES, 'topics.groups', 'topics.patterns'],
         isSync: true,
@@ -251,12 +259,12 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     data: 'topics',
     methods: {
       topics: LIST,
-      partitions: { args: ['topic', 'options'] },
-      groups: { args: ['name', 'options'] },
+      partitions: { args: ['topic', 'options'], within: 'reads' },
+      groups: { args: ['name', 'options'], within: 'reads' },
       reset: { args: ['topic', 'plain', 'plain', 'options'] },
       deleteGroup: { args: ['name', 'plain', 'options'], isOptional: true },
       delete: { args: ['name', 'options'] },
-      read: { args: ['name', 'plain', 'options'], result: 'records', isOptional: true },
+      read: { args: ['name', 'plain', 'options'], within: 'reads', result: 'records', isOptional: true },
     },
   },
   locks: {
@@ -264,8 +272,8 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     data: 'locks',
     methods: {
       acquire: { args: ['lock', 'options'], result: 'hold', label: 'lock.acquire' },
-      verify: { args: ['lock', 'plain', 'options'] },
-      locks: { args: ['options'], result: 'lockList' },
+      verify: { args: ['lock', 'plain', 'options'], within: 'reads' },
+      locks: { args: ['options'], within: 'reads', result: 'lockList' },
     },
   },
   elections: {
@@ -273,25 +281,28 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
     data: 'locks',
     methods: {
       acquire: { args: ['lock', 'options'], result: 'hold' },
-      observe: { args: ['lock', 'plain'], result: 'holders', isSync: true },
+      observe: { args: ['lock', 'plain'], within: 'reads', result: 'holders', isSync: true },
     },
   },
   leases: { use: 'leases', data: 'locks', methods: { lease: { args: ['options'], result: 'lease' } } },
-  peers: { use: 'messages between programs', methods: { join: { args: ['name', 'plain', 'plain'], isSync: true } } },
+  peers: {
+    use: 'messages between programs',
+    methods: { join: { args: ['name', 'plain', 'plain'], within: 'reads', isSync: true } },
+  },
   transactions: {
     use: 'transactions and entities',
     methods: {
-      shards: { args: ['name', 'options'] },
+      shards: { args: ['name', 'options'], within: 'reads' },
       commit: { args: ['place', 'effects', 'options'], label: 'map.commit', isUncounted: true },
-      read: { args: ['places', 'options'], isOptional: true },
+      read: { args: ['places', 'options'], within: 'reads', isOptional: true },
       reserve: { args: ['places', 'plain', 'options'], isOptional: true },
-      scan: { args: ['name', 'plain', 'options'], isOptional: true, isSync: true },
+      scan: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true, isSync: true },
     },
   },
   nodes: {
     use: 'questions to single nodes',
     methods: {
-      ask: { args: ['plain', 'plain', 'options'] },
+      ask: { args: ['plain', 'plain', 'options'], within: 'reads' },
       change: { args: ['change', 'options'], isOptional: true },
     },
   },

@@ -6,8 +6,8 @@ import type { CallOptions, Effect } from '../../contract/contract.ts'
 import { parentOf } from '../../contract/convention/flow.ts'
 import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../contract/errors.ts'
 import { claimsIds, rowsOf } from './busy-rows.ts'
-import type { Statement } from './database.ts'
-import { effectsPassLine, effectValues, parametersAfter, prepareEffects } from './effects.ts'
+import type { Statement, Values } from './database.ts'
+import { effectsPassLine, effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
 import { causeOf } from './failure.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
@@ -47,8 +47,7 @@ export async function commit(
   const result = effects.find((effect) => effect.type === 'result')
   const arrived = effects.find((effect) => effect.type === 'arrive')
   if (arrived !== undefined) checkChildResult(arrived.value)
-  const prepared = await prepareEffects(parts, effects)
-  const values = [
+  const valuesOf = (prepared: PreparedEffects): Values => [
     queue,
     id,
     token,
@@ -59,11 +58,19 @@ export async function commit(
   ]
   const flow = arrived && parentOf(arrived.parent)
   const queues = [queue, ...(flow === undefined ? [] : [flow.queue])]
-  const topics = queues.map((name) => topicOf('queue', name))
-  const { client } = own
+  const topics = [...queues.map((name) => topicOf('queue', name)), topicOf('room', queue)]
   const refuse = (error: unknown): never => {
     throw refusalOf(error, `0.${id}`)
   }
+  const { current } = own
+  if (current !== undefined)
+    return current.run(options, async (ask) => {
+      const staged = await prepareEffects(parts, effects, (defining) => current.awaitRules(defining, ask))
+      await ask(COMMIT, valuesOf(staged)).catch(refuse)
+      current.notify([...topics, ...staged.topics])
+    })
+  const prepared = await prepareEffects(parts, effects)
+  const values = valuesOf(prepared)
   const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
   const rows = [{ queue, number: id }, ...rowsOf(prepared.targets, prepared.messages)]
   const earlier = writes.ended(changed)
@@ -74,12 +81,8 @@ export async function commit(
     })
   const send = (call: CallOptions): Promise<unknown> =>
     changed.length === 0 ? database.query(call, COMMIT_MESSAGES, values) : line.pass(changed, call, sendKeys)
-  if (client !== undefined) await database.runOn(client, COMMIT, values).catch(refuse)
-  else await surely(options, (call) => parts.busy.pass(rows, call, send).catch(refuse))
-  for (const topic of [...topics, topicOf('room', queue), ...prepared.topics]) {
-    if (client === undefined) notifier.notify(topic)
-    else await notifier.notifyWithin(client, topic)
-  }
+  await surely(options, (call) => parts.busy.pass(rows, call, send).catch(refuse))
+  for (const topic of [...topics, ...prepared.topics]) notifier.notify(topic)
 }
 
 /** Turns the errors that the SQL functions `finish` and `transact` raise into those of the driver contract. */

@@ -39,11 +39,6 @@ export interface Statement {
 
 export type Values = readonly (string | number | bigint | boolean | Uint8Array | readonly string[] | null)[]
 
-/** The part of a connection of `pg` that the driver needs. */
-export interface PostgresClient {
-  query(statement: object): Promise<{ readonly rows: readonly unknown[] }>
-}
-
 interface DatabaseOptions {
   readonly schema: string
   readonly connections: number
@@ -120,16 +115,6 @@ export class Database {
       if (signal.aborted && error === signal.reason && !mayHaveHappened) throw error
       throw failureOf(error === signal.reason ? late() : error, { mayHaveHappened })
     }
-  }
-
-  /** Runs a statement on a connection of the application, in its transaction. */
-  async runOn<Row extends object>(client: PostgresClient, statement: Statement, values: Values): Promise<Row[]> {
-    const { rows } = await client
-      .query({ text: inSchema(this.schema, statement.text), values, types: TYPES })
-      .catch((error: unknown) => {
-        throw failureOf(error, { mayHaveHappened: true })
-      })
-    return rows as Row[]
   }
 
   /** Opens a connection that the caller ends. It emits `end` when it is lost. */

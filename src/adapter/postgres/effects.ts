@@ -51,6 +51,7 @@ export function effectValues({ maps, calls, targets, messages, published }: Prep
 export async function prepareEffects(
   { database, defined, definedTopics, own, starts }: PostgresParts,
   effects: readonly (Effect | TransactionEffect)[],
+  awaitRules: (defining: Promise<unknown> | undefined) => Promise<unknown> | undefined = (defining) => defining,
 ): Promise<PreparedEffects> {
   const changes = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
   // Expectations come first, because they are about the keys as they were before the changes.
@@ -68,13 +69,13 @@ export async function prepareEffects(
   const records = effects
     .filter((effect) => effect.type === 'publish')
     .map((each) => placed(each.topic, each, database.values, Math.floor(Math.random() * each.topic.rules.partitions)))
-  const published = [own.client !== undefined, ...(records.length === 0 ? NO_RECORDS : recordColumns(records))]
+  const published = [own.current !== undefined, ...(records.length === 0 ? NO_RECORDS : recordColumns(records))]
   const maps = [...new Set(changes.map(({ map }) => map))]
   for (const map of maps) await starts.wait(map)
-  for (const { queue } of sent) await own.leave(() => defined.define(queue))
+  for (const { queue } of sent) await awaitRules(defined.define(queue))
   const topics = [...targets.map((name) => topicOf('queue', name)), ...maps.map((map) => topicOf('map', map))]
   for (const topic of new Set(records.map((record) => record.topic))) {
-    await database.persist({}, (signal) => definedTopics.define(topic, signal))
+    await awaitRules(definedTopics.begin(topic))
     for (const notice of noticesOf(topic.name)) await starts.wait(notice)
     topics.push(...noticesOf(topic.name))
   }

@@ -9,6 +9,8 @@ import { JsonValues } from '../shared/value/json-value.ts'
 const BYTEA = 17
 const INT8 = 20
 const HEAD_BYTES = 20
+/** Tells an encoded array from a value of type `bytea`. */
+const IS_ARRAY = Symbol('array')
 
 /** Encodes an array of type `bytea`. Undefined becomes null. */
 export function bytesArray(items: readonly (Uint8Array | undefined)[]): Buffer {
@@ -22,7 +24,7 @@ export function bytesArray(items: readonly (Uint8Array | undefined)[]): Buffer {
     array.set(item, at)
     at += item.length
   }
-  return array
+  return asArray(array)
 }
 
 /** Encodes an array of type `bigint`. Undefined becomes null. */
@@ -33,7 +35,7 @@ export function numbersArray(items: readonly (number | bigint | undefined)[]): B
     at = array.writeInt32BE(item === undefined ? -1 : 8, at)
     if (item !== undefined) at = array.writeBigInt64BE(BigInt(item), at)
   }
-  return array.subarray(0, at)
+  return asArray(array.subarray(0, at))
 }
 
 function begin(items: number, length: number, type: number): Buffer {
@@ -41,6 +43,43 @@ function begin(items: number, length: number, type: number): Buffer {
   // Write the head of the array: one dimension, which may contain null, with this many items from 1 on.
   for (const [at, value] of [1, 1, type, items, 1].entries()) array.writeInt32BE(value, at * 4)
   return array
+}
+
+function asArray(bytes: Buffer & { [IS_ARRAY]?: true }): Buffer {
+  bytes[IS_ARRAY] = true
+  return bytes
+}
+
+type Parameter = Cell | readonly string[] | null
+
+/** Rewrites a statement so that all its parameters are texts, which every library passes on unchanged. */
+export function withTextValues(text: string, values: readonly Parameter[]): [text: string, values: string[]] {
+  const texts: string[] = []
+  const add = (value: string): string => `$${texts.push(value)}::text`
+  const expressions = values.map((value) => {
+    if (value === null) return 'NULL'
+    if (typeof value === 'string') return add(value)
+    if (typeof value !== 'object') return `${add(String(value))}::${typeof value === 'boolean' ? 'boolean' : 'bigint'}`
+    if (!(value instanceof Uint8Array))
+      return `${add(`{${value.map((item) => `"${item.replaceAll(/["\\]/g, '\\$&')}"`).join()}}`)}::text[]`
+    const bytes = Buffer.from(value.buffer, value.byteOffset, value.length)
+    if (!(IS_ARRAY in value)) return `decode(${add(bytes.toString('hex'))}, 'hex')`
+    const type = bytes.readInt32BE(8) === BYTEA ? 'bytea' : 'bigint'
+    return `string_to_array(${add(itemsOf(bytes, type).join())}, ',', '-')::${type}[]`
+  })
+  return [text.replaceAll(/\$(\d+)/g, (_, number) => String(expressions[number - 1])), texts]
+}
+
+/** Writes each item of an encoded array as text, and null as a dash. */
+function itemsOf(array: Buffer, type: 'bytea' | 'bigint'): string[] {
+  const items: string[] = []
+  for (let at = HEAD_BYTES + 4; at <= array.length; ) {
+    const length = array.readInt32BE(at - 4)
+    if (length < 0) items.push('-')
+    else items.push(type === 'bytea' ? `\\x${array.toString('hex', at, at + length)}` : `${array.readBigInt64BE(at)}`)
+    at += 4 + Math.max(0, length)
+  }
+  return items
 }
 
 type Cell = string | number | bigint | boolean | Uint8Array

@@ -24,6 +24,7 @@ import { LONG_KEYS } from './schema/long-keys.ts'
 import { MAP_OPERATIONS } from './schema/map-operations.ts'
 import { MAP_TABLES } from './schema/map-tables.ts'
 import { MARK_TABLES } from './schema/mark-tables.ts'
+import { OWN_TRANSACTIONS } from './schema/own-transactions.ts'
 import { PEER_TABLES } from './schema/peer-tables.ts'
 import { QUEUE_COLUMNS } from './schema/queue-columns.ts'
 import { QUEUE_DUPLICATES } from './schema/queue-duplicates.ts'
@@ -101,6 +102,7 @@ export const VERSIONS: readonly string[] = [
     QUEUE_ORDER,
     QUEUE_ENDINGS,
     FLOW_OUTCOMES,
+    OWN_TRANSACTIONS,
     KEPT_RIGHTS,
   ].join('\n'),
 ]

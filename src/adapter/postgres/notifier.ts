@@ -6,7 +6,7 @@ import type { Millis } from '../../base/time.ts'
 import { orAborted, pause, pauseUnlessAborted } from '../../call/pause.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { Wakeup } from '../shared/wakeup.ts'
-import type { Database, PostgresClient, Statement } from './database.ts'
+import type { Database, Statement } from './database.ts'
 import { newId } from './encoding.ts'
 
 /** The longest topic of a notification, which may have 8000 bytes in all. */
@@ -92,11 +92,6 @@ export class PostgresNotifier {
     if (!this.#hasOthers) return
     this.#unsent.add(topic)
     if (!this.#isSending) void this.#sendUnsent()
-  }
-
-  /** Wakes all loops of a topic, also here, when a transaction of the application commits. */
-  async notifyWithin(client: PostgresClient, topic: string): Promise<void> {
-    await this.#database.runOn(client, NOTIFY, [this.#database.schema, [topic]])
   }
 
   #notifyHere(topic: string): void {

@@ -1,41 +1,47 @@
-/** Lets calls take part in a transaction of the application. */
+/** Tells which transaction of the application a call belongs to. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { badArgument } from '../../base/argument.ts'
-import { TroupeError } from '../../base/error.ts'
-import type { PostgresClient } from './database.ts'
-import { failureOf } from './failure.ts'
+import { checkFunction } from '../../base/argument.ts'
+import { outsideOnly } from '../../contract/errors.ts'
+import { CommitWatch } from './commit-watch.ts'
+import type { Database } from './database.ts'
+import { newId } from './encoding.ts'
+import { type AnyPostgresTransaction, borrow, innermost } from './libraries.ts'
+import type { PostgresNotifier } from './notifier.ts'
+import { type Line, type OwnParts, OwnTransaction } from './own-transaction.ts'
 
 export class OwnTransactions {
-  readonly #clients = new AsyncLocalStorage<PostgresClient>()
+  readonly #current = new AsyncLocalStorage<OwnTransaction>()
+  readonly #lines = new WeakMap<object, Line>()
+  readonly #parts: OwnParts
 
-  /** The connection whose transaction the present call belongs to. */
-  get client(): PostgresClient | undefined {
-    return this.#clients.getStore()
+  constructor(database: Database, notifier: PostgresNotifier) {
+    this.#parts = { database, commits: new CommitWatch(database, notifier), overdue: new WeakSet() }
   }
 
-  async run<Result>(client: PostgresClient, call: () => Result | Promise<Result>): Promise<Result> {
-    if (typeof client?.query !== 'function' || 'totalCount' in client) {
-      throw badArgument('client', 'a connection of `pg`, such as `await pool.connect()`, and no pool', client)
-    }
-    // PostgreSQL refuses a savepoint outside of a transaction, where the calls would take effect at once.
-    await client.query({ text: 'SAVEPOINT troupe; RELEASE SAVEPOINT troupe' }).catch((error: unknown) => {
-      throw failureOf(error, { mayHaveHappened: false })
-    })
-    return this.#clients.run(client, call)
+  /** The transaction in whose `within` the present call was begun. It may have ended since. */
+  get current(): OwnTransaction | undefined {
+    return this.#current.getStore()
   }
 
-  /** Makes a call outside of the transaction. */
-  leave<Result>(call: () => Result): Result {
-    return this.#clients.exit(call)
+  async run<Result>(given: AnyPostgresTransaction, call: () => Result | PromiseLike<Result>): Promise<Result> {
+    checkFunction('call', call)
+    const transaction = new OwnTransaction(this.#lineOf(await innermost(given)), this.#parts)
+    return transaction.during(() => this.#current.run(transaction, async () => call()))
   }
 
   /** Refuses a call that would otherwise take effect outside of the transaction. */
   refuse(what: string): void {
-    if (this.client === undefined) return
-    throw new TroupeError(
-      'UNSUPPORTED',
-      `${what} cannot take part in a transaction of the application: only sending, publishing and acknowledging can. Make this call outside of \`within\``,
-    )
+    if (this.current !== undefined) throw outsideOnly(what)
+  }
+
+  #lineOf(client: object): Line {
+    const line = this.#lines.get(client) ?? {
+      connection: borrow(client),
+      tag: `/* troupe ${newId().toString(36)} */`,
+      last: Promise.resolve(),
+    }
+    this.#lines.set(client, line)
+    return line
   }
 }

@@ -9,11 +9,12 @@ import { addressOf } from './address.ts'
 import { PostgresAtomics } from './atomics.ts'
 import { BusyRows } from './busy-rows.ts'
 import { PostgresCaches } from './caches.ts'
-import { Database, type PostgresClient } from './database.ts'
+import { Database } from './database.ts'
 import { deputyOf, type PostgresDeputy } from './deputy.ts'
 import { AS_ENCODED, asJson } from './encoding.ts'
 import { PostgresFlows } from './flows.ts'
 import { PostgresLeases } from './leases.ts'
+import type { AnyPostgresTransaction } from './libraries.ts'
 import { PostgresLine } from './line.ts'
 import { PostgresLocks } from './locks.ts'
 import { PostgresMaps } from './maps.ts'
@@ -78,17 +79,18 @@ export interface PostgresDriver extends Connection, Omit<Facets, 'eventualMaps' 
   /** With `codec: 'json'`, the driver lacks entities and workflows, because their records are no JSON. */
   readonly lacks: readonly Feature[]
   /**
-   * Makes calls that belong to a transaction of the application: the messages and records that `call` sends, publishes
-   * or acknowledges take effect if and only if the transaction commits.
+   * Makes calls that belong to a transaction of the application. They take effect if and only if it commits: sending,
+   * publishing, starting and signalling a run, and the `commit` of a handler or a step. Reads see what is committed. Other
+   * calls reject with `UNSUPPORTED`.
    *
-   * @param client a connection of `pg` on which the application has begun a transaction
+   * @param transaction that of a database library, or a connection of `pg` after `BEGIN`
    * @example
    * await client.query('BEGIN')
    * await client.query('INSERT INTO orders (id) VALUES (7)')
    * await engine.within(client, () => troupe.queue(orders).send({ id: 7 }))
    * await client.query('COMMIT')
    */
-  within<Result>(client: PostgresClient, call: () => Result | Promise<Result>): Promise<Result>
+  within<Result>(transaction: AnyPostgresTransaction, call: () => Result | PromiseLike<Result>): Promise<Result>
 }
 
 const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresOptions>([
@@ -148,7 +150,7 @@ function partsOf(database: Database, deputy: PostgresDeputy, url: string): Postg
     database,
     notifier,
     deputy,
-    own: new OwnTransactions(),
+    own: new OwnTransactions(database, notifier),
     defined: new DefinedQueues(database),
     definedTopics: new DefinedTopics(database),
     caches: new PostgresCaches(database, notifier),
@@ -196,8 +198,8 @@ function driverOf(
     topics,
     topicAdmin: new PostgresTopicAdmin(parts),
     migration: postgresMigration(database, notifier),
-    isWithin: () => own.client !== undefined,
-    within: (client, call) => own.run(client, call),
+    isWithin: () => own.current !== undefined,
+    within: (transaction, call) => own.run(transaction, call),
     connect: ({ prepares = true, maintains = true, ...call }) =>
       database.calls.run({ timeout: connectMs, ...call }, async (signal) => {
         await checkSettings(database, signal)

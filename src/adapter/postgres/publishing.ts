@@ -9,9 +9,10 @@ import { partitionOf } from '../../contract/convention/topic.ts'
 import { fenced } from '../../contract/errors.ts'
 import { REAL_TIME } from '../shared/time.ts'
 import { PostgresBatches } from './batches.ts'
-import type { PostgresClient, Statement, Values } from './database.ts'
+import type { Statement, Values } from './database.ts'
 import { bytesArray, bytesOf, numbersArray, type StoredValues } from './encoding.ts'
 import { topicOf } from './notifier.ts'
+import type { OwnTransaction } from './own-transaction.ts'
 import type { PostgresParts } from './parts.ts'
 import { rulesText, topicRefusalOf } from './topic-rules.ts'
 import { fenceValues } from './writes.ts'
@@ -37,8 +38,6 @@ interface Outgoing {
 export class Publishing {
   readonly #parts: PostgresParts
   readonly #batches: PostgresBatches<Outgoing, bigint>
-  /** The latest call on each connection of the application. The next one waits for it, so that they keep their order. */
-  readonly #latest = new WeakMap<PostgresClient, Promise<unknown>>()
   readonly #spread = new Spread(REAL_TIME.scheduler)
 
   constructor(parts: PostgresParts) {
@@ -61,25 +60,23 @@ export class Publishing {
     const { partitions } = topic.rules
     const record = placed(topic, given, database.values, given.key === '' ? this.#spread.among(partitions) : 0)
     const outgoing = { record, fence: options.fence }
-    const { client } = own
-    if (client !== undefined) {
-      const publish = (): Promise<Published> => this.#publishWithin(client, outgoing, options)
-      const published = this.#latest.get(client)?.then(publish, publish) ?? publish()
-      this.#latest.set(client, published)
-      return published
-    }
+    if (own.current !== undefined) return this.#publishWithin(own.current, outgoing, options)
     // A definition with another number of partitions is refused, and must not share a statement with the right one.
     const offset = await this.#batches.add(`${partitions} ${topic.name}`, outgoing, options)
     return { partition: record.partition, offset, receipt: database.receipt }
   }
 
-  /** Publishes a record in a transaction of the application, which also carries the notifications. */
-  async #publishWithin(client: PostgresClient, { record, fence }: Outgoing, options: CallOptions): Promise<Published> {
-    const { database, definedTopics, notifier } = this.#parts
-    await database.persist(options, (signal) => definedTopics.define(record.topic, signal))
-    const rows = await database.runOn(client, PUBLISH, [...fenceValues(fence), true, ...recordColumns([record])])
-    if (rows.length === 0 && fence !== undefined) throw fenced(fence)
-    for (const topic of noticesOf(record.topic.name)) await notifier.notifyWithin(client, topic)
+  async #publishWithin(own: OwnTransaction, { record, fence }: Outgoing, options: CallOptions): Promise<Published> {
+    const { database, definedTopics } = this.#parts
+    const { topic } = record
+    const shared = { target: fence === undefined ? topic : undefined, item: record, bytes: record.payload.length }
+    const row = await own.share(shared, options, async (records, ask) => {
+      await own.awaitRules(definedTopics.begin(topic), ask)
+      const rows = await ask(PUBLISH, [...fenceValues(fence), true, ...recordColumns(records)])
+      own.notify(noticesOf(topic.name))
+      return rows
+    })
+    if (row === undefined && fence !== undefined) throw fenced(fence)
     const published = { partition: record.partition, receipt: database.receipt }
     return Object.defineProperty(published, 'offset', { get: refuseOffset }) as Published
   }

@@ -10,11 +10,12 @@ import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Receipt, Sent } f
 import { messageId } from '../../contract/convention/message.ts'
 import { fenced } from '../../contract/errors.ts'
 import { PostgresBatches, type StatementRules } from './batches.ts'
-import type { PostgresClient, Statement, Values } from './database.ts'
+import type { Statement, Values } from './database.ts'
 import { bytesArray, bytesOf, numbersArray, type StoredValues } from './encoding.ts'
 import { busyRows } from './failure.ts'
 import { HeldSends, type HoldableSend } from './held-sends.ts'
 import { topicOf } from './notifier.ts'
+import type { OwnTransaction } from './own-transaction.ts'
 import type { PostgresParts } from './parts.ts'
 import { PAYLOAD_LIMIT_BYTES } from './schema/queue-sending.ts'
 
@@ -37,7 +38,7 @@ interface Outgoing extends HoldableSend {
 interface Answer {
   readonly at: bigint
   /** The id of the message; null if the queue is full. */
-  readonly id: bigint | null
+  readonly id: bigint | number | null
   readonly isDuplicate: boolean
   readonly overflow: string
 }
@@ -68,8 +69,8 @@ export class Sending {
     { fence, ...call }: CallOptions & { readonly fence?: Fence },
   ): Promise<Sent> {
     const stored = storable(message, this.#parts.database.values)
-    const { client } = this.#parts.own
-    if (client !== undefined) return this.#sendWithin(client, queue, { message: stored, fence })
+    const { current } = this.#parts.own
+    if (current !== undefined) return this.#sendWithin(current, queue, { message: stored, fence }, call)
     const { timeout = DEFAULT_TIMEOUT_MS } = call
     const end = performance.now() + timeout
     for (;;) {
@@ -86,13 +87,17 @@ export class Sending {
     }
   }
 
-  /** Sends a message in a transaction of the application, which also carries the notification. */
-  async #sendWithin(client: PostgresClient, queue: NamedQueue, outgoing: Outgoing): Promise<Sent> {
-    await this.#parts.own.leave(() => this.#parts.defined.define(queue))
-    const [answer] = await this.#parts.database.runOn<Answer>(client, SEND, valuesOf(queue.name, [outgoing]))
-    if (answer === undefined) throw outgoing.fence === undefined ? full(queue.name) : fenced(outgoing.fence)
-    if (answer.id === null) throw full(queue.name)
-    await this.#parts.notifier.notifyWithin(client, topicOf('queue', queue.name))
+  async #sendWithin(own: OwnTransaction, queue: NamedQueue, item: Outgoing, call: CallOptions): Promise<Sent> {
+    const { message, fence } = item
+    const target = fence === undefined && message.deduplication === undefined ? queue : undefined
+    const answer = await own.share({ target, item, bytes: message.payload.length }, call, async (items, ask) => {
+      await own.awaitRules(this.#parts.defined.define(queue), ask)
+      const answers = await ask<Answer>(SEND, valuesOf(queue.name, items))
+      own.notify([topicOf('queue', queue.name), ...(mayRevoke(answers) ? [topicOf('consumers', queue.name)] : [])])
+      return answers
+    })
+    if (answer === undefined && fence !== undefined) throw fenced(fence)
+    if (answer === undefined || answer.id === null) throw full(queue.name)
     return sentAs(answer, this.#parts.database.receipt)
   }
 
@@ -127,10 +132,13 @@ export class Sending {
     const [{ fence } = { fence: undefined }] = items
     if (answers.length === 0 && fence !== undefined) return items.map(() => fenced(fence))
     this.#parts.notifier.notify(topicOf('queue', queue))
-    const mayRevoke = answers.some(({ isDuplicate, overflow }) => isDuplicate || overflow === 'drop-oldest')
-    if (mayRevoke) this.#parts.notifier.notify(topicOf('consumers', queue))
+    if (mayRevoke(answers)) this.#parts.notifier.notify(topicOf('consumers', queue))
     return answers
   }
+}
+
+function mayRevoke(answers: readonly Answer[]): boolean {
+  return answers.some(({ isDuplicate, overflow }) => isDuplicate || overflow === 'drop-oldest')
 }
 
 function valuesOf(queue: string, items: readonly Outgoing[]): Values {

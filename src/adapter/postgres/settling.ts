@@ -7,7 +7,7 @@ import type { CallOptions, DeathReason } from '../../contract/contract.ts'
 import { staleDelivery } from '../../contract/errors.ts'
 import { countdown } from '../shared/calls.ts'
 import { PostgresBatches } from './batches.ts'
-import type { PostgresClient, Statement, Values } from './database.ts'
+import type { Statement, Values } from './database.ts'
 import { bytesArray, numbersArray } from './encoding.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
@@ -55,16 +55,13 @@ export class Settling {
   }
 
   acknowledge(queue: string, lease: Lease, options: CallOptions): Promise<void> {
-    const { client } = this.#parts.own
-    if (client !== undefined) return this.#acknowledgeWithin(client, queue, lease)
-    return this.#add(this.#done, queue, lease, options)
-  }
-
-  async #acknowledgeWithin(client: PostgresClient, queue: string, { id, token }: Lease): Promise<void> {
-    const values = [queue, numbersArray([id]), numbersArray([token])]
-    const settled = await this.#parts.database.runOn(client, ACKNOWLEDGE, values)
-    if (settled.length === 0) throw staleDelivery(`0.${id}`)
-    await this.#parts.notifier.notifyWithin(client, topicOf('queue', queue))
+    const { current } = this.#parts.own
+    if (current === undefined) return this.#add(this.#done, queue, lease, options)
+    return current.run(options, async (ask) => {
+      const settled = await ask(ACKNOWLEDGE, [queue, numbersArray([lease.id]), numbersArray([lease.token])])
+      if (settled.length === 0) throw staleDelivery(`0.${lease.id}`)
+      current.notify([topicOf('queue', queue), topicOf('room', queue)])
+    })
   }
 
   async change(queue: string, change: Change, options: CallOptions): Promise<void> {

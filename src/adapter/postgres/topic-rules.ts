@@ -6,7 +6,7 @@ import { KnownRules } from '../../contract/convention/known-rules.ts'
 import { otherPartitions } from '../../contract/errors.ts'
 import { topicDeleted } from '../shared/errors.ts'
 import { warnOfChanges } from '../shared/warning.ts'
-import type { Database, Statement } from './database.ts'
+import type { Database, Statement, Values } from './database.ts'
 
 /** The statement that defines a topic. It has the same effect if it is repeated. */
 const DEFINE: Statement = { text: 'SELECT * FROM @.define_topic($1, $2)', isWrite: false }
@@ -34,15 +34,24 @@ export class DefinedTopics {
    * Makes one attempt to set the rules of a topic, unless this process has set them before. Other calls need not wait
    * for it, because each statement that needs a topic can create it.
    */
-  async define({ name, rules }: NamedTopic, signal: AbortSignal): Promise<void> {
-    if (!this.#known.isNew(name, rules)) return
-    try {
-      const [before] = await this.#database.attempt<TopicRow>(DEFINE, [name, rulesText(rules)], signal)
-      warnOfChanges(`topic '${name}'`, before && rulesOf(before), rules)
-    } catch (error) {
-      this.forget(name)
-      throw topicRefusalOf(error)
-    }
+  async define(topic: NamedTopic, signal: AbortSignal): Promise<void> {
+    await this.#set(topic, (values) => this.#database.attempt(DEFINE, values, signal))
+  }
+
+  /** Like `define`, with all attempts of a call. Returns undefined if this process has set the rules before. */
+  begin(topic: NamedTopic): Promise<void> | undefined {
+    return this.#set(topic, (values) => this.#database.query({}, DEFINE, values))
+  }
+
+  #set({ name, rules }: NamedTopic, send: (values: Values) => Promise<TopicRow[]>): Promise<void> | undefined {
+    if (!this.#known.isNew(name, rules)) return undefined
+    return send([name, rulesText(rules)]).then(
+      ([before]) => warnOfChanges(`topic '${name}'`, before && rulesOf(before), rules),
+      (error: unknown) => {
+        this.forget(name)
+        throw topicRefusalOf(error)
+      },
+    )
   }
 
   /** Forgets the rules of a deleted topic: the next call defines the topic again. */

@@ -104,7 +104,7 @@ export class PostgresTransactions implements Transactions {
     const { database, own, line } = this.#parts
     checkInteger('the number of keys', keys.length, 1, TRANSACTION_LIMIT)
     checkInteger('holdMs', holdMs, 1, TURN_LIMIT_MS)
-    if (own.client !== undefined) return undefined
+    if (own.current !== undefined) return undefined
     const earlier = keys.map((each) =>
       each.until === undefined ? this.#writes.ended([each]) : this.#writes.allEnded(each.map),
     )

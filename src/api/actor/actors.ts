@@ -7,7 +7,7 @@ import { ActorReports } from './reports.ts'
 import { IsolatedProcess, type StartThread } from './thread/isolated-process.ts'
 
 export interface ActorPorts
-  extends Pick<ProgramPorts, 'name' | 'clock' | 'scheduler' | 'random' | 'tracer' | 'handlers'> {
+  extends Pick<ProgramPorts, 'name' | 'clock' | 'scheduler' | 'random' | 'tracer' | 'handlers' | 'isWithin'> {
   readonly log?: Log | undefined
   /** Receives the events of the program's processes. Default: reports crashes and lost messages to `log`. */
   readonly observer?: ProgramObserver

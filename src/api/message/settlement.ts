@@ -34,6 +34,8 @@ export async function settleReliably(
   settle: () => Promise<void>,
   isPassing: (error: unknown) => boolean = () => false,
 ): Promise<void> {
+  // A failed statement ends the application's transaction, so only the application can repeat it.
+  if (parts.driver.isWithin?.() === true) return settle()
   const doubts: TroupeError[] = []
   let denials: DenialRetry | undefined
   try {

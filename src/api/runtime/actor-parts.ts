@@ -24,7 +24,7 @@ interface Ports extends Pick<ActorPorts, 'tracer' | 'handlers'> {
 }
 
 export function createActorParts(parts: TroupeParts, { driver, closed, tracer, handlers }: Ports): ActorParts {
-  const program = createProgram({ ...parts, tracer, handlers })
+  const program = createProgram({ ...parts, tracer, handlers, isWithin: driver.isWithin })
   const programs = new ActorPeers(program, () => driver.peers, undefined, parts.room)
   const names = new GlobalNames(programs, driver)
   const counting = parts.metrics?.counting

@@ -6,6 +6,7 @@ import { isFeature, lackingDriver, unsupported } from '../../contract/middleware
 import { measuredDriver } from '../../contract/middleware/measured.ts'
 import { namespacedDriver } from '../../contract/middleware/namespaced.ts'
 import { tracedDriver, traceNotable } from '../../contract/middleware/traced.ts'
+import { withinDriver } from '../../contract/middleware/within.ts'
 import { CallMeters } from '../../telemetry/metric/call-meters.ts'
 import { Tracer } from '../../telemetry/trace/tracer.ts'
 import type { TroupeParts } from './parts.ts'
@@ -18,9 +19,9 @@ export interface DriverLayers {
   readonly tracer: Tracer | undefined
 }
 
-/** From the inside out: defaults for missing facets, refusal of missing features, metrics, namespace, tracing. */
+/** From the inside out: defaults for missing facets, refusals, metrics, namespace, tracing. */
 export function driverLayers(parts: TroupeParts): DriverLayers {
-  const complete = checkedDriver(parts)
+  const complete = withinDriver(checkedDriver(parts), parts.scheduler, parts.driver.joins)
   const counting = parts.metrics?.counting
   const counted =
     counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete

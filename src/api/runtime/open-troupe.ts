@@ -4,6 +4,7 @@ import { DEFAULT_DRAIN_MS, detached, type Millis } from '../../base/time.ts'
 import { ValueCodec } from '../../base/value/codec.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
+import { outside, refuseWithin } from '../../contract/middleware/within.ts'
 import { HandlerMeters } from '../../telemetry/metric/handler-meters.ts'
 import { traceWork } from '../../telemetry/trace/traced-work.ts'
 import type { ActorRef, Handlers } from '../actor/process/actor-ref.ts'
@@ -342,6 +343,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     options: SpawnOptions<Input> = NO_OPTIONS,
   ): Promise<ActorRef<Known>> {
     this.signal.throwIfAborted()
+    refuseWithin(this.#parts.driver, '`troupe.spawn`')
     this.#parts.handling?.()
     if (!this.#isShared) this.#share()
     const { program } = this.#actorsOf()
@@ -384,7 +386,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   }
 
   async retire(options: RetireOptions = NO_OPTIONS): Promise<void> {
-    return this.#health.retire(options)
+    return outside(this.#parts, () => this.#health.retire(options))
   }
 
   async drain(options: DrainOptions = NO_OPTIONS): Promise<void> {
@@ -392,11 +394,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     const { timeout = DEFAULT_DRAIN_MS } = options
     if (!(typeof timeout === 'number' && timeout >= 0))
       throw badArgument('timeout', 'a number of milliseconds of at least 0', timeout)
-    await this.#ending.drain(timeout)
+    await outside(this.#parts, () => this.#ending.drain(timeout))
   }
 
   close(): Promise<void> {
-    return this.#ending.close()
+    return outside(this.#parts, () => this.#ending.close())
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -16,7 +16,7 @@ import type {
 import { sourceOf } from '../convention/death-notice.ts'
 import { NAMESPACE_MARK } from '../convention/namespace.ts'
 import { isOwnQueue } from '../convention/outbox.ts'
-import { FACET_NAMES, FACETS } from '../operations.ts'
+import { FACET_NAMES, FACETS, type Operation } from '../operations.ts'
 import { facetsOf } from './complete.ts'
 import { type AcceptedDrivers, KINDS, type Kind } from './drivers.ts'
 import { canHost, type Host, Outboxes } from './outboxes.ts'
@@ -34,6 +34,8 @@ export type Combination = FacetDriver & {
   readonly pingNeeded?: ((options: CallOptions) => Promise<void>) | undefined
   /** Whether `status` asks such an engine, because no other one has a status. */
   readonly hasStatusOfBroker?: boolean
+  /** Whether an operation on this map, queue or topic can be a part of the application's present transaction. */
+  readonly joins?: ((operation: Operation, name: string) => boolean) | undefined
   /** Describes the engine of a queue; undefined if none is named for it. */
   readonly engineOfQueue?: (queue: string) => QueueEngine | undefined
 }
@@ -85,6 +87,7 @@ export function combineDrivers(drivers: AcceptedDrivers, own?: FacetDriver): Com
     pingNeeded: needed && pingOf(needed, layout.all),
     hasStatusOfBroker: told !== undefined && needed?.includes(told) === false,
     outboxes,
+    joins: (operation, name) => layout.joins(operation, name),
     engineOfQueue: (queue) => {
       const engine = layout.find(queue)
       const canPublish = engine === topics || engine === outboxes?.host
@@ -152,6 +155,12 @@ class Layout implements QueueRoutes {
     return this.find(queue) ?? unnamed(`the queue '${queue}'`, 'queues')
   }
 
+  joins({ facet, method }: Operation, name: string): boolean {
+    const engine = facet === 'queues' ? this.find(name) : facet === 'topics' ? this.topics : this.maps
+    const host = method === 'send' || method === 'publish' ? this.outboxes?.host : undefined
+    return engine?.isWithin?.() === true || host?.isWithin?.() === true
+  }
+
   /** Returns how the commits of an engine treat their effects; undefined if it has all data. */
   divertOf(engine: FacetDriver): Divert | undefined {
     const outboxes = engine === this.outboxes?.host ? this.outboxes : undefined
@@ -211,7 +220,9 @@ function connectionOf(engines: readonly FacetDriver[], own: FacetDriver | undefi
     name: engines.map(({ name }) => name).join(' and '),
     ...(own?.spans && { spans: own.spans }),
     ...(measures && { measures }),
-    isWithin: () => engines.some((engine) => engine.isWithin?.() === true),
+    ...(engines.some((engine) => 'isWithin' in engine) && {
+      isWithin: () => engines.some((engine) => engine.isWithin?.() === true),
+    }),
     ...(status?.status && { status: status.status.bind(status) }),
     connect: async (options) => {
       await Promise.all(engines.map(async (engine) => engine.connect?.(options)))

@@ -3,7 +3,6 @@
 import { REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
 import { compareKeys } from '../../base/key/key-order.ts'
-import { mapStream } from '../../call/map-stream.ts'
 import type { CallOptions, Delivery, FacetDriver, Facets, NamedQueue, OutgoingFlow, Queues } from '../contract.ts'
 import { type Operation, operationsOf } from '../operations.ts'
 import { type CompleteDriver, completeDriver } from './complete.ts'
@@ -59,9 +58,7 @@ export class RoutedQueues {
       },
       consume: (queue, options) => {
         const engine = this.#routes.engineOf(queue.name)
-        const deliveries = committing(engine, this.#checkedOf(engine).queues.consume(queue, options))
-        const host = outboxes?.host
-        return host?.isWithin === undefined || host === engine ? deliveries : outside(host, engine, deliveries)
+        return committing(engine, this.#checkedOf(engine).queues.consume(queue, options))
       },
     }
   }
@@ -132,24 +129,4 @@ function otherQueues({ args: roles }: Operation, args: readonly unknown[]): read
   if (roles[0] === 'flow') return (args[0] as OutgoingFlow).children.map(({ queue }) => queue)
   const target = args[roles.indexOf('target')] as { readonly to?: NamedQueue } | undefined
   return target?.to === undefined ? [] : [target.to]
-}
-
-/**
- * Refuses acknowledgements in a transaction of the application in another engine. A rollback could not undo them, and
- * the message would be lost.
- */
-function outside(host: FacetDriver, engine: FacetDriver, deliveries: AsyncIterable<Delivery>): AsyncIterable<Delivery> {
-  const refuse = (): Promise<never> =>
-    Promise.reject(
-      new TroupeError(
-        'UNSUPPORTED',
-        `a message of '${engine.name}' cannot be acknowledged in a transaction of '${host.name}': acknowledge it after the commit, and make the handler idempotent`,
-      ),
-    )
-  const guard = (delivery: Delivery): Delivery => {
-    const acknowledge = delivery.acknowledge.bind(delivery)
-    delivery.acknowledge = (options) => (host.isWithin?.() === true ? refuse() : acknowledge(options))
-    return delivery
-  }
-  return mapStream(() => deliveries, guard)
 }

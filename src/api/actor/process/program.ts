@@ -77,6 +77,7 @@ export interface ProgramPorts {
   /** Called before the first process runs. */
   readonly trackProcesses: () => ProcessContext
   readonly isolate?: Isolate | undefined
+  readonly isWithin?: (() => boolean) | undefined
   readonly tracer?: Tracer | undefined
   readonly handlers?: HandlerMeters | undefined
 }
@@ -151,6 +152,10 @@ export class Program implements Home {
 
   get isolate(): Isolate | undefined {
     return this.ports.isolate
+  }
+
+  get isWithin(): ProgramPorts['isWithin'] {
+    return this.ports.isWithin
   }
 
   get current(): Target | undefined {

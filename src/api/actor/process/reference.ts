@@ -2,6 +2,7 @@ import { badArgument, checkDurationOrInfinity, refuseUnknownOptions } from '../.
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
 import { UNSTORABLE } from '../../../base/value/simple-value.ts'
 import { LISTENERS } from '../../../call/aborts.ts'
+import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { nextStep } from '../../../telemetry/trace/headers.ts'
 import { rpcStart } from '../../../telemetry/trace/scope.ts'
 import { checkSignal } from '../../data/call.ts'
@@ -78,6 +79,7 @@ class Reference implements ActorRef, Sender {
   #ask(name: string, given: readonly unknown[], trace?: EnvelopeTrace): Promise<unknown> {
     const { target } = this
     return new Promise((resolve, reject) => {
+      refuseWithin(this.target.world, 'a message to an actor')
       const call = new Call(name, given, resolve, reject)
       call.trace = trace
       call.caller = target.world.current
@@ -97,6 +99,7 @@ class Reference implements ActorRef, Sender {
   }
 
   #post(envelope: Envelope): void {
+    refuseWithin(this.target.world, 'a message to an actor')
     const { tracer } = this.target.world
     const present = tracer?.scope
     const scope = present && nextStep(present)
@@ -107,6 +110,7 @@ class Reference implements ActorRef, Sender {
   async stop(reason: ExitReason = 'normal', options: ActorCallOptions = NO_LIMIT): Promise<void> {
     const error = this.target.world.hopeless(this.target, 'stop')
     if (error !== undefined) throw error
+    refuseWithin(this.target.world, 'a message to an actor')
     checkOptions('stop', options)
     options.signal?.throwIfAborted()
     const ended = this.ended(options)
@@ -116,6 +120,7 @@ class Reference implements ActorRef, Sender {
   }
 
   exit(reason: ExitReason = 'shutdown'): void {
+    refuseWithin(this.target.world, 'a message to an actor')
     this.target.exit(undefined, reason)
   }
 

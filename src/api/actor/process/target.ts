@@ -16,6 +16,8 @@ export interface World {
   readonly deadlines: Deadlines<Call>
   /** The tracer, if anybody wants spans. */
   readonly tracer: Tracer | undefined
+  /** Whether the present call belongs to a transaction of the application. */
+  readonly isWithin?: (() => boolean) | undefined
   /** The process whose code runs right now, if it is known. */
   readonly current: Target | undefined
   /**

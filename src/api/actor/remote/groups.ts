@@ -9,6 +9,7 @@ import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { Feed } from '../../../call/feed.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
+import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkName } from '../../data/name.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
@@ -148,6 +149,7 @@ export class ActorGroups implements Observer {
   async #join(group: string, actor: ActorRef, options: { readonly meta?: unknown }): Promise<GroupMembership<unknown>> {
     refuseUnknownOptions('group.join', options, new Set(['meta']))
     const target = targetOf(actor, 'actor')
+    refuseWithin(target.world, '`group.join`')
     const meta = this.#copy(options.meta)
     await this.#programs.join()
     this.#closing.throwIfAborted()
@@ -212,6 +214,7 @@ export class ActorGroups implements Observer {
 
   async #broadcast(group: string, message: unknown, options: { readonly except?: ActorRef }): Promise<void> {
     refuseUnknownOptions('group.broadcast', options, new Set(['except']))
+    refuseWithin(this.#programs, '`group.broadcast`')
     const { except } = options
     if (except !== undefined) targetOf(except, 'except')
     // Send at once if possible, because the caller may change the message afterwards.

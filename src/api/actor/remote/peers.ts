@@ -84,6 +84,10 @@ export class ActorPeers implements PeerHandler {
     }
   }
 
+  get isWithin(): Program['isWithin'] {
+    return this.#program.isWithin
+  }
+
   get world(): World {
     return this.#program
   }

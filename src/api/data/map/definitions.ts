@@ -11,6 +11,7 @@ import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { outside } from '../../../contract/middleware/within.ts'
 import type { Log } from '../../../telemetry/log/log.ts'
 import {
   catalogueOf,
@@ -92,7 +93,7 @@ export class Definitions {
     if (isOwnMap(name)) return
     this.#open.add({ map: knownMap(definition), isWarned: false, isStored: false })
     if (this.#isRunning) this.#wake?.abort()
-    else void this.#run()
+    else void outside(this.#ports, () => this.#run())
   }
 
   async #run(): Promise<void> {

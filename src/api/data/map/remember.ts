@@ -11,6 +11,7 @@ import { timeLeft } from '../../../call/deadlines.ts'
 import { pause, repeat } from '../../../call/pause.ts'
 import type { CallOptions, ExpiryOptions, Fence, Revision } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { type CallEnd, within } from '../waiting.ts'
 import { type Claimant, claimantOf } from './claimant.ts'
 
@@ -92,6 +93,7 @@ export class Computations {
       const timeout = Math.max(1, timeLeft(end.deadline, ports.clock.now()))
       const found = await call.read(end.signal === undefined ? { timeout } : { timeout, signal: end.signal })
       if (found !== undefined) return found.value
+      refuseWithin(ports.driver, '`map.remember` of an absent key')
       const guard = await within(this.#guard(line, call), 'the engine', end, ports)
       if (guard === undefined) continue
       const result = await this.#await(line, guard, call)

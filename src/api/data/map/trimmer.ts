@@ -8,6 +8,7 @@ import { detached, type Millis, type TimePorts } from '../../../base/time.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import type { MapLimit } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
+import { outside } from '../../../contract/middleware/within.ts'
 import { NO_OPTIONS } from '../call.ts'
 
 /** The pause between two rounds, in which the writes of a busy map gather. */
@@ -51,7 +52,9 @@ export class Trimmer {
     const isBusy = this.#busy.has(name)
     this.#busy.set(name, limit)
     if (isBusy) return
-    const rounds: Promise<void> = this.#keepTrimming(name).finally(() => this.#running.delete(rounds))
+    const rounds: Promise<void> = outside(this.#ports, () => this.#keepTrimming(name)).finally(() =>
+      this.#running.delete(rounds),
+    )
     this.#running.add(rounds)
   }
 

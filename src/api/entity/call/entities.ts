@@ -4,6 +4,7 @@ import { CronTimes } from '../../../base/calendar/cron.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import { pause, pauseUnlessAborted } from '../../../call/pause.ts'
+import { outside } from '../../../contract/middleware/within.ts'
 import type { EngineClock } from '../../data/engine-clock.ts'
 import { checkKey } from '../../data/key.ts'
 import type { MessageParts, Working } from '../../message/parts.ts'
@@ -108,7 +109,7 @@ export class Entities implements Working {
   /** Joins the other programs, unless this one has done so. */
   join(): EntityNetwork {
     if (!this.#hasJoined) {
-      this.#network.join()
+      outside(this.#parts, () => this.#network.join())
       this.#parts.workers.add(this)
     }
     this.#hasJoined = true
@@ -137,7 +138,7 @@ export class Entities implements Working {
         this.#next(cron, after),
       call: (called: EntityDefinition, id: string, run: EntityRun) => this.handle(called, id, run),
     }
-    const router = new EntityRouter(definition, parts, this.#network)
+    const router = outside(parts, () => new EntityRouter(definition, parts, this.#network))
     this.join()
     this.#routers.set(definition.name, router)
     this.#parts.definitions?.use({ name: definition.map, consistency: 'strong' })

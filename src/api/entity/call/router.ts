@@ -7,6 +7,7 @@ import { LISTENERS } from '../../../call/aborts.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Shards } from '../../../contract/contract.ts'
+import { outsideOnly } from '../../../contract/errors.ts'
 import { unsupported } from '../../../contract/middleware/lacking.ts'
 import { isTransient } from '../../data/waiting.ts'
 import type { MessageParts } from '../../message/parts.ts'
@@ -74,7 +75,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     const { queries } = this.definition
     const { id, handler, due, order, since } = asked
     if (options.signal?.aborted === true) return Promise.reject(options.signal.reason)
-    if (this.parts.driver.isWithin?.() === true) return Promise.reject(outsideOnly())
+    if (this.parts.driver.isWithin?.() === true) return Promise.reject(outsideOnly('this call of an entity or a run'))
     let input: Input
     try {
       input = asked.input.length === 0 ? this.#noInput : new Input(asked.input, this.parts.codec)
@@ -258,13 +259,6 @@ function placeOf({ due, shard }: EntityCall): number {
 }
 
 /** Another program may answer the call, and that one cannot join the caller's transaction. */
-function outsideOnly(): TroupeError {
-  return new TroupeError(
-    'UNSUPPORTED',
-    "a call of an entity or a run cannot take part in a transaction of the application: make it outside of `within`. To start a run with the transaction, send its input to the workflow's `queue`",
-  )
-}
-
 function unreachable(entity: string): TroupeError {
   return new TroupeError(
     'UNREACHABLE',

@@ -11,6 +11,7 @@ import type { CallOptions, Delivery, NamedTopic } from '../../../contract/contra
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { LISTENERS, type Listener, noticeQueueOf } from '../../../contract/convention/death-notice.ts'
 import { KnownRules } from '../../../contract/convention/known-rules.ts'
+import { outside } from '../../../contract/middleware/within.ts'
 import { type HistoryLimits, type HistoryOption, type HistoryTopics, historyTopicsOf } from '../history.ts'
 import type { MessageParts, QueueHistories } from '../parts.ts'
 import type { TopicDefinition } from '../topic.ts'
@@ -61,9 +62,11 @@ export class Histories implements QueueHistories {
     const isNew = this.#options.isNew(name, history || OFF) || known.limits === undefined
     if (!isNew && this.#isFresh(known)) return known.topics
     if (isNew) adopt(known, name, history)
-    this.#follow(name, known.topics)
     const store = (): Promise<void> => this.#store(name, known.limits ?? false, isNew || known.hasFailed)
-    this.#refresh(known, STORED_MS, known.pending?.then(store) ?? store())
+    outside(this.#partsOf(), () => {
+      this.#follow(name, known.topics)
+      this.#refresh(known, STORED_MS, known.pending?.then(store) ?? store())
+    })
     return known.topics
   }
 
@@ -144,7 +147,7 @@ export class Histories implements QueueHistories {
       adopt(known, name, (await this.#get(name, CALL)) ?? false)
       if (this.#read.get(name) === known) this.#follow(name, known.topics)
     }
-    this.#refresh(known, READ_MS, read())
+    this.#refresh(known, READ_MS, outside(this.#partsOf(), read))
     return known
   }
 

@@ -33,6 +33,7 @@ import type {
   Sent,
 } from '../../../contract/contract.ts'
 import { SENT_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { outside, refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { checkDefinition } from '../../data/name.ts'
@@ -161,6 +162,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   async request(value: Input, options: SendOptions = NO_OPTIONS): Promise<Result> {
     checkCall('queue.request', options, SEND_OPTIONS)
     const { clock, driver } = this.#parts
+    refuseWithin(driver, '`queue.request`, whose result would need the commit,')
     const { flows } = driver
     const { timeout = DEFAULT_TIMEOUT_MS, signal, headers } = options
     const deadline = clock.now() + timeout
@@ -222,12 +224,14 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   }
 
   #work(work: Work<Value>, options: WorkOptions<Value>): Worker {
-    const worker = new QueueWorker(this.#parts, this.#definition, work, options)
-    return withDeaths(this.#parts, this.#definition, worker, options)
+    return outside(this.#parts, () => {
+      const worker = new QueueWorker(this.#parts, this.#definition, work, options)
+      return withDeaths(this.#parts, this.#definition, worker, options)
+    })
   }
 
   onDeadLetter(handler: DeadLetterHandler<Value>, options: DeadLetterWorkOptions = NO_OPTIONS): Worker {
-    return onDeadLetter(this.#parts, this.#definition, handler, options)
+    return outside(this.#parts, () => onDeadLetter(this.#parts, this.#definition, handler, options))
   }
 
   history(options: HistoryOptions = NO_OPTIONS): AsyncIterable<FinishedMessage> {

@@ -16,6 +16,7 @@ import { onAbort } from '../../../call/aborts.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import type { Delivery } from '../../../contract/contract.ts'
 import type { PolledIterator } from '../../../contract/facet/call.ts'
+import { outside } from '../../../contract/middleware/within.ts'
 import { checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
 import { isTransient, waitAtMost } from '../../data/waiting.ts'
@@ -144,7 +145,7 @@ export class QueueWorker<Value, Input> implements Worker {
     refuseUnknownOptions('worker.drain', options, DRAIN_OPTIONS)
     const { timeout = DEFAULT_DRAIN_MS } = options
     checkDuration('timeout', timeout)
-    this.#drained ??= this.#drain(timeout)
+    this.#drained ??= outside(this.#parts, () => this.#drain(timeout))
     return this.#drained
   }
 
@@ -167,7 +168,7 @@ export class QueueWorker<Value, Input> implements Worker {
 
   close(): Promise<void> {
     if (this.#hasFailed) this.#parts.problems.clear(this.#definition.name)
-    return this.#close()
+    return outside(this.#parts, () => this.#close())
   }
 
   async #close(): Promise<void> {

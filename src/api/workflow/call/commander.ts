@@ -8,6 +8,7 @@ import { pause } from '../../../call/pause.ts'
 import type { CallOptions, Shards } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
 import { nameFrom } from '../../../contract/convention/spread.ts'
+import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { writeTraceparent } from '../../../telemetry/span.ts'
 import { traceWork } from '../../../telemetry/trace/traced-work.ts'
 import { AGAIN_MS, endOfCall, isTransient, within } from '../../data/waiting.ts'
@@ -103,6 +104,7 @@ export class Commander {
   async send(id: string, command: Command, options: CallOptions): Promise<boolean> {
     const { clock } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
+    refuseWithin(this.#parts.driver, `the ${command.type} of a run`)
     const isForOwner = 'isUnchecked' in command
     let mayHaveApplied = false
     signal?.throwIfAborted()
@@ -190,6 +192,7 @@ export class Commander {
     answerOf: (head: Head) => Answer | false,
     { signal, timeout = Number.POSITIVE_INFINITY }: CallOptions,
   ): Promise<Answer> {
+    refuseWithin(this.#parts.driver, 'the wait for a run')
     const read = async (): Promise<unknown> => {
       const { head } = await this.store.readHead(id, callOf())
       return head && answerOf(head)

@@ -1,0 +1,46 @@
+import { expect, test } from 'vitest'
+import type { FacetDriver } from '../../../../src/contract/contract.ts'
+import { combineDrivers } from '../../../../src/contract/middleware/combined.ts'
+import { completeDriver } from '../../../../src/contract/middleware/complete.ts'
+import { withinDriver } from '../../../../src/contract/middleware/within.ts'
+import { type Facet, invoke } from '../../../../src/contract/middleware/wrap.ts'
+import { FACET_NAMES, operationsOf } from '../../../../src/contract/operations.ts'
+
+const scheduler = { at: () => ({ cancel() {} }), defer() {} }
+const OPERATIONS = FACET_NAMES.flatMap(operationsOf)
+const READS =
+  /\.(get|getAs|scan|list|time|peek|changedKeys|watch|read|warrant|release|consume|queues|stats|overview|held|find|inspect|children|outcomes|result|schedules|subscribe|topics|partitions|groups|verify|locks|observe|join|shards|ask)$/
+
+function engineOf(more: Partial<FacetDriver>): FacetDriver {
+  const facets = FACET_NAMES.map((name) => [
+    name,
+    Object.fromEntries(operationsOf(name).map(({ method }) => [method, async () => ({})])),
+  ])
+  return { name: 'any', close: async () => {}, ...Object.fromEntries(facets), ...more }
+}
+
+/** Calls each operation, and lists the changes that are not refused. */
+async function passing(engine: ReturnType<typeof combineDrivers>): Promise<string[]> {
+  const driver = withinDriver(completeDriver(engine), scheduler, engine.joins)
+  const passed: string[] = []
+  for (const operation of OPERATIONS) {
+    const name = `${operation.facet}.${operation.method}`
+    try {
+      await invoke(operation, driver[operation.facet] as object as Facet, [{ name: 'a' }])
+      if (!READS.test(name)) passed.push(name)
+    } catch (error) {
+      expect(error).toMatchObject({ code: 'UNSUPPORTED', message: expect.stringContaining('`within`') })
+      expect(name).not.toMatch(READS)
+    }
+  }
+  return passed
+}
+
+test("in the application's transaction, each operation reads, joins it or is refused", async () => {
+  expect(await passing(engineOf({ isWithin: () => true }))).toEqual(['queues.send', 'topics.publish'])
+})
+
+test('a change in another engine is refused if no outbox leads there from the transaction', async () => {
+  const drivers = { locks: engineOf({ isWithin: () => true }) }
+  expect(await passing(combineDrivers(drivers as never, engineOf({})))).toEqual([])
+})
