@@ -46,11 +46,6 @@ export class Inbox {
     await settle?.()
   }
 
-  /** Acknowledges the messages that no worker has taken. */
-  async settleAll() {
-    await Promise.all(this.#arrived.splice(0).map((settle) => settle?.()))
-  }
-
   /**
    * Rejects all workers that wait.
    * @param {Error} error

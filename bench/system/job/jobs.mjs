@@ -46,10 +46,6 @@ export async function serve(site) {
 export async function clientOf(address, queue) {
   const admin = await connectionTo(address)
   await admin.query('CREATE TABLE orders (id bigserial PRIMARY KEY, amount int)')
-  const fill = async (/** @type {number} */ count) => {
-    await repeat(count / FILLED_AT_ONCE, () => queue.sendAll(Array(FILLED_AT_ONCE).fill(JOB)), 2)
-    await admin.query('ANALYZE')
-  }
   // Leave the server no work for the turn of the next system.
   const clear = async () => {
     await queue.clear()
@@ -60,7 +56,7 @@ export async function clientOf(address, queue) {
       const run =
         workload === 'send in transaction'
           ? sending(queue, new pg.Pool({ connectionString: address, max: Math.min(inflight, MOST_CONNECTIONS) }))
-          : { fill, ...(await working(queue, inflight, workload === 'work' ? inflight : PREFETCHED)) }
+          : await working(queue, admin, inflight, workload === 'work' ? inflight : PREFETCHED)
       return { ...run, end: () => run.end().then(clear) }
     },
   }
@@ -88,23 +84,29 @@ function sending(queue, pool) {
 /**
  * An operation lets one handler return. Each system then completes the job in its own way.
  * @param {JobQueue} queue
+ * @param {pg.Client} admin
  * @param {number} concurrency
  * @param {number} ahead
  */
-async function working(queue, concurrency, ahead) {
+async function working(queue, admin, concurrency, ahead) {
   const inbox = new Inbox()
-  let isOver = false
-  const handle = async (/** @type {number} */ jobs) => {
-    if (!isOver) await inbox.pushAll(jobs, async () => undefined)
+  const stop = await queue.work((jobs) => inbox.pushAll(jobs, async () => undefined), concurrency, ahead)
+  let left = 0
+  const operation = () => {
+    left--
+    return inbox.operation()
   }
-  const stop = await queue.work(handle, concurrency, ahead)
+  const fill = async (/** @type {number} */ count) => {
+    const batches = Math.ceil(count / FILLED_AT_ONCE)
+    left += batches * FILLED_AT_ONCE
+    await repeat(batches, () => queue.sendAll(Array(FILLED_AT_ONCE).fill(JOB)), 2)
+    await admin.query('ANALYZE')
+  }
+  // graphile-worker stops cleanly only without fetched jobs.
   const end = async () => {
-    // graphile-worker fails if it is stopped during a fetch, so the handlers stay held around the stop.
+    await repeat(left, operation, concurrency)
     await sleep(CALM_MS)
-    const stopped = inbox.end(stop)
-    await sleep(CALM_MS)
-    isOver = true
-    await Promise.all([inbox.settleAll(), stopped])
+    await inbox.end(stop)
   }
-  return { operation: inbox.operation, end }
+  return { operation, fill, end }
 }
