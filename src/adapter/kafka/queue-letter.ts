@@ -23,7 +23,7 @@ export interface QueueLetter {
 }
 
 /** The headers that the driver adds. Handlers do not see them. */
-const ID = 'troupe-id'
+export const ID = 'troupe-id'
 const ATTEMPT = 'troupe-attempt'
 const DUE = 'troupe-due'
 const SENT = 'troupe-sent'

@@ -3,6 +3,8 @@
  * can use.
  */
 
+import { randomUUID } from 'node:crypto'
+import { ID } from './queue-letter.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type {
@@ -47,9 +49,11 @@ export class KafkaQueues implements Queues {
 
   async send(queue: NamedQueue, { key, payload, headers }: OutgoingMessage, options: CallOptions): Promise<Sent> {
     this.#learn(queue)
-    const record = this.#parts.format.toKafka({ key, payload, headers })
-    const { partition, offset, receipt } = await this.#publish('queue', queue.name, record, options)
-    return { id: `${partition}.${offset}`, isDuplicate: false, receipt }
+    // A partition and an offset would repeat the ids, and so the idempotency keys, of the queue's previous engine.
+    const id = randomUUID()
+    const record = this.#parts.format.toKafka({ key, payload, headers: { ...headers, [ID]: id } })
+    const { receipt } = await this.#publish('queue', queue.name, record, options)
+    return { id, isDuplicate: false, receipt }
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {

@@ -25,6 +25,7 @@ import { MAP_OPERATIONS } from './schema/map-operations.ts'
 import { MAP_TABLES } from './schema/map-tables.ts'
 import { MARK_TABLES } from './schema/mark-tables.ts'
 import { OWN_TRANSACTIONS } from './schema/own-transactions.ts'
+import { MOVE_FUNCTIONS } from './schema/move-functions.ts'
 import { PEER_TABLES } from './schema/peer-tables.ts'
 import { QUEUE_COLUMNS } from './schema/queue-columns.ts'
 import { QUEUE_DUPLICATES } from './schema/queue-duplicates.ts'
@@ -95,7 +96,7 @@ export const VERSIONS: readonly string[] = [
     GUARD_TABLES,
     LONG_KEYS,
     KEY_FUNCTIONS,
-    TURN_TABLES,
+    TURN_TABLES, MOVE_FUNCTIONS,
     QUEUE_COLUMNS,
     QUEUE_DUPLICATES,
     QUEUE_SENDING,

@@ -57,7 +57,7 @@ export class Loading {
       case 'group':
         return this.#group(item)
       case 'queue':
-        return this.#run('load_queue', [item.name, item.rules ? rowOf(item.rules) : null, item.isPaused])
+        return this.#run('load_queue', [item.name, rowOfQueue(item), item.isPaused])
       case 'topic':
         return this.#run('define_topic', [item.name, rulesText(item.rules)])
       case 'partition':
@@ -167,6 +167,11 @@ export class Loading {
       state.keepMs,
     ])
   }
+}
+
+function rowOfQueue({ rules, isSingleUnknown }: Item<'queue'>): string | null {
+  if (rules === undefined) return null
+  return isSingleUnknown === true ? JSON.stringify({ ...JSON.parse(rowOf(rules)), is_single: null }) : rowOf(rules)
 }
 
 /** PostgreSQL does not tell which key is too long for its index. */

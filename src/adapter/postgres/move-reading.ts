@@ -41,21 +41,7 @@ const FIND = reading(`SELECT g.at::int, e.* FROM unnest($1::text[], $2::bytea[])
   LATERAL (SELECT ${KEY_COLUMNS} FROM @.entries e
     WHERE e.map = g.map AND e.key = @.stored_key(g.map, g.key) AND ${IS_KEPT} OFFSET 0) e`)
 
-/** Jumps from map to map in the index. A row without a key has the position of its map before the listed changes. */
-const CHANGES = reading(`WITH RECURSIVE changed (map) AS (
-    SELECT min(map) FROM @.changes
-    UNION ALL SELECT (SELECT min(c.map) FROM @.changes c WHERE c.map > changed.map) FROM changed WHERE map IS NOT NULL
-  ), maps AS (
-    SELECT map, c.revision > coalesce(known, 0) AS is_lost,
-      CASE WHEN $1::json IS NULL OR c.revision > coalesce(known, 0) THEN @.newest(map) ELSE coalesce(known, 0) END AS known
-    FROM (SELECT map FROM changed WHERE map IS NOT NULL UNION SELECT map FROM @.compactions) names
-    LEFT JOIN (SELECT key COLLATE "C" AS map, value::bigint AS known FROM json_each_text($1::json)) given USING (map)
-    LEFT JOIN @.compactions c USING (map)
-  )
-  SELECT map, known AS revision, NULL AS key, is_lost AS "isLost" FROM maps
-  UNION ALL SELECT map, later.*, false FROM maps, LATERAL (
-    SELECT revision, key FROM @.changes c WHERE c.map = maps.map AND revision > known ORDER BY revision LIMIT ${PAGE_ROWS}
-  ) later`)
+const CHANGES = reading(`SELECT * FROM @.changes_since($1, ${PAGE_ROWS})`)
 
 const MESSAGES = paged(
   `SELECT id, key, payload, octet_length(payload) AS size, headers::text, priority, state, death, deduplication, attempts,

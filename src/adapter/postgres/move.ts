@@ -1,7 +1,8 @@
 /** Lets `troupe migrate` move the data of an application into PostgreSQL, and out of it. */
 
+import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { CallOptions, MarkSubject, Migration, MigrationMark } from '../../contract/contract.ts'
+import type { CallOptions, MarkSubject, Migration, MigrationMark, MovedQueue, QueueSize } from '../../contract/contract.ts'
 import type { Database, Statement } from './database.ts'
 import { AS_ENCODED } from './encoding.ts'
 import { Loading } from './move-loading.ts'
@@ -27,6 +28,12 @@ const QUEUES: Statement = {
     WHERE name <> '' ORDER BY name`,
   isWrite: false,
 }
+const SIZE: Statement = {
+  text: `SELECT count(*) FILTER (WHERE state <> 'dead')::float8 AS living, count(*) FILTER (WHERE state = 'dead')::float8 AS dead,
+    (SELECT count(*)::float8 FROM @.consumer_states($1)) AS consumers FROM @.messages WHERE queue = $1`,
+  isWrite: false,
+}
+const RAISE: Statement = { text: 'SELECT @.raise_numbers($1)', isWrite: false }
 const HIGHEST: Statement = { text: 'SELECT last_value AS number FROM @.numbers', isWrite: false }
 
 export function postgresMigration(database: Database, notifier: Pick<PostgresNotifier, 'notify'>): Migration {
@@ -45,17 +52,21 @@ export function postgresMigration(database: Database, notifier: Pick<PostgresNot
     changes: (since, call) => changesOf(database, since, call),
     queues: async (call) => {
       const rows = await database.query<{ name: string; isPaused: boolean; rules: string | null }>(call, QUEUES, [])
-      return rows.map(({ rules, ...queue }) => ({
-        type: 'queue',
-        ...queue,
-        rules: rules === null ? undefined : rulesOfRow(rules),
-      }))
+      return rows.map(({ rules, ...queue }) => ({ type: 'queue', ...queue, ...movedRules(rules) }))
     },
+    size: async (queue, call) => required((await database.query<QueueSize>(call, SIZE, [queue]))[0], 'a count'),
+    raise: async (number, call) => void (await database.query(call, RAISE, [number])),
     messages: (queue, call) => messagesOf(database, queue, call),
     holds: (call) => holdsOf(database, call),
     highest: async (call) => (await database.query<{ number: bigint }>(call, HIGHEST, []))[0]?.number ?? 0n,
     load: (items, options) => new Loading(database, options).load(items),
   }
+}
+
+function movedRules(row: string | null): Pick<MovedQueue, 'rules' | 'isSingleUnknown'> {
+  if (row === null) return { rules: undefined }
+  const rules = rulesOfRow(row)
+  return !rules.single && JSON.parse(row).is_single === null ? { rules, isSingleUnknown: true } : { rules }
 }
 
 async function mark(

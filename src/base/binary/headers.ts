@@ -77,3 +77,11 @@ export const REQUEST_HEADER = 'troupe-request'
 export const MAX_ATTEMPTS_HEADER = 'troupe-max-attempts'
 /** The header of a message that has its own backoff. Its value is `first factor most jitter`. */
 export const RETRY_HEADER = 'troupe-retry'
+/** The header of a migrated message with the id that it had at first. Applications do not see it. */
+export const ORIGIN_HEADER = 'troupe-origin'
+
+export function withoutOrigin(headers: Headers): Headers {
+  if (headers[ORIGIN_HEADER] === undefined) return headers
+  const { [ORIGIN_HEADER]: _origin, ...others } = headers
+  return others
+}

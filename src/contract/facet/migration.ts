@@ -49,6 +49,16 @@ export interface MovedQueue {
   readonly name: string
   readonly rules: QueueRules | undefined
   readonly isPaused: boolean
+  /** Set if `rules.single` is a guess, because the program that has defined the queue did not store it. */
+  readonly isSingleUnknown?: boolean
+}
+
+/** The numbers of the messages and workers of a queue. */
+export interface QueueSize {
+  /** The messages that wait, are delayed, or are with a worker. */
+  readonly living: number
+  readonly dead: number
+  readonly consumers: number
 }
 
 /** A message that is not done. If a worker has it, it counts as waiting, and that attempt does not count. */
@@ -140,7 +150,7 @@ export type MovedItem =
   | { readonly type: 'drop'; readonly kind: 'map' | 'queue' | 'topic'; readonly name: string }
   /** Deletes all locks, leases and keys of leases. */
   | { readonly type: 'unlock' }
-  /** Makes all later revisions and fencing tokens higher than this number. */
+  /** Makes all later revisions, fencing tokens and numbers of messages higher than this number. */
   | { readonly type: 'floor'; readonly number: bigint }
 
 /** The result of {@link Migration.changes}. */
@@ -197,9 +207,13 @@ export interface Migration {
    * after the message that it follows. The windows come last.
    */
   messages(queue: string, options: CallOptions): AsyncIterable<readonly (MovedMessage | MovedWindow)[]>
+  /** Counts a queue without writing. Omit this method if `queueAdmin.stats` writes nothing. */
+  size?(queue: string, options: CallOptions): Promise<QueueSize>
+  /** Like the item `'floor'`, for an engine that is open. Omit this method if its ids cannot equal those of another engine. */
+  raise?(number: bigint, options: CallOptions): Promise<void>
   /** Lists the permits that programs have. */
   holds(options: CallOptions): Promise<readonly MovedHold[]>
-  /** Returns a number that no revision or fencing token so far exceeds. */
+  /** Returns a number that no revision, fencing token or number of a message so far exceeds. */
   highest(options: CallOptions): Promise<bigint>
   /**
    * Stores items in an engine that is filling: at most 10,000, with at most 4 MiB unless there is only one. Items about

@@ -12,7 +12,7 @@ import {
   invalidArgument,
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
-import { REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import { REQUEST_HEADER, withoutOrigin } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
@@ -454,6 +454,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const { codec } = this.#parts
     return {
       ...rest,
+      headers: withoutOrigin(rest.headers),
       value: payload.length === 0 ? undefined : codec.decode(payload),
       firstError: decodeFailure(firstError),
       lastError: decodeFailure(lastError),

@@ -1,6 +1,6 @@
 /** Records what happens to a delivery. The entry of a completed message is an effect of its acknowledgement. */
 
-import type { Headers } from '../../../base/binary/headers.ts'
+import { type Headers, withoutOrigin } from '../../../base/binary/headers.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import type { CallOptions, Delivery, Effect, NamedTopic } from '../../../contract/contract.ts'
@@ -125,7 +125,7 @@ class Recorder {
       value: hasValue ? this.#decoded(payload) : undefined,
       result,
       isTruncated: !(hasValue && hasResult),
-      headers,
+      headers: withoutOrigin(headers),
       attempts: attempt,
       sentAt,
       startedAt: this.#startedAt,

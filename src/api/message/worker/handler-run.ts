@@ -1,7 +1,7 @@
 /** The run of a handler: its message, and what the handler can do with it. */
 
 import { badArgument, checkDuration, invalidArgument } from '../../../base/argument.ts'
-import { type Headers, PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
+import { type Headers, ORIGIN_HEADER, PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
 import type { Place } from '../../../base/collection/linked-list.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
@@ -138,7 +138,7 @@ export class HandlerRun implements HandlerContext {
   // These getters return bound functions, because handlers destructure their context.
 
   get idempotencyKey(): HandlerContext['idempotencyKey'] {
-    return (effect) => idempotencyKeyOf(this.#queue, this.delivered.id, effect)
+    return (effect) => idempotencyKeyOf(this.#queue, this.delivered.headers[ORIGIN_HEADER] ?? this.delivered.id, effect)
   }
 
   get emit(): HandlerContext['emit'] {

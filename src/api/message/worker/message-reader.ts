@@ -3,6 +3,7 @@
  * queue for a while, because it may fit the schema of another.
  */
 
+import { withoutOrigin } from '../../../base/binary/headers.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { youngCopy } from '../../../base/value/young-copy.ts'
@@ -75,7 +76,7 @@ export class MessageReader<Value, Input> {
   #messageOf(delivered: Delivery, value: Value): QueueMessage<Value> {
     const { id, key, headers, attempt, sentAt } = delivered
     if (this.#parts.mismatches.size > 0) this.#parts.mismatches.delete(this.#keyOf(delivered))
-    return youngCopy({ id, key, value, headers, attempt, sentAt })
+    return youngCopy({ id, key, value, headers: withoutOrigin(headers), attempt, sentAt })
   }
 
   #wait(valid: Promise<Value>, { lost }: Delivery): Promise<Value> {

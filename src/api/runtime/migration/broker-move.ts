@@ -6,12 +6,12 @@ import type { MarkSubject, NamedQueue, NamedTopic } from '../../../contract/cont
 import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
 import { lossesOfListeners, lossesOfQueue, sendQueue, usersOfQueue } from './broker-queues.ts'
 import { BrokerTopic } from './broker-topic.ts'
-import { isEqual } from './digest.ts'
+import { isEqual, totalOf } from './digest.ts'
 import type { Moved } from './engine-move.ts'
 import { Marks, noteOf } from './marks.ts'
-import type { Plan } from './plan.ts'
+import { OWN_NAME, type Plan } from './plan.ts'
 import { finalGroups } from './records.ts'
-import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side } from './side.ts'
+import { type BrokerPorts, differs, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 /** The full names of queues and topics. `'*'` stands for all, except for Troupe's own queues. */
 export interface Selection {
@@ -25,7 +25,6 @@ export interface Chosen {
 }
 
 const MOST_SUBJECTS = 1000
-const OWN_NAME = /^(?:[\w.-]+~)?troupe\//
 
 export async function choose(
   source: Side,
@@ -108,8 +107,8 @@ export class BrokerMove {
       // Read this facet, because that throws if the broker lacks it.
       void target.driver.queues
       await this.#checkUnused(queue)
-      const { waiting, delayed, leased, dead } = await source.driver.queueAdmin.stats(queue.name, call)
-      amounts.messages += waiting + delayed + leased + dead
+      const { living, dead } = await sizeOfQueue(source, queue.name, call)
+      amounts.messages += living + dead
       losses.push(...(await lossesOfQueue(this.#ports, queue)))
     }
     for (const topic of topics) {
@@ -138,7 +137,7 @@ export class BrokerMove {
     if (this.hasMoved) {
       for (const subject of subjectsOf(this.#chosen))
         await new Marks(this.#ports.source, [subject], this.#ports, this.#marks.all).repeat()
-      return { pauseMs: undefined, comparisons: [] }
+      return { pauseMs: undefined, comparisons: [], ...this.#marks.note.sums }
     }
     await this.#marks.reopen()
     await this.#marks.set('open', { partner: target.label, other: target.label })
@@ -156,12 +155,13 @@ export class BrokerMove {
   }
 
   async #switch(topics: readonly BrokerTopic[]): Promise<Moved> {
-    const { clock, onProgress } = this.#ports
+    const { clock, source, target, call, onProgress } = this.#ports
     await this.#marks.drain()
     onProgress('switching: writes wait')
     const began = clock.now()
     await this.#marks.set('frozen')
     await this.#marks.confirm()
+    await target.driver.migration?.raise?.(await migrationOf(source).highest(call), call)
     let messages = 0
     for (const queue of this.#chosen.queues) {
       // Another run or a program may have begun since the plan.
@@ -176,9 +176,12 @@ export class BrokerMove {
     for (const topic of topics) comparisons.push(await topic.finish(groups.get(topic.name) ?? []))
     const unequal = comparisons.find((comparison) => !isEqual(comparison))
     if (unequal !== undefined) throw differs(`the digest of the ${unequal.what}`, this.#ports)
-    await this.#marks.set('moved')
+    const sent = this.#chosen.queues.length > 0 && { messages }
+    // A note has no room for each topic.
+    const kept = comparisons.length > 1 ? [totalOf('records', comparisons)] : comparisons
+    await this.#marks.set('moved', { sums: { comparisons: kept, ...sent } })
     const repeats = comparisons.reduce((sum, each) => sum + each.repeats, 0)
-    return { pauseMs: clock.now() - began, comparisons, repeats, ...(this.#chosen.queues.length > 0 && { messages }) }
+    return { pauseMs: clock.now() - began, comparisons, repeats, ...sent }
   }
 
   #isBegun(subject: MarkSubject): boolean {
@@ -193,6 +196,7 @@ export class BrokerMove {
 
   async #hasRecords(topic: NamedTopic): Promise<boolean> {
     const { target, call } = this.#ports
+    if (target.isBlank === true) return false
     const known = (await target.driver.topicAdmin.topics(call)).find(({ name }) => name === topic.name)
     return known !== undefined && (await target.driver.topicAdmin.partitions(known, call)).some(({ end }) => end > 0n)
   }

@@ -16,7 +16,8 @@ import type {
 import { noticeQueueOf, sourceOf } from '../../../contract/convention/death-notice.ts'
 import { WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
 import { abilityOf, usedBy } from '../../../contract/middleware/lacking.ts'
-import { type BrokerPorts, batchesOf, hasFacet, type MigrationPorts, migrationOf } from './side.ts'
+import { withOrigin } from './origin.ts'
+import { type BrokerPorts, batchesOf, hasFacet, type MigrationPorts, migrationOf, sizeOfQueue } from './side.ts'
 
 /** How long a broker may take to deliver a dead letter, so that it can be rejected there. */
 const DELIVERY_MS: Millis = 60_000
@@ -65,8 +66,7 @@ export async function lossesOfListeners(
       losses.push(`The history of the queue '${queue}' stays behind, and a broker may refuse the option \`history\`.`)
     if (name !== noticeQueueOf(queue, 'hook') || !isMoved) continue
     if (!hasHooks) losses.push(`The queue '${queue}' has a hook, and the broker refuses \`onDeadLetter\`.`)
-    const { waiting, delayed, leased } = await source.driver.queueAdmin.stats(name, call)
-    const count = waiting + delayed + leased
+    const { living: count } = await sizeOfQueue(source, name, call)
     if (count > 0) losses.push(`${count} dead letters of the queue '${queue}' wait for their hook, and may miss it.`)
   }
   return losses
@@ -82,6 +82,7 @@ export async function sendQueue(ports: BrokerPorts, queue: NamedQueue): Promise<
       const messages = page
         .filter((item) => item.type === 'message')
         .filter(({ death }) => (death !== undefined) === isDead)
+        .map(withOrigin)
       for (const batch of batchesOf(messages)) {
         const send = async (message: MovedMessage): Promise<unknown> => {
           refuseFlow(queue.name, message)
@@ -99,9 +100,9 @@ export async function sendQueue(ports: BrokerPorts, queue: NamedQueue): Promise<
 
 /** Counts the messages and workers that a queue of the broker has. Undefined if the broker cannot tell. */
 export async function usersOfQueue({ target, call }: MigrationPorts, name: string): Promise<number | undefined> {
-  if (!hasFacet(target, 'queueAdmin')) return undefined
-  const { waiting, delayed, leased, dead, consumers } = await target.driver.queueAdmin.stats(name, call)
-  return waiting + delayed + leased + dead + consumers.length
+  if (target.isBlank === true || !hasFacet(target, 'queueAdmin')) return undefined
+  const { living, dead, consumers } = await sizeOfQueue(target, name, call)
+  return living + dead + consumers
 }
 
 /** A broker gets a dead letter only from a worker. So each one is sent, received and rejected. */

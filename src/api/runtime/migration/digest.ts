@@ -47,6 +47,16 @@ export function isEqual({ source, target }: Comparison): boolean {
   return source.count === target.count && source.digest === target.digest
 }
 
+/** Adds comparisons up to one. */
+export function totalOf(what: string, comparisons: readonly Comparison[]): Comparison {
+  const total = (side: 'source' | 'target'): Sum => {
+    const digest = comparisons.reduce((sum, each) => BigInt.asUintN(64, sum + BigInt(`0x${each[side].digest}`)), 0n)
+    const count = comparisons.reduce((sum, each) => sum + each[side].count, 0)
+    return { count, digest: digest.toString(16).padStart(16, '0') }
+  }
+  return { what, source: total('source'), target: total('target') }
+}
+
 /** Spells fields and headers, whichever order an engine gives the headers. */
 export function spelled(headers: Readonly<Record<string, string>>, ...fields: readonly unknown[]): string {
   return JSON.stringify([fields, Object.entries(headers).sort(([one], [other]) => (one < other ? -1 : 1))])

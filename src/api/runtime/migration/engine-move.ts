@@ -80,7 +80,7 @@ export class EngineMove {
     if (to.state === 'filling' && !this.#isBegun) throw unfinished(target.label, `from ${to.other}`)
     for (const [subject, { state, other }] of this.#source.all)
       if (subject !== 'engine' && state === 'frozen') throw unfinished(source.label, `of the ${subject} to ${other}`)
-    if (to.state === 'open') await this.#checkEmpty()
+    if (to.state === 'open' && target.isBlank !== true) await this.#checkEmpty()
   }
 
   /** Copies the data, and switches unless `isPrepared` is true. */
@@ -88,7 +88,7 @@ export class EngineMove {
     if (this.hasMoved) {
       await (this.#isBegun ? this.#openTarget() : this.#target.repeat())
       await this.#source.repeat()
-      return { pauseMs: undefined, comparisons: [] }
+      return { pauseMs: undefined, comparisons: await this.#compare() }
     }
     await this.#begin()
     const changed = new ChangedKeys(migrationOf(this.#ports.source), this.#ports)
@@ -101,9 +101,9 @@ export class EngineMove {
         throw await this.#causeOf(error)
       })
       if (isPrepared) return { pauseMs: undefined, comparisons: [] }
-      const { pauseMs, comparisons } = await this.#switch(changed, keys, topics)
+      const pauseMs = await this.#switch(changed, keys, topics)
       changed.end()
-      return { pauseMs, comparisons: [...(await this.#compareKeys(keys)), ...comparisons] }
+      return { pauseMs, comparisons: await this.#compare() }
     } finally {
       changed.end()
     }
@@ -157,14 +157,16 @@ export class EngineMove {
     )
   }
 
-  /** The keys of the source tell nothing once a later run has opened it, or is filling it. */
-  async #compareKeys(keys: KeyCopy): Promise<readonly Comparison[]> {
-    const comparison = await keys.compare()
+  /** Ends the comparison of the switch. The keys of the source tell nothing once a later run has opened it, or is filling it. */
+  async #compare(): Promise<readonly Comparison[]> {
+    const { keys, comparisons = [] } = this.#source.note.sums ?? {}
+    if (keys === undefined) return comparisons
+    const ofKeys = await new KeyCopy(this.#ports, this.#load).compare(keys)
     try {
       await this.#source.confirm()
-      return [comparison]
+      return [ofKeys, ...comparisons]
     } catch (error) {
-      if (isTroupeError(error, 'FENCED')) return []
+      if (isTroupeError(error, 'FENCED')) return comparisons
       throw error
     }
   }
@@ -234,8 +236,9 @@ export class EngineMove {
     throw new TroupeError('OVERLOADED', `${rule}. Run the command again when there is less load`)
   }
 
-  async #switch(changed: ChangedKeys, keys: KeyCopy, topics: TopicCopy): Promise<Moved> {
-    const { clock, target, onProgress } = this.#ports
+  /** Resolves with the length of the pause. */
+  async #switch(changed: ChangedKeys, keys: KeyCopy, topics: TopicCopy): Promise<Millis> {
+    const { clock, source, target, call, onProgress } = this.#ports
     const copyKeys = async (): Promise<Comparison[]> => {
       await keys.copy(await changed.take())
       await keys.recount()
@@ -249,14 +252,16 @@ export class EngineMove {
       const began = clock.now()
       await this.#source.set('frozen', { partner: this.#target.note.self, other: target.label })
       await this.#checkAgain()
+      // No message of the target may get an id, and so an idempotency key, that the source has used.
+      await this.#load([{ type: 'floor', number: await migrationOf(source).highest(call) }])
       const queues = copyQueues(this.#ports, this.#load, this.#source.note.paused ?? [])
       const comparisons = (await allEnded([copyKeys(), queues, topics.finish()])).flat()
       const unequal = comparisons.find((comparison) => !isEqual(comparison))
       if (unequal !== undefined) throw differs(`the digest of the ${unequal.what}`, this.#ports)
       await this.#copyLocks()
-      await this.#source.set('moved')
+      await this.#source.set('moved', { sums: { comparisons, keys: keys.sum } })
       await this.#openTarget()
-      return { pauseMs: clock.now() - began, comparisons }
+      return clock.now() - began
     } catch (error) {
       const cause = await this.#causeOf(error)
       // The command's message says what to do if the source stays barred.
@@ -277,7 +282,6 @@ export class EngineMove {
   async #copyLocks(): Promise<void> {
     const { source, call } = this.#ports
     const holds = (await migrationOf(source).holds(call)).filter(({ name }) => !OWNER_LOCK.test(name))
-    await this.#load([{ type: 'floor', number: await migrationOf(source).highest(call) }])
     await this.#load(holds)
   }
 

@@ -6,7 +6,7 @@ import { compareKeys } from '../../../base/key/key-order.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { MapSize, Migration, MovedKey } from '../../../contract/contract.ts'
 import type { Changes } from './changed-keys.ts'
-import { type Comparison, Digest } from './digest.ts'
+import { type Comparison, Digest, type Sum } from './digest.ts'
 import { batchesOf, differs, type Load, type MigrationPorts, migrationOf, PageSize, type Side } from './side.ts'
 
 /** By how much the remaining times of a key and its copy may differ, because they are read at different moments. */
@@ -47,8 +47,13 @@ export class KeyCopy {
       if (source.get(map) !== target.get(map) && !this.#expiring.has(map)) await this.#copyMap(map, source.get(map))
   }
 
+  /** The sum of the keys in the target. */
+  get sum(): Sum {
+    return Digest.total(this.#digests.values())
+  }
+
   /** Reads the whole source, which must not change any more. */
-  async compare(): Promise<Comparison> {
+  async compare(target: Sum): Promise<Comparison> {
     const { source, call, onProgress } = this.#ports
     const digest = new Digest()
     for (const [map, count] of await sizesOf(source, this.#ports)) {
@@ -59,7 +64,7 @@ export class KeyCopy {
         onProgress(`summing up the map '${map}': ${done} of ${count} keys`, { done, total: count })
       }
     }
-    return { what: 'keys without ttl', source: digest.sum, target: Digest.total(this.#digests.values()) }
+    return { what: 'keys without ttl', source: digest.sum, target }
   }
 
   #lists(): Promise<[Map<string, number>, Map<string, number>]> {

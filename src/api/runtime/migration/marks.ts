@@ -6,6 +6,7 @@ import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions, MarkSubject, MigrationMark } from '../../../contract/contract.ts'
+import type { Comparison, Sum } from './digest.ts'
 import { type MigrationPorts, migrationOf, type Side } from './side.ts'
 
 /** How long handlers may take to finish their messages before the source is frozen. */
@@ -26,6 +27,17 @@ interface Note {
   readonly isUnchecked?: boolean | undefined
   /** Set while the migration has paused the queues: those that were paused before. */
   readonly paused?: readonly string[] | undefined
+  /** Set with the mark `'moved'`, so that a later run can end with the comparison. */
+  readonly sums?: Sums | undefined
+}
+
+/** The results of the switch. The target changes after it. */
+interface Sums {
+  readonly comparisons: readonly Comparison[]
+  /** The keys of the target. */
+  readonly keys?: Sum
+  /** How many messages a broker has acknowledged. */
+  readonly messages?: number
 }
 
 export function noteOf(mark: MigrationMark): Note {
@@ -47,7 +59,7 @@ export class Marks {
   readonly all: ReadonlyMap<MarkSubject, MigrationMark>
 
   static async read(side: Side, subjects: readonly MarkSubject[], ports: Ports): Promise<Marks> {
-    return new Marks(side, subjects, ports, await migrationOf(side).marks(ports.call))
+    return new Marks(side, subjects, ports, side.isBlank === true ? new Map() : await migrationOf(side).marks(ports.call))
   }
 
   constructor(side: Side, subjects: readonly MarkSubject[], ports: Ports, all: Marks['all']) {
@@ -78,7 +90,7 @@ export class Marks {
   /** Rejects with `FENCED` if another run has set a mark since this one has read or set its last. */
   async set(state: MigrationMark['state'], change: Partial<Note> & { readonly other?: string } = {}): Promise<void> {
     const { other = this.#mark.other, ...changed } = change
-    const note = JSON.stringify({ ...this.note, ...changed, run: this.#run })
+    const note = JSON.stringify({ ...this.note, sums: undefined, ...changed, run: this.#run })
     const next = { state, step: Math.max(this.#mark.step, this.#floor) + 1, other: other.slice(0, 64), note }
     await migrationOf(this.#side).mark(this.#subjects, next, this.#patient)
     this.#mark = next

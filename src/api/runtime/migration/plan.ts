@@ -3,7 +3,7 @@
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions, MapSize } from '../../../contract/contract.ts'
 import { isCatalogue } from '../../../contract/convention/catalogue.ts'
-import { hasFacet, type MigrationPorts, migrationOf, type Side } from './side.ts'
+import { hasFacet, type MigrationPorts, migrationOf, type Side, sizeOfQueue } from './side.ts'
 
 export interface Plan {
   /** The number of each kind of thing that moves. */
@@ -14,14 +14,19 @@ export interface Plan {
   readonly changes: readonly string[]
 }
 
+/** Matches the queues and topics that Troupe itself defines. */
+export const OWN_NAME: RegExp = /^(?:[\w.-]+~)?troupe\//
+
 const CHANGES: readonly string[] = [
-  'Keys get higher revisions, and messages get new ids and idempotency keys. Watches cannot resume from their cursors.',
+  'Keys get higher revisions, and messages get new ids. Watches cannot resume from their cursors.',
   'Results of finished messages stay behind. So do keys that end with a lease.',
   'Holders lose their locks, which stay taken for the rest of their ttl.',
 ]
 
 export async function planOf({ source, target, call }: MigrationPorts): Promise<Plan> {
   migrationOf(target)
+  if (target.driver.lacks?.includes('maps.entities') === true)
+    throw new TroupeError('UNSUPPORTED', `${target.label} cannot keep every value: migrate into a schema without \`codec\``)
   await refuseConversions(source, call)
   const [eventual, paxos] = await Promise.all([
     leaderless(source, 'eventualMaps', call),
@@ -31,22 +36,68 @@ export async function planOf({ source, target, call }: MigrationPorts): Promise<
     return ({ name, keys }) => `The ${kind} map '${name}' with ${keys} keys stays behind, and takes writes as before.`
   }
   const losses = [...eventual.map(lost('eventually consistent')), ...paxos.map(lost('Paxos'))]
+  if (source.driver.name !== target.driver.name) losses.push(...(await unknownRules(source, call)))
   const hasIfDead = (side: Side): boolean => side.driver.flows.outcomes !== undefined
   const ifDead = 'The target has no `ifDead`: the switch is refused while such a flow waits for its children.'
   const changes = hasIfDead(source) && !hasIfDead(target) ? [...CHANGES, ifDead] : CHANGES
   return { amounts: await amountsOf(source, call), losses, changes }
 }
 
+/** `single` decides the shards of messages and deduplication ids, so either guess can break their order. */
+async function unknownRules(source: Side, call: CallOptions): Promise<string[]> {
+  const migration = migrationOf(source)
+  const isUsed = async (queue: string): Promise<boolean> => {
+    for await (const page of migration.messages(queue, call)) if (page.length > 0) return true
+    return (await sizeOfQueue(source, queue, call)).consumers > 0
+  }
+  const remedy = 'If it has that rule, first let a program of this version use the queue.'
+  const losses: string[] = []
+  for (const { name, isSingleUnknown } of await migration.queues(call))
+    if (isSingleUnknown === true && !OWN_NAME.test(name) && (await isUsed(name)))
+      losses.push(`The queue '${name}' moves without \`single\`, which older programs did not store. ${remedy}`)
+  return losses
+}
+
+/** Rejects if no application has used the source. An empty queue or topic counts as a use. */
+export async function refuseEmpty(source: Side, call: CallOptions): Promise<void> {
+  const migration = migrationOf(source)
+  if (((await migration.marks(call)).get('engine')?.state ?? 'open') !== 'open') return
+  const lists = await Promise.all([
+    mapsOf(source, call),
+    leaderless(source, 'eventualMaps', call),
+    leaderless(source, 'registers', call),
+    migration.queues(call),
+    source.driver.topicAdmin.topics(call),
+    source.driver.schedules.schedules(call),
+    migration.holds(call),
+  ])
+  if (lists.every(({ length }) => length === 0)) throw withoutData(source)
+}
+
+export function withoutData({ label }: Side): TroupeError {
+  const remedy = 'name the source first, and check its address, also the database and `schema` of PostgreSQL'
+  return new TroupeError('NOT_FOUND', `${label} has no data of Troupe: ${remedy}`)
+}
+
+async function mapsOf({ driver }: Side, call: CallOptions): Promise<readonly MapSize[]> {
+  return ((await driver.maps.list?.(call)) ?? []).filter(({ name, keys }) => keys > 0 && !isCatalogue(name))
+}
+
 /** Counts the data of an engine. The catalogue does not count. */
-export async function amountsOf({ driver }: Side, call: CallOptions): Promise<Record<string, number>> {
-  const maps = ((await driver.maps.list?.(call)) ?? []).filter(({ name }) => !isCatalogue(name))
-  const queues = (await driver.queueAdmin.overview?.(call)) ?? []
+export async function amountsOf(side: Side, call: CallOptions): Promise<Record<string, number>> {
+  const { driver } = side
+  const maps = await mapsOf(side, call)
+  let messages = 0
+  for (const { name } of await migrationOf(side).queues(call)) {
+    const { living, dead } = await sizeOfQueue(side, name, call)
+    messages += living + dead
+  }
   let records = 0
   for (const topic of await driver.topicAdmin.topics(call))
     for (const partition of await driver.topicAdmin.partitions(topic, call)) records += partition.records
   return {
     keys: maps.reduce((sum, { keys }) => sum + keys, 0),
-    messages: queues.reduce((sum, { waiting, delayed, leased, dead }) => sum + waiting + delayed + leased + dead, 0),
+    messages,
     records,
     schedules: (await driver.schedules.schedules(call)).length,
   }

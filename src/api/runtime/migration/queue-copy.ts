@@ -3,6 +3,7 @@
 import type { MovedItem, MovedMessage, MovedWindow, ScheduleStatus } from '../../../contract/contract.ts'
 import { workflowOfQueue } from '../../workflow/queue-name.ts'
 import { type Comparison, Digest, type Sum, spelled } from './digest.ts'
+import { withOrigin } from './origin.ts'
 import { type Load, type MigrationPorts, migrationOf } from './side.ts'
 
 type Page = readonly (MovedMessage | MovedWindow)[]
@@ -16,7 +17,7 @@ export async function copyQueues(ports: MigrationPorts, load: Load, paused: read
   const loader = new FlowsFirst(ports, load)
   for (const { name } of queues) {
     for await (const read of migrationOf(source).messages(name, call)) {
-      const page = workflowOfQueue(name)?.hasStarts === true ? read.map(withIdOfRun) : read
+      const page = read.map(copyOf)
       await loader.load(page)
       addMessages(sent, page, loader)
       onProgress(`copying the queue '${name}': ${sent.sum.count} messages of all queues`)
@@ -32,9 +33,11 @@ export async function copyQueues(ports: MigrationPorts, load: Load, paused: read
   ]
 }
 
-/** A message without a key gives its id to the run that it starts, so its copy needs that id as its key. */
-function withIdOfRun(item: Page[number]): Page[number] {
-  return item.type === 'message' && item.key === '' ? { ...item, key: item.id } : item
+function copyOf(item: Page[number]): Page[number] {
+  if (item.type !== 'message') return item
+  // A message without a key gives its id to the run that it starts, so its copy needs that id as its key.
+  const isStart = item.key === '' && workflowOfQueue(item.queue)?.hasStarts === true
+  return isStart ? { ...item, key: item.id } : withOrigin(item)
 }
 
 /** Loads each flow before its children, also if they are in a queue that is copied earlier. */
@@ -55,7 +58,7 @@ class FlowsFirst {
     for (const { queue, flow } of parents) {
       if (this.#searched.has(queue) || this.#flows.has(`${queue} ${flow}`)) continue
       this.#searched.add(queue)
-      for await (const other of migrationOf(source).messages(queue, call)) await this.load(other.filter(isWaitingFlow))
+      for await (const other of migrationOf(source).messages(queue, call)) await this.load(other.filter(isWaitingFlow).map(copyOf))
     }
     await this.#loadOnce(page)
   }

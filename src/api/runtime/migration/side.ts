@@ -3,7 +3,7 @@
 import { TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import type { TimePorts } from '../../../base/time.ts'
-import type { CallOptions, FacetName, Migration, MovedItem } from '../../../contract/contract.ts'
+import type { CallOptions, FacetName, Migration, MovedItem, QueueSize } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 
 /** An engine, with a driver that knows full names. */
@@ -11,6 +11,8 @@ export interface Side {
   readonly driver: CompleteDriver
   /** The address of the engine without a password, for messages. */
   readonly label: string
+  /** Whether the engine has no tables yet. Then it has no data, and answers no call. */
+  readonly isBlank?: boolean
 }
 
 export interface MigrationPorts extends TimePorts {
@@ -44,6 +46,13 @@ export function migrationOf({ driver, label }: Side): Migration {
 /** A missing facet is a getter that throws, and is not enumerable. */
 export function hasFacet({ driver }: Side, facet: FacetName): boolean {
   return Object.keys(driver).includes(facet)
+}
+
+/** Counts the messages and workers of a queue, and changes nothing. */
+export async function sizeOfQueue({ driver }: Side, queue: string, call: CallOptions): Promise<QueueSize> {
+  if (driver.migration?.size !== undefined) return driver.migration.size(queue, call)
+  const { waiting, delayed, leased, dead, consumers } = await driver.queueAdmin.stats(queue, call)
+  return { living: waiting + delayed + leased, dead, consumers: consumers.length }
 }
 
 /** Divides items into batches that one call can carry. */

@@ -4,22 +4,19 @@ import { BrokerMove, choose, type Selection, subjectsOf } from '../../../../api/
 import { isEqual } from '../../../../api/runtime/migration/digest.ts'
 import { EngineMove, type Moved } from '../../../../api/runtime/migration/engine-move.ts'
 import { Marks } from '../../../../api/runtime/migration/marks.ts'
-import { type Plan, planOf } from '../../../../api/runtime/migration/plan.ts'
+import { type Plan, planOf, refuseEmpty, withoutData } from '../../../../api/runtime/migration/plan.ts'
 import type { MigrationPorts, Side } from '../../../../api/runtime/migration/side.ts'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
-import type { FacetDriver } from '../../../../contract/contract.ts'
-import { completeDriver } from '../../../../contract/middleware/complete.ts'
 import { realPorts } from '../../../../platform/system/ports.ts'
-import { CLIENT_FLAGS, CREDENTIAL_FLAGS, clientOptions, HELP_FLAG } from '../../client/client-command.ts'
-import { parseEngineAddress } from '../../client/engine-address.ts'
-import { driverOfUrl } from '../../client/engine-url.ts'
-import type { Command, Terminal } from '../../line/command.ts'
+import { CLIENT_FLAGS, CREDENTIAL_FLAGS, HELP_FLAG } from '../../client/client-command.ts'
+import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
 import { progressReporter } from '../../line/progress.ts'
 import { closing, failed, type Result } from '../../line/result.ts'
 import { columns } from '../../terminal/layout.ts'
 import { elapsed, visible } from '../../terminal/text.ts'
+import { type OpenSide, openSide } from './migrate-side.ts'
 
 const PROGRESS_MS = 1000
 const TIMEOUT_MS = 60_000
@@ -61,15 +58,14 @@ again without --prepare.`,
     const call = { signal, timeout: line.milliseconds('timeout') ?? TIMEOUT_MS }
     const base = { ...realPorts(), call, onProgress: report }
     const [from, to] = [line.parameter(0), line.parameter(1)]
-    return closing(
-      () => openSide(from, line, terminal),
-      (source) => {
-        if (to === '') return reopen({ ...base, source }, line)
-        const use = (target: Side): AsyncIterable<Result> =>
-          explained(migrate({ ...base, source, target }, line), signal)
-        return closing(() => openSide(to, line, terminal), use)
-      },
-    )
+    async function* withSource(source: Side): AsyncGenerator<Result> {
+      if (source.isBlank === true) throw withoutData(source)
+      if (!line.has('cancel')) await refuseEmpty(source, call)
+      const use = (target: OpenSide): AsyncIterable<Result> => explained(migrate({ ...base, source, target }, line), signal)
+      if (to === '') yield await reopen({ ...base, source }, line)
+      else yield* closing(() => openSide(to, line, terminal, call), use)
+    }
+    return closing(() => openSide(from, line, terminal, call), withSource)
   },
 }
 
@@ -87,49 +83,25 @@ function selectionOf(line: CommandLine): Selection | undefined {
   return queues === undefined && topics === undefined ? undefined : { queues: queues ?? [], topics: topics ?? [] }
 }
 
-async function openSide(
-  given: string,
-  line: CommandLine,
-  terminal: Terminal,
-): Promise<Side & Pick<FacetDriver, 'close'>> {
-  const url = given.includes('://') ? given : `troupe://${given}`
-  const { scheme, hosts, path, parameters } = parseEngineAddress(url)
-  const schema = parameters.find((parameter) => parameter.startsWith('schema='))
-  const label = `${scheme}://${hosts.join(',')}${path}${schema === undefined ? '' : `?${schema}`}`
-  const driver = await (scheme === 'troupe'
-    ? terminal.openDriver(hosts, clientOptions(line, terminal))
-    : driverOfUrl(url))
-  await driver.connect?.({}).catch(async (error: unknown) => {
-    await driver.close()
-    throw error
-  })
-  return { driver: completeDriver(driver), label, close: () => driver.close() }
-}
-
-async function* migrate(ports: MigrationPorts, line: CommandLine): AsyncGenerator<Result> {
-  const { source, target } = ports
+async function* migrate(ports: MigrationPorts & { readonly target: OpenSide }, line: CommandLine): AsyncGenerator<Result> {
   const selection = selectionOf(line)
   const move = await (selection === undefined ? EngineMove.read(ports) : BrokerMove.read(ports, selection))
-  if (line.has('cancel')) {
-    yield* cancel(move, ports, line)
-    return
-  }
-  if (move.hasMoved) {
-    if (!line.has('check')) await move.run(false)
-    yield { json: { hasMoved: true }, text: `the data has moved from ${source.label} to ${target.label} already` }
-    return
-  }
+  if (line.has('cancel')) yield* ports.target.isBlank === true ? [await reopen(ports, line)] : cancel(move, ports, line)
+  else if (!move.hasMoved) yield* begin(move, ports, line)
+  else if (line.has('check')) yield { json: { hasMoved: true }, text: movedAlready(ports) }
+  else yield switched(await move.run(false), ports)
+}
+
+async function* begin(move: EngineMove | BrokerMove, ports: MigrationPorts & { readonly target: OpenSide }, line: CommandLine): AsyncGenerator<Result> {
   const plan = await (move instanceof EngineMove ? move.check().then(() => planOf(ports)) : move.plan())
   yield planned(plan, ports)
-  if (plan.losses.length > 0 && !line.has('accept-losses'))
-    yield failed('nothing has changed: add --accept-losses to go on')
-  else if (line.has('prepare') && move instanceof EngineMove) {
-    await move.run(true)
-    yield {
-      json: { isPrepared: true },
-      text: `prepared: start the programs for ${target.label}, and run this command without --prepare`,
-    }
-  } else if (!line.has('check')) yield switched(await move.run(false), ports)
+  if (plan.losses.length > 0 && !line.has('accept-losses')) yield failed('nothing has changed: add --accept-losses to go on')
+  else if (!line.has('check')) {
+    await ports.target.create()
+    const moved = await move.run(line.has('prepare'))
+    const text = `prepared: start the programs for ${ports.target.label}, and run this command without --prepare`
+    yield line.has('prepare') ? { json: { isPrepared: true }, text } : switched(moved, ports)
+  }
 }
 
 async function* cancel(
@@ -185,8 +157,13 @@ function planned({ amounts, losses, changes }: Plan, { source, target }: Migrati
   return { json: { amounts, losses, changes }, text }
 }
 
-function switched(moved: Moved, { source, target }: MigrationPorts): Result {
-  const { pauseMs = 0, comparisons, messages, repeats = 0 } = moved
+function movedAlready({ source, target }: MigrationPorts): string {
+  return `the data has moved from ${source.label} to ${target.label} already`
+}
+
+function switched(moved: Moved, ports: MigrationPorts): Result {
+  const { source, target } = ports
+  const { pauseMs, comparisons, messages, repeats = 0 } = moved
   const rows = comparisons.map(({ what, source: from, target: to }) => [
     what,
     `${from.count}`,
@@ -199,10 +176,11 @@ function switched(moved: Moved, { source, target }: MigrationPorts): Result {
     ...(rows.length === 0 ? [] : [await columns([['DATA', 'SOURCE', 'DIGEST', 'TARGET', 'DIGEST'], ...rows])]),
     ...(messages === undefined ? [] : [`the broker has acknowledged ${messages} messages`]),
     ...(repeats === 0 ? [] : [`consumer groups read up to ${repeats} records a second time`]),
-    `switched to ${target.label}: writes waited for ${elapsed(pauseMs)}`,
+    pauseMs === undefined ? movedAlready(ports) : `switched to ${target.label}: writes waited for ${elapsed(pauseMs)}`,
   ]
   const note = isSame ? undefined : `troupe: the keys differ from those that ${source.label} still has: report this bug`
-  return { json: { ...moved, isEqual: isSame }, text, note, exitCode: isSame ? EXIT.done : EXIT.failed }
+  const json = { ...moved, isEqual: isSame, ...(pauseMs === undefined && { hasMoved: true }) }
+  return { json, text, note, exitCode: isSame ? EXIT.done : EXIT.failed }
 }
 
 /** Data may stay barred after an error, so the error tells how to go on. */
