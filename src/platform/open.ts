@@ -3,6 +3,7 @@
 import { writeSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
+import { mayBeAbsent } from '../api/runtime/absent-broker.ts'
 import { formatAddress } from '../api/runtime/address.ts'
 import { barOf } from '../api/runtime/health.ts'
 import {
@@ -17,7 +18,7 @@ import type { Troupe } from '../api/runtime/troupe.ts'
 import type { TroupeWith } from '../api/runtime/troupe-with.ts'
 import { isTroupeError, messageOf, TroupeError } from '../base/error.ts'
 import type { Driver, FacetDriver } from '../contract/contract.ts'
-import { combineDrivers } from '../contract/middleware/combined.ts'
+import { combineDrivers, withBrokers } from '../contract/middleware/combined.ts'
 import type { CombinedDriver, Drivers } from '../contract/middleware/drivers.ts'
 import { nativeDriver } from '../native/client/native.ts'
 import { isDiskFull } from '../native/engine/host/disk-error.ts'
@@ -114,8 +115,11 @@ async function openTroupe(options: OpenOptions | DriverOptions | DriversOptions,
   if (driver !== undefined) return openDriver(driver, settings, log)
   const start = (): Promise<Troupe> => openEngine(settings, log, hooks)
   if (drivers === undefined) return start()
+  if (!settings.hasEngine) {
+    const patient = withBrokers(drivers, (broker) => mayBeAbsent(broker, { ...realPorts(), log }))
+    return openDriver(combineDrivers(patient), { ...settings, drivers: patient }, log)
+  }
   const others = combineDrivers(drivers)
-  if (!settings.hasEngine) return openDriver(others, settings, log)
   try {
     await new FirstContact(settings, log).engine(others)
     return await start()

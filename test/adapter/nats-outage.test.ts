@@ -296,7 +296,9 @@ describe.skipIf(!hasNats)('failures of NATS (these tests are skipped without nat
     await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve))
     const address = `nats://127.0.0.1:${(other.address() as AddressInfo).port}`
     const refused = async (): Promise<void> =>
-      expect(nats(address).connect?.({ timeout: 500 })).rejects.toMatchObject({ code: 'UNREACHABLE' })
+      expect(nats(address, { durability: 'os' }).connect?.({ timeout: 500 })).rejects.toMatchObject({
+        code: 'UNREACHABLE',
+      })
     await refused()
     await new Promise((resolve) => other.close(resolve))
     await refused()

@@ -4,7 +4,6 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { ID } from './queue-letter.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import type { Millis } from '../../base/time.ts'
 import type {
@@ -26,7 +25,7 @@ import { GroupSource } from './group-source.ts'
 import { type DeliveryParts, KafkaSettler, kafkaMessage } from './held-message.ts'
 import type { KafkaQueueOptions } from './protocol/options.ts'
 import type { NewRecord } from './publisher.ts'
-import { deadLetterOf, retryOf } from './queue-letter.ts'
+import { deadLetterOf, ID, retryOf } from './queue-letter.ts'
 import { QueueReader } from './queue-reader.ts'
 import type { TopicParts } from './topics.ts'
 

@@ -67,12 +67,6 @@ interface JetStreamVariables {
  * @param monitors the addresses of the monitoring ports
  */
 export async function checkDurability(monitors: readonly string[], signal: AbortSignal): Promise<void> {
-  if (monitors.length === 0) {
-    throw new TroupeError(
-      'UNSUPPORTED',
-      "NATS confirms messages before they are on disk, unless `sync_interval` is `always` in the section `jetstream` of its configuration. Only the monitoring port tells this setting: pass its address as `monitor`, such as 'http://127.0.0.1:8222'. Or accept with `durability: 'os'` that a power failure can lose messages of the last 2 minutes.",
-    )
-  }
   const answers = await askAll(monitors, signal)
   const reports = answers.filter((answer) => answer !== undefined)
   for (const { name, isSynced } of reports) {
@@ -96,6 +90,16 @@ export async function checkDurability(monitors: readonly string[], signal: Abort
     'TROUPE_NATS',
     `no monitoring port answers at ${silent.join(', ')}: make sure that each server has \`sync_interval: always\``,
   )
+}
+
+/** Throws if `checkDurability` would have no address to ask. */
+export function checkMonitors(monitors: readonly string[]): void {
+  if (monitors.length === 0) {
+    throw new TroupeError(
+      'UNSUPPORTED',
+      "NATS confirms messages before they are on disk, unless `sync_interval` is `always` in the section `jetstream` of its configuration. Only the monitoring port tells this setting: pass its address as `monitor`, such as 'http://127.0.0.1:8222'. Or accept with `durability: 'os'` that a power failure can lose messages of the last 2 minutes.",
+    )
+  }
 }
 
 interface Report {

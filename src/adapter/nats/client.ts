@@ -97,7 +97,18 @@ export class NatsClient {
     return this.#server
   }
 
-  /** Returns new headers for a message. There must have been a connection. */
+  /** The most bytes of a message. Before the first connection, this is the most that a server can allow. */
+  get mostBytes(): number {
+    return this.#server?.max_payload ?? 64 * 2 ** 20
+  }
+
+  /** Loads the client package. */
+  async load(): Promise<NatsPackage> {
+    this.#package ??= await loadPackage()
+    return this.#package
+  }
+
+  /** Returns new headers for a message. The package must have been loaded. */
   headers(): MsgHdrs {
     if (this.#package === undefined) throw notConnected()
     return this.#package.headers()
@@ -201,12 +212,12 @@ export class NatsClient {
   }
 
   async #dial(): Promise<NatsLink> {
-    this.#package ??= await loadPackage()
+    const nats = await this.load()
     const all = [...this.#given, ...this.#others]
     const others = all.filter(({ address }) => address.replace(/^\w+:\/\/|\/$/g, '') !== this.#avoided)
     const servers = beginningAt(others.length > 0 ? others : all, this.#next++)
     this.#avoided = undefined
-    const connection = await openConnection(this.#package, servers, this.#login, this.calls)
+    const connection = await openConnection(nats, servers, this.#login, this.calls)
     const link = new NatsLink(connection, `_INBOX.${randomBytes(12).toString('hex')}`)
     for (const [pattern, listener] of this.#listeners) {
       connection.subscribe(pattern, {

@@ -7,7 +7,7 @@ import { BROKER_LACKS } from '../shared/queue/lacks.ts'
 import { badAddress } from '../shared/server-url.ts'
 import { warn } from '../shared/warning.ts'
 import { JetStream } from './api.ts'
-import { checkDurability, checkServer } from './check.ts'
+import { checkDurability, checkMonitors, checkServer } from './check.ts'
 import { type Deadline, NatsClient } from './client.ts'
 import type { NatsLogin } from './connect.ts'
 import { Payloads } from './message-format.ts'
@@ -125,6 +125,8 @@ export function nats(servers: string | readonly string[], options: NatsOptions =
     topicAdmin: new NatsTopicAdmin(streams, topics),
     connect: (call) =>
       client.run({ timeout: 5000, ...call }, async (deadline: Deadline) => {
+        await client.load()
+        if (durability === 'disk') checkMonitors(monitors)
         await checkServer(api, deadline)
         if (durability === 'disk') {
           await client.until(deadline, (signal) => checkDurability(monitors, signal))

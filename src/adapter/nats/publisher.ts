@@ -31,7 +31,7 @@ export function sizeOf({ payload, headers }: Omit<Outgoing, 'subject'>): number 
 
 /** Throws if the message is too large for the server. `reserve` is the room for headers that the message gets later. */
 export function checkSize(api: JetStream, message: Omit<Outgoing, 'subject'>, reserve = 512): void {
-  const most = api.client.server.max_payload - reserve
+  const most = api.client.mostBytes - reserve
   const bytes = sizeOf(message)
   if (bytes <= most) return
   throw new TroupeError(

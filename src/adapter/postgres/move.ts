@@ -2,7 +2,14 @@
 
 import { required } from '../../base/assert.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { CallOptions, MarkSubject, Migration, MigrationMark, MovedQueue, QueueSize } from '../../contract/contract.ts'
+import type {
+  CallOptions,
+  MarkSubject,
+  Migration,
+  MigrationMark,
+  MovedQueue,
+  QueueSize,
+} from '../../contract/contract.ts'
 import type { Database, Statement } from './database.ts'
 import { AS_ENCODED } from './encoding.ts'
 import { Loading } from './move-loading.ts'

@@ -57,7 +57,14 @@ const WINDOW_MS = 300_000
 const LEAST_TTL_MS = 1
 const MOST_ATTEMPTS = 2 ** 31 - 1
 /** The headers that only Troupe sets. */
-const ADDED_HEADERS: readonly string[] = [PARENT_HEADER, FLOW_HEADER, LARGE_HEADER, MAX_ATTEMPTS_HEADER, RETRY_HEADER, ORIGIN_HEADER]
+const ADDED_HEADERS: readonly string[] = [
+  PARENT_HEADER,
+  FLOW_HEADER,
+  LARGE_HEADER,
+  MAX_ATTEMPTS_HEADER,
+  RETRY_HEADER,
+  ORIGIN_HEADER,
+]
 export const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({})
 
 /** Validates and encodes a message; returns a promise only if the schema is asynchronous. */

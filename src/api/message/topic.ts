@@ -177,7 +177,8 @@ export interface TopicBatch<Value> {
   readonly signal: AbortSignal
   /**
    * Marks this batch and all earlier ones as done. Fails with `FENCED` when another member has taken over the
-   * partition.
+   * partition. Without a `timeout`, an outage does not fail it: it tries again, and resolves without effect if the
+   * outage has taken the partition away. Then `signal` has aborted, and the records come again.
    */
   commit(options?: CallOptions): Promise<void>
 }

@@ -112,6 +112,11 @@ export interface RecordBatch {
   /** Aborts with `LEASE_LOST` when another member takes over the partition. */
   readonly lost: AbortSignal
   /**
+   * Tells whether an outage of the engine has disturbed the group since this batch was read. Troupe then lets the loop
+   * go on after `FENCED`. Omit this function if the driver cannot tell.
+   */
+  readonly hadOutage?: (() => boolean) | undefined
+  /**
    * Marks this batch and all earlier ones as done. Rejects with `FENCED` when another member has taken over the
    * partition. Does nothing without a group.
    */

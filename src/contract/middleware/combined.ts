@@ -101,6 +101,21 @@ export function queueRoutesOf(drivers: AcceptedDrivers): QueueRoutes {
   return new Layout(drivers, undefined)
 }
 
+/** Replaces each engine that commits reach only through an outbox, unless this program does not relay to it. */
+export function withBrokers(drivers: AcceptedDrivers, replace: (broker: FacetDriver) => FacetDriver): AcceptedDrivers {
+  const { maps, locks, queues, topics, movedQueues } = drivers
+  const { targets = [] } = new Layout(drivers, undefined).outboxes ?? {}
+  const brokers = targets.filter((engine) => engine !== maps && engine !== locks && engine.getsRelayed !== false)
+  const replaced = new Map(brokers.map((broker) => [broker, replace(broker)]))
+  const of = (engine: FacetDriver): FacetDriver => replaced.get(engine) ?? engine
+  return {
+    ...drivers,
+    ...(queues && { queues: of(queues) }),
+    ...(topics && { topics: of(topics) }),
+    ...(movedQueues && { movedQueues: new Map(Array.from(movedQueues, ([queue, engine]) => [queue, of(engine)])) }),
+  }
+}
+
 /** Stands for all queues that Troupe itself uses. */
 const TIMERS = 'troupe/timer/'
 

@@ -280,6 +280,7 @@ describe.skipIf(Postgres.programs() === undefined)(
           expect(allowed).toBeLessThan(12)
         }
         expect(allowed).toBeGreaterThan(2)
+        expect(terminal.out.join('\n')).toMatch(/keys without ttl +\d+ +(\w{16}) +\d+ +\1.*messages +2/s)
         const after = await target.open()
         expect(await entriesOf(after)).toEqual({ ann: 1 })
         expect(await after.queue(jobs).stats()).toMatchObject({ waiting: 2, isPaused: false })
@@ -314,7 +315,7 @@ describe.skipIf(Postgres.programs() === undefined)(
       const { source, target, before } = await pair('postgres', 'postgres')
       await before.map(users).set('ann', 1)
       await move(source, target)
-      expect(await migrate(source.url, target.url)).toEqual([0, having('already')])
+      expect(await migrate(source.url, target.url)).toEqual([0, having(/keys without ttl.*already/s)])
       expect(await migrate(source.url, target.url, '--cancel')).toEqual([1, having('--force')])
       expect(await migrate(source.url, target.url, '--cancel', '--force')).toEqual([0, having('takes writes')])
       await before.map(users).set('bob', 2)
@@ -328,6 +329,7 @@ describe.skipIf(Postgres.programs() === undefined)(
         1,
         having(/map 'likes' with 1 keys stays behind.*--accept-losses/s),
       ])
+      await (await target.open()).queue(jobs).pause()
       expect(await migrate(target.url, `${target.url}&connections=2`)).toEqual([2, having('the same engine')])
       expect((await migrate(source.url, `${target.url}_json&codec=json`, '--accept-losses'))[1]).toContain(
         'cannot keep every value',

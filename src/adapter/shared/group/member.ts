@@ -12,6 +12,7 @@ import { pauseUnlessAborted } from '../../../call/pause.ts'
 import { batchLost, closed, groupDeleted } from '../../../contract/errors.ts'
 import { REAL_TIME } from '../time.ts'
 import { denialRetry } from '../warning.ts'
+import { Outages } from './outages.ts'
 import { GroupRecord, type TextStore } from './record.ts'
 import {
   balanced,
@@ -57,6 +58,7 @@ interface Commits {
 type Change = (state: GroupState | undefined) => GroupState | undefined
 
 export class GroupMember {
+  readonly outages: Outages = new Outages(SESSION_MS)
   readonly #id = randomUUID()
   readonly #options: GroupOptions
   readonly #record: GroupRecord
@@ -89,7 +91,7 @@ export class GroupMember {
       this.#starts = await this.#options.starts(signal)
     while (!signal.aborted) {
       const from = performance.now()
-      const state = await this.#change((present) => this.#turn(present))
+      const state = await this.outages.watch(this.#change((present) => this.#turn(present)))
       if (state === undefined || signal.aborted) return
       this.#group = state.id
       this.#denials.admitted()

@@ -122,6 +122,7 @@ class GroupSubscription {
       get lag() {
         return batch.lag
       },
+      hadOutage: this.#member.outages.fromNow(),
       commit: (options: CallOptions) =>
         this.#parts.calls.run(options, (end) => orAborted(this.#member.commit(partition, next), end), LATE),
     }

@@ -45,6 +45,7 @@ import {
   type TroupeTopic,
   topicPattern,
 } from '../topic.ts'
+import { commitThroughOutages } from './batch-commit.ts'
 import { GroupLoop } from './group-loop.ts'
 import { RecordReader } from './record-reader.ts'
 import { openTable } from './table-view.ts'
@@ -140,7 +141,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
     const read = (more?: { readonly draining: AbortSignal }): AsyncIterable<TopicBatch<Value>> =>
       mapStream(
         () => driver.topics.subscribe(this.#topic, { ...subscribe, ...more, batch, onSkipped: reader.noteSkipped }),
-        (records) => batchOf(records, reader.read(records)),
+        (records) => batchOf(this.#parts, records, reader.read(records)),
         orderlyEnd(ending),
       )
     const join = (): GroupLoop<Value> => new GroupLoop(this.#parts, (draining) => read({ draining }))
@@ -269,10 +270,11 @@ function checkExpiry({ group, expires }: TopicSubscribeOptions): void {
 }
 
 function batchOf<Value>(
+  parts: MessageParts,
   batch: RecordBatch,
   records: readonly TopicRecord<Value>[] | Promise<readonly TopicRecord<Value>[]>,
 ): TopicBatch<Value> | Promise<TopicBatch<Value>> {
-  if (records instanceof Promise) return records.then((late) => batchOf(batch, late))
+  if (records instanceof Promise) return records.then((late) => batchOf(parts, batch, late))
   const { topic, partition } = batch
   return {
     topic,
@@ -289,7 +291,7 @@ function batchOf<Value>(
     },
     commit: async (options = NO_OPTIONS) => {
       checkCall('batch.commit', options, CALL_OPTIONS)
-      return batch.commit(options)
+      return options.timeout === undefined ? commitThroughOutages(parts, batch, options) : batch.commit(options)
     },
   }
 }

@@ -59,7 +59,12 @@ export class Marks {
   readonly all: ReadonlyMap<MarkSubject, MigrationMark>
 
   static async read(side: Side, subjects: readonly MarkSubject[], ports: Ports): Promise<Marks> {
-    return new Marks(side, subjects, ports, side.isBlank === true ? new Map() : await migrationOf(side).marks(ports.call))
+    return new Marks(
+      side,
+      subjects,
+      ports,
+      side.isBlank === true ? new Map() : await migrationOf(side).marks(ports.call),
+    )
   }
 
   constructor(side: Side, subjects: readonly MarkSubject[], ports: Ports, all: Marks['all']) {

@@ -26,7 +26,10 @@ const CHANGES: readonly string[] = [
 export async function planOf({ source, target, call }: MigrationPorts): Promise<Plan> {
   migrationOf(target)
   if (target.driver.lacks?.includes('maps.entities') === true)
-    throw new TroupeError('UNSUPPORTED', `${target.label} cannot keep every value: migrate into a schema without \`codec\``)
+    throw new TroupeError(
+      'UNSUPPORTED',
+      `${target.label} cannot keep every value: migrate into a schema without \`codec\``,
+    )
   await refuseConversions(source, call)
   const [eventual, paxos] = await Promise.all([
     leaderless(source, 'eventualMaps', call),

@@ -58,7 +58,8 @@ class FlowsFirst {
     for (const { queue, flow } of parents) {
       if (this.#searched.has(queue) || this.#flows.has(`${queue} ${flow}`)) continue
       this.#searched.add(queue)
-      for await (const other of migrationOf(source).messages(queue, call)) await this.load(other.filter(isWaitingFlow).map(copyOf))
+      for await (const other of migrationOf(source).messages(queue, call))
+        await this.load(other.filter(isWaitingFlow).map(copyOf))
     }
     await this.#loadOnce(page)
   }

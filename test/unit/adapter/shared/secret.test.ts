@@ -13,7 +13,7 @@ afterEach(() => {
 
 test.each<[string, (password: Password) => FacetDriver]>([
   ['RabbitMQ', (password) => rabbitmq('amqp://127.0.0.1:1', { password })],
-  ['NATS', (password) => nats('nats://127.0.0.1:1', { username: 'ann', password })],
+  ['NATS', (password) => nats('nats://127.0.0.1:1', { durability: 'os', username: 'ann', password })],
   ['Redis', (password) => redis('redis://127.0.0.1:1', { password })],
 ])(
   'a function for the password of %s that never answers is called again, and does not hold up `close`',
@@ -38,7 +38,11 @@ test.each<[string, (password: Password) => FacetDriver]>([
 
 test('if the function for the password of NATS throws, the login counts as refused, which subscriptions outlast', async () => {
   const cause = new Error('the token service is down')
-  const driver = nats('nats://127.0.0.1:1', { username: 'ann', password: () => Promise.reject(cause) })
+  const driver = nats('nats://127.0.0.1:1', {
+    durability: 'os',
+    username: 'ann',
+    password: () => Promise.reject(cause),
+  })
   await expect(driver.connect?.({ timeout: 60_000 })).rejects.toMatchObject({ code: 'UNAUTHENTICATED', cause })
   await driver.close()
 })

@@ -61,7 +61,8 @@ again without --prepare.`,
     async function* withSource(source: Side): AsyncGenerator<Result> {
       if (source.isBlank === true) throw withoutData(source)
       if (!line.has('cancel')) await refuseEmpty(source, call)
-      const use = (target: OpenSide): AsyncIterable<Result> => explained(migrate({ ...base, source, target }, line), signal)
+      const use = (target: OpenSide): AsyncIterable<Result> =>
+        explained(migrate({ ...base, source, target }, line), signal)
       if (to === '') yield await reopen({ ...base, source }, line)
       else yield* closing(() => openSide(to, line, terminal, call), use)
     }
@@ -83,7 +84,10 @@ function selectionOf(line: CommandLine): Selection | undefined {
   return queues === undefined && topics === undefined ? undefined : { queues: queues ?? [], topics: topics ?? [] }
 }
 
-async function* migrate(ports: MigrationPorts & { readonly target: OpenSide }, line: CommandLine): AsyncGenerator<Result> {
+async function* migrate(
+  ports: MigrationPorts & { readonly target: OpenSide },
+  line: CommandLine,
+): AsyncGenerator<Result> {
   const selection = selectionOf(line)
   const move = await (selection === undefined ? EngineMove.read(ports) : BrokerMove.read(ports, selection))
   if (line.has('cancel')) yield* ports.target.isBlank === true ? [await reopen(ports, line)] : cancel(move, ports, line)
@@ -92,10 +96,15 @@ async function* migrate(ports: MigrationPorts & { readonly target: OpenSide }, l
   else yield switched(await move.run(false), ports)
 }
 
-async function* begin(move: EngineMove | BrokerMove, ports: MigrationPorts & { readonly target: OpenSide }, line: CommandLine): AsyncGenerator<Result> {
+async function* begin(
+  move: EngineMove | BrokerMove,
+  ports: MigrationPorts & { readonly target: OpenSide },
+  line: CommandLine,
+): AsyncGenerator<Result> {
   const plan = await (move instanceof EngineMove ? move.check().then(() => planOf(ports)) : move.plan())
   yield planned(plan, ports)
-  if (plan.losses.length > 0 && !line.has('accept-losses')) yield failed('nothing has changed: add --accept-losses to go on')
+  if (plan.losses.length > 0 && !line.has('accept-losses'))
+    yield failed('nothing has changed: add --accept-losses to go on')
   else if (!line.has('check')) {
     await ports.target.create()
     const moved = await move.run(line.has('prepare'))

@@ -17,11 +17,18 @@ export interface OpenSide extends Side {
 }
 
 /** Upgrades older tables, unless the command only checks. */
-export async function openSide(given: string, line: CommandLine, terminal: Terminal, call: CallOptions): Promise<OpenSide> {
+export async function openSide(
+  given: string,
+  line: CommandLine,
+  terminal: Terminal,
+  call: CallOptions,
+): Promise<OpenSide> {
   const url = given.includes('://') ? given : `troupe://${given}`
   const { scheme, hosts, path, parameters } = parseEngineAddress(url)
   const schema = parameters.find((parameter) => parameter.startsWith('schema='))
-  const driver = await (scheme === 'troupe' ? terminal.openDriver(hosts, clientOptions(line, terminal)) : driverOfUrl(url))
+  const driver = await (scheme === 'troupe'
+    ? terminal.openDriver(hosts, clientOptions(line, terminal))
+    : driverOfUrl(url))
   const prepare = async (): Promise<void> => driver.connect?.({ ...call, maintains: false })
   const side = {
     driver: completeDriver(driver),

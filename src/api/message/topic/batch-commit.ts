@@ -1,0 +1,30 @@
+/** Commits a batch of records, so that an outage of the engine does not end the application's loop. */
+
+import { isTroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import { pause } from '../../../call/pause.ts'
+import type { CallOptions, RecordBatch } from '../../../contract/contract.ts'
+import { isTransient } from '../../data/waiting.ts'
+import type { MessageParts } from '../parts.ts'
+
+const AGAIN_MS: Millis = 200
+
+/** Tries until the engine answers. If an outage takes the partition away, it resolves: the group reads the batch again. */
+export async function commitThroughOutages(
+  parts: MessageParts,
+  batch: RecordBatch,
+  options: CallOptions,
+): Promise<void> {
+  for (let isUnanswered = false; !(isUnanswered && batch.lost.aborted); isUnanswered = true) {
+    try {
+      return await batch.commit(options)
+    } catch (error) {
+      if (isTroupeError(error, 'FENCED') && (isUnanswered || batch.hadOutage?.() === true)) break
+      if (!isTransient(error) || parts.ending.aborted) throw error
+    }
+    await pause(parts, AGAIN_MS, options.signal)
+  }
+  const { topic, partition } = batch
+  const message = `a batch of partition ${partition} of '${topic}' was not committed because of an outage: its group reads it again`
+  parts.log?.add({ level: 'warn', module: `topic:${topic}`, code: 'LEASE_LOST', message })
+}

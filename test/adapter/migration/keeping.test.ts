@@ -1,0 +1,168 @@
+/** A migration keeps all rules and idempotency keys, and creates nothing by mistake. */
+
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
+import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
+import { defineMap, defineQueue, defineTopic, type Troupe } from '../../../src/index.ts'
+import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
+import { endAll, until } from '../../process/os-process.ts'
+import { Postgres } from '../../process/postgres.ts'
+import { all, closeAll, closedLater, type Engine, engineOf, MigratingTerminal, migrate, PATIENT } from './stage.ts'
+
+const having = (part: string): unknown => expect.stringContaining(part)
+const SWITCHED = [0, having('switched to')]
+const DAY = 86_400_000
+const orders = defineQueue<string>('orders', { maxAttempts: 1 })
+/** No value is the default. A new rule does not compile until it is here. */
+const QUEUE_RULES: Required<QueueRules> = {
+  order: 'none',
+  maxAttempts: 7,
+  leaseMs: 8000,
+  limit: 9,
+  overflow: 'block',
+  concurrency: 10,
+  keyConcurrency: 2,
+  rate: 11,
+  ratePeriodMs: 12_000,
+  keyRate: 13,
+  keyRatePeriodMs: 14_000,
+  deadKeepMs: 15_000,
+  single: true,
+  keyWeights: { 'é\0': 16 },
+  attemptMs: 17_000,
+}
+const TOPIC_RULES: Required<TopicRules> = {
+  partitions: 3,
+  keepMs: DAY,
+  keepBytes: 100_000,
+  keepCount: 5,
+  compact: true,
+}
+
+async function driverOf({ url }: Engine): Promise<CompleteDriver> {
+  const [, node] = url.split('troupe://')
+  const driver = await (node === undefined ? driverOfUrl(url) : new MigratingTerminal().openDriver([node]))
+  return closedLater(completeDriver(driver))
+}
+
+async function rulesIn(engine: Engine): Promise<unknown> {
+  const { migration, topicAdmin, schedules } = await driverOf(engine)
+  const plans = (await schedules.schedules(PATIENT)).map((each) => ({ ...each, payload: [...each.payload] }))
+  return [await migration?.queues(PATIENT), await topicAdmin.topics(PATIENT), plans]
+}
+
+/** Adds a message, and lets it and all dead letters fail. Notes their idempotency keys. */
+async function failAll(troupe: Troupe, keys: Map<string, Set<string>>): Promise<void> {
+  const queue = troupe.queue(orders)
+  const count = keys.size + 1
+  for (const { headers } of await all(queue.deadLetters())) expect(headers).toEqual({})
+  await queue.redrive()
+  await queue.send(`${count}`, PATIENT)
+  const worker = queue.work(({ value, headers }, { idempotencyKey }) => {
+    keys.set(value, new Set([...(keys.get(value) ?? []), idempotencyKey('charge'), ...Object.keys(headers)]))
+    throw new Error('the mail server is down')
+  })
+  await until(async () => (await queue.stats()).dead === count)
+  await worker.drain()
+}
+
+describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without PostgreSQL)', () => {
+  let server: Postgres
+  const hasSchema = async (name: string): Promise<boolean> =>
+    (await server.run(`SELECT to_regnamespace('${name}')`)) !== ''
+  beforeAll(async () => {
+    server = await Postgres.start('autovacuum=off')
+  })
+  afterEach(closeAll)
+  afterAll(async () => {
+    await server?.end()
+    await endAll()
+  })
+
+  test('keeps each rule of queues, topics and schedules in both directions', async () => {
+    const [own, other] = [await engineOf('troupe', server), await engineOf('postgres', server)]
+    const [troupe, driver] = [await own.open(), await driverOf(own)]
+    const content = { key: 'k', payload: new Uint8Array(1), headers: {} }
+    const message = { ...content, delay: 0, ttl: Infinity, priority: 0, deduplication: undefined }
+    for (const [name, value] of Object.entries(QUEUE_RULES)) {
+      const rules = { ...orders.rules, single: name === 'rate' || name === 'concurrency', [name]: value } as QueueRules
+      await driver.queues.send({ name, rules }, message, PATIENT)
+    }
+    await driver.queueAdmin.pause('limit', true, PATIENT)
+    await driver.topics.publish({ name: 'news', rules: TOPIC_RULES }, content, PATIENT)
+    await troupe.topic(defineTopic('plain')).publish(1, PATIENT)
+    const options = {
+      value: 'v',
+      headers: { a: 'b' },
+      missed: 'all',
+      overlap: 'skip',
+      until: Date.now() + 999 * DAY,
+    } as const
+    await troupe.schedule(orders, 'yearly', { cron: '0 3 1 1 *', timeZone: 'Asia/Tokyo' }, options)
+    const before = await rulesIn(own)
+    for (const [source, target] of [
+      [own, other],
+      [other, own],
+    ] as const) {
+      expect(await migrate(source.url, target.url)).toEqual(SWITCHED)
+      expect(await rulesIn(target)).toEqual(before)
+    }
+  })
+
+  test('asks before it guesses `single` for a queue of older programs, also after a move to another schema', async () => {
+    const [first, second, last] = [
+      await engineOf('postgres', server),
+      await engineOf('postgres', server),
+      await engineOf('troupe', server),
+    ]
+    await (await first.open()).queue(orders).send('1', { key: 'k' })
+    await server.run(`UPDATE ${first.url.replace(/^.*=/, '')}.queues SET is_single = NULL`)
+    expect(await migrate(first.url, second.url)).toEqual(SWITCHED)
+    expect(await migrate(second.url, last.url)).toEqual([1, having("'orders' moves without `single`")])
+    await (await second.open()).queue(orders).send('2')
+    expect(await migrate(second.url, last.url)).toEqual(SWITCHED)
+  })
+
+  test('keeps the idempotency key of each message through several moves, and gives it to no other message', async () => {
+    const keys = new Map<string, Set<string>>()
+    let source = await engineOf('postgres', server)
+    await failAll(await source.open(), keys)
+    for (const [kind, ...flags] of [['postgres', '--queues', '*'], ['troupe'], ['postgres']] as const) {
+      const target = await engineOf(kind, server)
+      expect(await migrate(source.url, target.url, ...flags)).toEqual(SWITCHED)
+      await failAll(await target.open(), keys)
+      source = target
+    }
+    const used = [...keys.values()].flatMap((each) => [...each])
+    expect([used.length, new Set(used).size]).toEqual([4, 4])
+  })
+
+  test('writes nothing with --check, although a message is due and a key has expired', async () => {
+    const source = await engineOf('postgres', server)
+    const troupe = await source.open()
+    await troupe.queue(orders).send('due', { delay: 1, key: 'k' })
+    await troupe.topic(defineTopic('news')).publish(1)
+    await troupe.map(defineMap('sessions')).set('ann', 1, { ttl: 1 })
+    await troupe.close()
+    await until(
+      async () =>
+        (await server.run("SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend'")) === '1',
+    )
+    const transactions = (): Promise<string> => server.run('SELECT pg_snapshot_xmax(pg_current_snapshot())')
+    const before = await transactions()
+    for (const flags of [[], ['--queues', '*', '--topics', '*']])
+      expect(await migrate(source.url, `${server.address}?schema=fresh`, '--check', ...flags)).toEqual([
+        0,
+        having('messages: 1'),
+      ])
+    expect(await transactions()).toBe(before)
+    expect(await migrate(source.url, `${server.address}?schema=fresh`)).toEqual(SWITCHED)
+  })
+
+  test('refuses a source without data, and creates neither side', async () => {
+    const empty = [await engineOf('postgres', server), await engineOf('troupe', server)]
+    for (const { url } of [...empty, { url: `${server.address}?schema=typo` }])
+      expect((await migrate(url, `${server.address}?schema=next`))[1]).toContain('has no data of Troupe')
+    expect([await hasSchema('typo'), await hasSchema('next')]).toEqual([false, false])
+  })
+})

@@ -1,0 +1,88 @@
+import { expect, test } from 'vitest'
+import { defineQueue } from '../../../../src/api/message/queue.ts'
+import { defineTopic } from '../../../../src/api/message/topic.ts'
+import { mayBeAbsent } from '../../../../src/api/runtime/absent-broker.ts'
+import { TroupeError } from '../../../../src/base/error.ts'
+import { SeededRandom } from '../../../../src/base/random.ts'
+import { mapStream } from '../../../../src/call/map-stream.ts'
+import type { Topics } from '../../../../src/contract/contract.ts'
+import { Log } from '../../../../src/telemetry/log/log.ts'
+import { EnginePair } from './engine-pair.ts'
+
+const jobs = defineQueue<number>('jobs')
+const events = defineTopic<number>('events', { partitions: 1 })
+
+type Code = TroupeError['code'] | undefined
+
+async function failWith(code: Code): Promise<void> {
+  if (code !== undefined) throw new TroupeError(code, 'the test says so')
+}
+
+async function start(code: Code) {
+  const server = { code }
+  const pair = new EnginePair({ connect: () => failWith(server.code) })
+  const log = new Log({ wallTime: () => 0 }, ({ message }) => pair.warnings.push(message))
+  const broker = mayBeAbsent(pair.broker, { clock: pair.time, scheduler: pair.time, random: new SeededRandom(1), log })
+  await broker.connect?.({})
+  return { server, pair, troupe: pair.open({}, { queues: broker, topics: broker }) }
+}
+
+test('a broker that refuses the login fails the start', async () => {
+  await expect(start('UNAUTHENTICATED')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+})
+
+test('a broker that comes with a wrong setting is reported, and gets nothing until it is repaired', async () => {
+  const { server, pair, troupe } = await start('UNREACHABLE')
+  await pair.during(troupe.transaction(async (t) => t.emit(jobs, 1)))
+  server.code = 'UNSUPPORTED'
+  await pair.pass(5000)
+  const refusal = expect.stringContaining("'broker' cannot be used")
+  expect([pair.values, pair.warnings]).toEqual([[], [expect.stringContaining("'broker' is away"), refusal]])
+  expect(await pair.during(troupe.health())).toEqual({ isReady: true, isWritable: false, reasons: [refusal] })
+  server.code = undefined
+  await pair.pass(5000)
+  expect(pair.values).toEqual([1])
+})
+
+test('a plain send waits for an absent broker only within its timeout', async () => {
+  const { server, pair, troupe } = await start('UNREACHABLE')
+  await expect(pair.during(troupe.queue(jobs).send(1, { timeout: 50 }))).rejects.toMatchObject({ code: 'UNREACHABLE' })
+  const sent = troupe.queue(jobs).sendAll([2, 3])
+  server.code = undefined
+  await pair.during(sent)
+  expect(pair.values).toEqual([2, 3])
+})
+
+test.each(['drain', 'close'] as const)(
+  '`%s` ends the workers and loops that wait for an absent broker',
+  async (end) => {
+    const { pair, troupe } = await start('UNREACHABLE')
+    const worker = troupe.queue(jobs).work(() => undefined)
+    const loops = [{}, { group: 'g' }].map((options) =>
+      troupe.topic(events).subscribe(options)[Symbol.asyncIterator]().next(),
+    )
+    await pair.pass(100)
+    await pair.during(Promise.all([troupe[end](), worker.ended]))
+    expect(await Promise.all(loops)).toMatchObject([{ done: true }, { done: true }])
+    expect(pair.time.now()).toBeLessThan(2000)
+  },
+)
+
+test('the commit of a batch outlasts an outage, unless it has a timeout, and still fails after a takeover', async () => {
+  const pair = new EnginePair()
+  const real = pair.broker.topics as Topics
+  const codes: Code[] = ['TIMEOUT', 'UNREACHABLE', undefined, 'TIMEOUT', 'FENCED', 'TIMEOUT', 'FENCED']
+  const subscribe: Topics['subscribe'] = (...args) =>
+    mapStream(
+      () => real.subscribe(...args),
+      (batch) => ({ ...batch, commit: () => failWith(codes.shift()) }),
+    )
+  const topic = pair.open({}, { topics: { ...pair.broker, topics: { ...real, subscribe } } }).topic(events)
+  await pair.during(topic.publish(1))
+  const { value: batch } = await pair.during(topic.subscribe({ group: 'g' })[Symbol.asyncIterator]().next())
+  await pair.during(batch.commit())
+  await pair.during(batch.commit())
+  expect(pair.warnings).toEqual([expect.stringContaining('reads it again')])
+  await expect(batch.commit({ timeout: 1 })).rejects.toMatchObject({ code: 'TIMEOUT' })
+  await expect(batch.commit()).rejects.toMatchObject({ code: 'FENCED' })
+})
