@@ -113,7 +113,7 @@ class Contact {
     })
     this.#failure = undefined
     this.#over.abort()
-    this.#ports.log?.add({ level: 'info', module: 'outbox', message: `the broker '${name}' answers now` })
+    this.#ports.log?.add({ level: 'info', module: 'outbox', code: 'CONNECTED', message: `the broker '${name}' answers now` })
   }
 
   /** Waits for the connection within the time of a call. Resolves with the options for the rest of that time. */

@@ -76,6 +76,7 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
 
   test('a repeated command gives the last mark to all shards again, because a run may die between two', async () => {
     const [source, target] = [await engineOf('postgres', server), await engineOf('troupe', server, 1)]
+    await (await source.open()).map(users).set('ann', 1)
     expect(await migrate(source.url, target.url)).toEqual(SWITCHED)
     const states: string[] = []
     const terminal = terminalWith((real) => ({
@@ -134,6 +135,7 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
 
   test('a cancelled way back leaves the old engine barred', async () => {
     const [source, target] = [await engineOf('postgres', server), await engineOf('postgres', server)]
+    await (await source.open()).map(users).set('ann', 1)
     const before = await source.open()
     expect(await migrate(source.url, target.url)).toEqual(SWITCHED)
     await migrate(target.url, source.url, '--prepare')
@@ -154,6 +156,7 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
 
   test('autovacuum gives way to the switch', async () => {
     const [source, target] = [await engineOf('postgres', server), await engineOf('postgres', server)]
+    await (await source.open()).map(users).set('ann', 1)
     const entries = `${source.url.replace(/^.*=/, '')}.entries`
     await server.run(
       `ALTER TABLE ${entries} SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)`,

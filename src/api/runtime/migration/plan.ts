@@ -65,16 +65,17 @@ async function unknownRules(source: Side, call: CallOptions): Promise<string[]> 
 export async function refuseEmpty(source: Side, call: CallOptions): Promise<void> {
   const migration = migrationOf(source)
   if (((await migration.marks(call)).get('engine')?.state ?? 'open') !== 'open') return
-  const lists = await Promise.all([
-    mapsOf(source, call),
-    leaderless(source, 'eventualMaps', call),
-    leaderless(source, 'registers', call),
-    migration.queues(call),
-    source.driver.topicAdmin.topics(call),
-    source.driver.schedules.schedules(call),
-    migration.holds(call),
-  ])
-  if (lists.every(({ length }) => length === 0)) throw withoutData(source)
+  const lists = [
+    () => mapsOf(source, call),
+    () => migration.queues(call),
+    () => source.driver.topicAdmin.topics(call),
+    () => source.driver.schedules.schedules(call),
+    () => leaderless(source, 'eventualMaps', call),
+    () => leaderless(source, 'registers', call),
+    () => migration.holds(call),
+  ]
+  for (const list of lists) if ((await list()).length > 0) return
+  throw withoutData(source)
 }
 
 export function withoutData({ label }: Side): TroupeError {

@@ -62,11 +62,11 @@ again without --prepare.`,
       if (source.isBlank === true) throw withoutData(source)
       if (!line.has('cancel')) await refuseEmpty(source, call)
       const use = (target: OpenSide): AsyncIterable<Result> =>
-        explained(migrate({ ...base, source, target }, line), signal)
+        migrate({ ...base, source, target }, line)
       if (to === '') yield await reopen({ ...base, source }, line)
       else yield* closing(() => openSide(to, line, terminal, call), use)
     }
-    return closing(() => openSide(from, line, terminal, call), withSource)
+    return explained(closing(() => openSide(from, line, terminal, call), withSource), signal)
   },
 }
 
