@@ -41,8 +41,10 @@ export class FirstContact {
 
   /** Connects to another engine. */
   async engine(driver: FacetDriver): Promise<void> {
+    const report = ({ message }: Error): void =>
+      this.#log.add({ level: 'error', module: 'driver', code: 'ENGINE_FAILING', message })
     await this.#during(
-      driver.connect?.({}),
+      driver.connect?.({ report }),
       `an answer from ${driver.name}: check the server, its address and the network`,
     )
   }

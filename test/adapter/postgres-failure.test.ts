@@ -206,10 +206,6 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
   })
 
   test('`open` refuses settings of PostgreSQL with which a crash loses writes, and names them', async () => {
-    ends.push(() => server.run('ALTER ROLE test RESET synchronous_commit'))
-    await server.run('ALTER ROLE test SET synchronous_commit = off')
-    await expect(connect()).rejects.toThrow("`synchronous_commit` = 'off'")
-    await server.run('ALTER ROLE test RESET synchronous_commit')
     ends.push(async () => {
       await server.run('ALTER SYSTEM RESET fsync')
       await server.run('SELECT pg_reload_conf()')

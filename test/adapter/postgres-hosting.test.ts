@@ -248,7 +248,7 @@ host all test,"app.project" 127.0.0.1/32 trust`,
 
   test('the SQL of `postgresSetup` upgrades the tables of 0.2.0 for a user who does not own them', async () => {
     await server.runFile(`CREATE SCHEMA ${schema}; ${VERSIONS[0]?.replaceAll('@.', `${schema}.`)};
-      UPDATE ${schema}.about SET version = 1, codec = 'troupe';
+      TRUNCATE ${schema}.about; INSERT INTO ${schema}.about VALUES (1, 1, 'troupe');
       GRANT USAGE ON SCHEMA ${schema} TO "${user}"; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO "${user}"`)
     await expect(connect(addressOf(user))).rejects.toMatchObject(forbidden)
     await server.runFile(postgresSetup({ user, schema }))
@@ -259,7 +259,7 @@ host all test,"app.project" 127.0.0.1/32 trust`,
     await server.runFile(`CREATE ROLE keeper; CREATE SCHEMA ${schema} AUTHORIZATION keeper; SET ROLE keeper;
       ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
       ${VERSIONS.slice(0, 3).join('').replaceAll('@.', `${schema}.`)};
-      UPDATE ${schema}.about SET version = 3, codec = 'troupe';
+      TRUNCATE ${schema}.about; INSERT INTO ${schema}.about VALUES (3, 1, 'troupe');
       ${postgresSetup({ user, schema }).split('END $setup$;')[1]}
       ${postgresSetup({ user: 'keeper', schema })}`)
     const write = `SELECT at FROM ${schema}.write('notes', '{a}', '{b}', '{NULL}', NULL, NULL, NULL)`

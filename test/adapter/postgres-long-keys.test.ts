@@ -51,7 +51,7 @@ describe.skipIf(Postgres.programs() === undefined)('long keys and names in Postg
       inSchema(
         'old',
         `BEGIN; CREATE SCHEMA old; ${VERSIONS.slice(0, 3).join('')};
-      UPDATE @.about SET version = 3, codec = 'troupe';
+      TRUNCATE @.about; INSERT INTO @.about VALUES (3, 1, 'troupe');
       SELECT @.write('counts', ARRAY[repeat('a', 4096)::bytea], ARRAY['\\x0105'::bytea], '{NULL}', NULL, NULL, NULL); COMMIT`,
       ),
     )

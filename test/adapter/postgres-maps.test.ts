@@ -78,7 +78,7 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
 
   test('the tables of 0.2.0 keep their keys, and its statements hide expired keys and clear a `ttl`', async () => {
     const sql = await session()
-    await sql(`CREATE SCHEMA ${schema}; ${VERSIONS[0]}; UPDATE @.about SET version = 1, codec = 'troupe'`)
+    await sql(`CREATE SCHEMA ${schema}; ${VERSIONS[0]}; TRUNCATE @.about; INSERT INTO @.about VALUES (1, 1, 'troupe')`)
     await sql(oldWrite('a', 5))
     // This driver removes no keys, because it is closed after the upgrade.
     await (await connect()).close()

@@ -45,13 +45,18 @@ export class Postgres {
     return places.find((place) => ['initdb', 'postgres', 'psql'].every((name) => existsSync(join(place, name))))
   }
 
-  /** @param settings such as `fsync=off` */
+  /**
+   * Starts a server whose database has a publication for all tables, as tools for change data capture create it.
+   *
+   * @param settings such as `fsync=off`
+   */
   static async start(...settings: readonly string[]): Promise<Postgres> {
     const programs = Postgres.programs()
     if (programs === undefined) throw new Error('there is no Postgres here (Debian: apt-get install postgresql)')
     const [port = 0] = await freePorts(1)
     const postgres = new Postgres(programs, port, settings)
     await postgres.#answers()
+    await postgres.run('SET synchronous_commit = local; CREATE PUBLICATION everything FOR ALL TABLES')
     return postgres
   }
 

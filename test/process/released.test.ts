@@ -171,14 +171,15 @@ test.skipIf(Postgres.programs() === undefined)(
   'the tables of version 0.3.0 in PostgreSQL open with all their data (skipped without it)',
   async () => {
     const release = { ...THIRD, writtenAt: '2026-12-31T23:30Z', later: [expectEntitiesAndFlow, expectDataOfThird] }
-    const server = await Postgres.start('search_path=public,pg_catalog')
+    const server = await Postgres.start()
     onTestFinished(() => server.end())
     const now = Date.now()
     unpack(release, 'postgres.br')
-    // Set the server's clock to the time of the archive too.
-    await server.run(`CREATE FUNCTION public.clock_timestamp() RETURNS timestamptz LANGUAGE sql AS
-    $$ SELECT pg_catalog.clock_timestamp() + ${Date.now() - now} * interval '1 ms' $$`)
+    const shift = Date.now() - now
     await server.runFile(readFileSync(join(directory, 'dump.sql'), 'utf8'))
+    // Set the server's clock to the time of the archive too.
+    await server.run(`CREATE OR REPLACE FUNCTION troupe.clock() RETURNS bigint LANGUAGE sql AS
+    $$ SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint + ${shift} $$`)
     await using troupe = await open({ driver: postgres(server.address), ...CODE })
     expect(await expectAll(troupe as Troupe, release)).toBe(450)
   },

@@ -16,6 +16,8 @@ import {
   failureOf,
   isCancelled,
   isHeldUp,
+  isLoss,
+  isRefusal,
   LATE,
   late,
   needsNewConnection,
@@ -25,6 +27,7 @@ import {
 import { Pool } from './pool.ts'
 import { confirmed } from './schema/confirmation.ts'
 import type { Servers } from './servers.ts'
+import { LASTING_MS, Troubles } from './troubles.ts'
 
 export interface Statement {
   /** The SQL of the statement, in which `@.` stands for the driver's schema. */
@@ -35,6 +38,8 @@ export interface Statement {
   readonly isUnlogged?: boolean
   /** How long the statement may take until it is cancelled; default 10 s. */
   readonly answerMs?: Millis
+  /** Whether nobody needs to hear that the statement fails again and again. */
+  readonly isOptional?: boolean
 }
 
 export type Values = readonly (string | number | bigint | boolean | Uint8Array | readonly string[] | null)[]
@@ -59,9 +64,17 @@ export function inSchema(schema: string, text: string): string {
   return text.replaceAll("'@.", `'${schema}.`).replaceAll('@.', `"${schema}".`)
 }
 
+const CONNECTING = 'connecting'
+
+/** A statement may fail for one queue or map, whose name is its first value, and succeed for others. */
+function workOf({ text }: Statement, [first]: Values): string {
+  return typeof first === 'string' ? `${first} ${text}` : text
+}
+
 export class Database {
   readonly schema: string
   readonly calls: Calls = new Calls(LATE)
+  readonly troubles: Troubles = new Troubles(REAL_TIME.clock)
   readonly values: StoredValues
   /** The receipt of each write and each linearizable read. */
   readonly receipt: Receipt
@@ -104,22 +117,34 @@ export class Database {
 
   /** Runs a statement once. */
   async attempt<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
-    let mayHaveHappened = false
+    let sentAt: Millis | undefined
     try {
       const client = await this.#pool.lend(signal)
       if (signal.aborted) this.#pool.release(client)
       signal.throwIfAborted()
-      mayHaveHappened = statement.isWrite
-      return await this.#ask<Row>(client, statement, values, signal)
+      sentAt = performance.now()
+      const rows = await this.#ask<Row>(client, statement, values, signal)
+      this.#noteAnswer(statement, values)
+      return rows
     } catch (error) {
+      const isSlow = sentAt !== undefined && isTroupeError(error, 'TIMEOUT') && performance.now() - sentAt > LASTING_MS
+      if (isRefusal(error)) this.#noteAnswer(statement, values)
+      else if (statement.isOptional !== true && (isSlow || !signal.aborted))
+        this.#noteFailure(sentAt === undefined ? CONNECTING : workOf(statement, values), error)
+      const mayHaveHappened = sentAt !== undefined && statement.isWrite
       if (signal.aborted && error === signal.reason && !mayHaveHappened) throw error
       throw failureOf(error === signal.reason ? late() : error, { mayHaveHappened })
     }
   }
 
   /** Opens a connection that the caller ends. It emits `end` when it is lost. */
-  dial(name = 'troupe'): Promise<Client> {
-    return this.#servers.dial(name)
+  async dial(name = 'troupe'): Promise<Client> {
+    const client = await this.#servers.dial(name).catch((error: unknown) => {
+      this.#noteFailure(name, error)
+      throw error
+    })
+    this.troubles.succeeded(name)
+    return client
   }
 
   /** Makes each further statement wait until the synchronous standby has all that the statement has seen. */
@@ -132,6 +157,18 @@ export class Database {
     this.calls.close()
     for (const giveUp of this.#running) giveUp()
     await this.#pool.close()
+  }
+
+  #noteAnswer(statement: Statement, values: Values): void {
+    if (this.troubles.isEmpty) return
+    this.troubles.succeeded(CONNECTING)
+    this.troubles.succeeded(workOf(statement, values))
+  }
+
+  #noteFailure(work: string, error: unknown): void {
+    if (this.calls.closing.aborted) return
+    // Any answer shows that a lost connection is back.
+    this.troubles.failed(isLoss(error) ? CONNECTING : work, failureOf(error, { mayHaveHappened: false }))
   }
 
   #queryOf({ text, isUnlogged = false }: Statement, values: Values): object {

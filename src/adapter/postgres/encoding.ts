@@ -100,11 +100,17 @@ export const TYPES = { getTypeParser: (type: number): ((text: string) => Cell) =
 /**
  * Reads a value of type `bytea`.
  *
- * @param text such as `\x6869`
+ * @param text such as `\x6800`, or `h\000` with `bytea_output = escape`
  */
 function parseBytes(text: string): Uint8Array {
-  const { buffer, byteOffset, length } = Buffer.from(text.slice(2), 'hex')
+  const { buffer, byteOffset, length } = text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : unescaped(text)
   return new Uint8Array(buffer, byteOffset, length)
+}
+
+function unescaped(text: string): Buffer {
+  const byteOf = (_: string, code: string): string =>
+    code === '\\' ? code : String.fromCharCode(Number.parseInt(code, 8))
+  return Buffer.from(text.replace(/\\(\\|[0-7]{3})/g, byteOf), 'latin1')
 }
 
 export interface StoredValues {

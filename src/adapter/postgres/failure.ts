@@ -12,11 +12,14 @@ interface Kind {
   readonly isUnclear?: boolean
 }
 
+export const READ_ONLY_HINT =
+  'check that the address leads to the primary and not to a standby, and that `default_transaction_read_only` is off'
+
 const KINDS: readonly Kind[] = [
   {
     states: ['25006'],
     code: 'NO_QUORUM',
-    hint: 'this server is a standby, or was one: check that the address leads to the primary',
+    hint: READ_ONLY_HINT,
   },
   {
     states: ['25P01'],
@@ -41,6 +44,9 @@ const KINDS: readonly Kind[] = [
   { states: ['TMOVD'], code: 'MIGRATED', hint: 'start the program with that engine' },
   { states: ['TSTEP'], code: 'FENCED', hint: 'let that one finish' },
   { states: ['57014'], code: 'OVERLOADED', hint: 'raise `statement_timeout`' },
+  { states: ['25P04'], code: 'OVERLOADED', hint: 'raise `transaction_timeout`', isUnclear: true },
+  { states: ['57P05'], code: 'UNREACHABLE', hint: 'raise `idle_session_timeout`' },
+  { states: ['53200', '53400'], code: 'OVERLOADED', hint: 'raise that limit of the server' },
   { states: ['53100'], code: 'OVERLOADED', hint: 'free some space on the disk of the server' },
   { states: ['53', '57P03'], code: 'OVERLOADED', hint: 'raise `max_connections`, or wait until the server is ready' },
   { states: ['55000'], code: 'UNREACHABLE', hint: 'let the database accept connections' },
@@ -50,6 +56,16 @@ const KINDS: readonly Kind[] = [
 
 /** Poolers and proxies, such as those of Supabase and Neon, report their own failures as internal errors. */
 const OF_PROXY: Kind = { states: [], code: 'UNREACHABLE', hint: 'check the pooler and the server', isUnclear: true }
+
+/** Refusals that only their routine tells from other errors, in any language. Loops go on when the cause is gone. */
+const BY_ROUTINE: Readonly<Record<string, Kind>> = {
+  CheckCmdReplicaIdentity: {
+    states: [],
+    code: 'OVERLOADED',
+    hint: 'run ALTER TABLE … REPLICA IDENTITY FULL, and publish the table without a list of columns',
+  },
+  check_enable_rls: { states: [], code: 'FORBIDDEN', hint: 'run ALTER TABLE … DISABLE ROW LEVEL SECURITY' },
+}
 
 type Verdict = Pick<Kind, 'code' | 'hint'>
 
@@ -169,6 +185,16 @@ export function needsNewConnection(error: unknown): boolean {
   return !/^(T|40|55P03)/.test(stateOf(error) ?? '') && failureOf(error, { mayHaveHappened: false }).retryable
 }
 
+/** Whether Troupe's own SQL has refused a statement. That is an answer, and no fault. */
+export function isRefusal(error: unknown): boolean {
+  return stateOf(error)?.startsWith('T') === true
+}
+
+/** Whether a statement has failed only because its connection has. */
+export function isLoss(error: unknown): boolean {
+  return isTroupeError(error) ? error.code === 'UNREACHABLE' : /^(08|57P)/.test(stateOf(error) ?? '08')
+}
+
 function stateOf(error: unknown): string | undefined {
   const { code } = error as { readonly code?: unknown }
   return typeof code === 'string' && SQLSTATE.test(code) ? code : undefined
@@ -191,7 +217,7 @@ function kindOf(error: unknown, state: string): Kind | undefined {
   if (state === 'XX000' && routine === undefined) return OF_PROXY
   // A standby refuses to read an unlogged table, before it sees that the statement writes.
   if (state === '0A000' && routine === 'get_relation_info') return kindOf(error, '25006')
-  return KINDS.find(({ states }) => states.some((begin) => state.startsWith(begin)))
+  return BY_ROUTINE[routine ?? ''] ?? KINDS.find(({ states }) => states.some((begin) => state.startsWith(begin)))
 }
 
 /** The error of a statement that has committed on the primary alone. It has the SQLSTATE of an unknown resolution. */

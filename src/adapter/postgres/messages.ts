@@ -1,5 +1,6 @@
 /** Provides access to single messages and dead letters in PostgreSQL. */
 
+import { parseHeaders } from '../../base/binary/headers.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type {
   CallOptions,
@@ -172,7 +173,7 @@ function inspected({ id, key, headers, death, diedAt, consumer, ...row }: Messag
     ...plain,
     id: idOf(id),
     key: key === null ? '' : textOf(key),
-    headers: JSON.parse(headers),
+    headers: parseHeaders(headers),
     death: death ?? undefined,
     ...(diedAt === null ? {} : { diedAt }),
     firstError: firstError ?? undefined,

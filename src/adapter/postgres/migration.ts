@@ -1,10 +1,9 @@
 /** Creates the driver's tables, and upgrades them. */
 
-import type { Client } from 'pg'
 import { badArgument } from '../../base/argument.ts'
-import { TroupeError } from '../../base/error.ts'
-import { type Database, inSchema } from './database.ts'
-import { failureOf } from './failure.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
+import type { Millis } from '../../base/time.ts'
+import type { Database, Statement } from './database.ts'
 import { CACHE_LIMITS } from './schema/cache-limits.ts'
 import { CACHE_TABLES } from './schema/cache-tables.ts'
 import { COMMIT_FUNCTIONS } from './schema/commit-functions.ts'
@@ -15,7 +14,7 @@ import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
 import { FLOW_OUTCOMES } from './schema/flow-outcomes.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
 import { GUARD_TABLES } from './schema/guard-tables.ts'
-import { KEPT_RIGHTS } from './schema/kept-rights.ts'
+import { KEPT_RIGHTS, OLD_OBJECTS } from './schema/kept-rights.ts'
 import { KEY_FUNCTIONS } from './schema/key-functions.ts'
 import { LOAD_OPERATIONS } from './schema/load-operations.ts'
 import { LOCK_TABLES } from './schema/lock-tables.ts'
@@ -24,8 +23,9 @@ import { LONG_KEYS } from './schema/long-keys.ts'
 import { MAP_OPERATIONS } from './schema/map-operations.ts'
 import { MAP_TABLES } from './schema/map-tables.ts'
 import { MARK_TABLES } from './schema/mark-tables.ts'
-import { OWN_TRANSACTIONS } from './schema/own-transactions.ts'
 import { MOVE_FUNCTIONS } from './schema/move-functions.ts'
+import { lastStepOf, NEIGHBOURS, OLD_IDENTITIES } from './schema/neighbours.ts'
+import { OWN_TRANSACTIONS } from './schema/own-transactions.ts'
 import { PEER_TABLES } from './schema/peer-tables.ts'
 import { QUEUE_COLUMNS } from './schema/queue-columns.ts'
 import { QUEUE_DUPLICATES } from './schema/queue-duplicates.ts'
@@ -45,6 +45,8 @@ import { TOPIC_READING } from './schema/topic-reading.ts'
 import { TOPIC_RETENTION } from './schema/topic-retention.ts'
 import { TOPIC_TABLES } from './schema/topic-tables.ts'
 import { TURN_TABLES } from './schema/turn-tables.ts'
+import { checkWritable } from './settings.ts'
+import { upgradeOf } from './upgrade.ts'
 
 const SHARED = `
 -- 'version' is the newest change of these tables, and 'least' the oldest driver that can still use them. 'codec' is the
@@ -62,7 +64,7 @@ $$ SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint $$;
  * Each version of the tables adds a text at the end. Programs with older versions of the driver go on meanwhile, so a
  * change must leave them what they use.
  */
-export const VERSIONS: readonly string[] = [
+const CHANGES: readonly string[] = [
   [
     SHARED,
     LOCK_TABLES,
@@ -109,6 +111,19 @@ export const VERSIONS: readonly string[] = [
   ].join('\n'),
 ]
 
+/** The SQL of each version. Version 4 begins and ends with steps that concern all tables and functions. */
+export const VERSIONS: readonly string[] = CHANGES.map((change, at) =>
+  at === 3 ? OLD_OBJECTS + OLD_IDENTITIES + NEIGHBOURS + change + lastStepOf(CHANGES.slice(0, 4).join('')) : change,
+)
+
+/** How long one statement tries to lock the tables. Its error then tells which one is busy. */
+const LOCKING_MS: Millis = 2000
+const HAS_TABLES: Statement = {
+  text: `SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'about'`,
+  isWrite: false,
+}
+const VERSION: Statement = { text: 'SELECT version, least, codec FROM @.about', isWrite: false }
+
 /**
  * Brings the tables to the version of this driver. Of several processes, one changes the tables and the others wait.
  * Rejects with `CONFLICT` if the tables have values in another form.
@@ -119,30 +134,19 @@ export async function prepareSchema(
   signal: AbortSignal,
   mayChange = true,
 ): Promise<void> {
-  const client = await database.dial()
-  // Close the connection when the signal aborts: the server may be silent, or another process may hold the lock for
-  // long.
-  const end = (): void => void client.end().catch(() => {})
-  signal.addEventListener('abort', end, { once: true })
+  const { schema } = database
   try {
-    signal.throwIfAborted()
-    const present = await versionOf(client, database.schema)
-    if (isCurrent(present)) return checkCodec(database.schema, codec, present?.codec)
-    if (!mayChange) throw unprepared(database.schema, present)
-    await client.query('BEGIN')
-    await client.query(`SELECT pg_advisory_xact_lock(hashtext('troupe'), hashtext('${database.schema}'))`)
-    const version = await versionOf(client, database.schema)
-    if (!isCurrent(version)) await upgrade(client, database.schema, version?.version)
-    await client.query(`UPDATE "${database.schema}".about SET codec = $1 WHERE codec IS NULL`, [codec])
-    await client.query('COMMIT')
-    checkCodec(database.schema, codec, version?.codec ?? codec)
+    let present = await versionOf(database, signal)
+    if (!isCurrent(present)) {
+      if (!mayChange) throw unprepared(schema, present)
+      const text = `SET LOCAL statement_timeout = 0; ${upgradeOf(VERSIONS, { schema, codec, patienceMs: LOCKING_MS })}`
+      await checkWritable(database, signal, false)
+      await database.run({ text, isWrite: false, answerMs: Number.POSITIVE_INFINITY }, [], signal)
+      present = await versionOf(database, signal)
+    }
+    checkCodec(schema, codec, present?.codec)
   } catch (error) {
-    signal.throwIfAborted()
-    const failure = failureOf(error, { mayHaveHappened: false })
-    throw failure.code === 'FORBIDDEN' ? lackingRights(database.schema, error) : failure
-  } finally {
-    signal.removeEventListener('abort', end)
-    end()
+    throw isTroupeError(error, 'FORBIDDEN') ? lackingRights(schema, error.cause) : error
   }
 }
 
@@ -183,14 +187,9 @@ interface Version {
   readonly codec: Codec | null
 }
 
-async function versionOf(client: Client, schema: string): Promise<Version | undefined> {
-  // Ask the catalogue instead of `to_regclass`, whose cache would not show what another process has created during the
-  // wait for the lock.
-  const { rowCount } = await client.query(`SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'about'`, [
-    schema,
-  ])
-  if (rowCount === 0) return undefined
-  return (await client.query<Version>(`SELECT version, least, codec FROM "${schema}".about`)).rows[0]
+async function versionOf(database: Database, signal: AbortSignal): Promise<Version | undefined> {
+  if ((await database.run(HAS_TABLES, [database.schema], signal)).length === 0) return undefined
+  return (await database.run<Version>(VERSION, [], signal))[0]
 }
 
 /** Refuses a codec other than that of the stored values, which the driver would misread and then overwrite. */
@@ -212,12 +211,4 @@ function isCurrent(found: Version | undefined): boolean {
     )
   }
   return found !== undefined && found.version >= VERSIONS.length
-}
-
-async function upgrade(client: Client, schema: string, from: number | undefined): Promise<void> {
-  // Look for the schema first: `IF NOT EXISTS` would need the right to create schemas even if there is one.
-  const { rowCount } = await client.query('SELECT FROM pg_namespace WHERE nspname = $1', [schema])
-  if (rowCount === 0) await client.query(`CREATE SCHEMA "${schema}"`)
-  for (const change of VERSIONS.slice(from ?? 0)) await client.query(inSchema(schema, change))
-  await client.query(`UPDATE "${schema}".about SET version = ${VERSIONS.length}`)
 }

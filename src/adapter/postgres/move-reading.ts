@@ -1,6 +1,6 @@
 /** Reads the keys, changes, messages and locks of PostgreSQL for a migration, whichever marks they have. */
 
-import { PARENT_HEADER } from '../../base/binary/headers.ts'
+import { PARENT_HEADER, parseHeaders } from '../../base/binary/headers.ts'
 import type {
   CallOptions,
   ChangedPlaces,
@@ -185,7 +185,7 @@ async function linksOf(
 
 function movedMessage({ values }: Database, queue: string, row: MessageRow): Omit<MovedMessage, keyof Links> {
   const { priority, attempts, sentAt, dueAt, death, deduplication } = row
-  const { [PARENT_HEADER]: _parent, ...headers }: Record<string, string> = JSON.parse(row.headers)
+  const { [PARENT_HEADER]: _parent, ...headers }: Record<string, string> = parseHeaders(row.headers)
   return {
     type: 'message',
     id: messageId(0, Number(row.id)),

@@ -3,7 +3,7 @@
 import type { ConnectionOptions } from 'node:tls'
 import { checkChoice, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
-import type { Connection, Facets, Feature } from '../../contract/contract.ts'
+import type { Connection, ConnectOptions, Facets, Feature } from '../../contract/contract.ts'
 import { WatchStarts } from '../shared/watch-starts.ts'
 import { addressOf } from './address.ts'
 import { PostgresAtomics } from './atomics.ts'
@@ -13,6 +13,7 @@ import { Database } from './database.ts'
 import { deputyOf, type PostgresDeputy } from './deputy.ts'
 import { AS_ENCODED, asJson } from './encoding.ts'
 import { PostgresFlows } from './flows.ts'
+import { PostgresHealth } from './health.ts'
 import { PostgresLeases } from './leases.ts'
 import type { AnyPostgresTransaction } from './libraries.ts'
 import { PostgresLine } from './line.ts'
@@ -31,8 +32,9 @@ import { DefinedQueues } from './queue-rules.ts'
 import { PostgresQueues } from './queues.ts'
 import { PostgresSchedules } from './schedules.ts'
 import { Servers } from './servers.ts'
-import { checkPrivacy, checkSettings, checkWritable } from './settings.ts'
+import { checkPrivacy, checkSettings } from './settings.ts'
 import { followStandby } from './standby.ts'
+import { checkTables } from './table-checks.ts'
 import { PostgresTopicAdmin } from './topic-admin.ts'
 import { DefinedTopics } from './topic-rules.ts'
 import { PostgresTopics } from './topics.ts'
@@ -104,6 +106,8 @@ const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresOptions>([
   'confirmReads',
 ])
 const HOUR_MS: Millis = 3_600_000
+/** How long `open` waits for the tables, once the server has answered. */
+const PREPARE_MS: Millis = 60_000
 
 /**
  * Returns a driver that keeps everything in a PostgreSQL database (13 or later). It needs the package `pg`.
@@ -144,6 +148,26 @@ interface DriverSettings {
   readonly connectMs: Millis
 }
 
+/** Checks the server and prepares the tables, and then calls `begin`. */
+async function withTables(
+  database: Database,
+  { codec, connectMs }: Pick<DriverSettings, 'codec' | 'connectMs'>,
+  { prepares = true, ...call }: ConnectOptions,
+  begin: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  await database.calls.run({ timeout: connectMs, ...call }, (signal) => checkSettings(database, signal))
+  await database.calls.run({ timeout: Math.max(connectMs, prepares ? PREPARE_MS : 0), ...call }, async (signal) => {
+    // Row security also fails the preparation, with an error that says less.
+    await prepareSchema(database, codec, signal, prepares).catch(async (error: unknown) => {
+      if (!signal.aborted) await checkTables(database, signal, false)
+      throw error
+    })
+    await checkTables(database, signal)
+    await checkPrivacy(database, signal)
+    await begin(signal)
+  })
+}
+
 function partsOf(database: Database, deputy: PostgresDeputy, url: string): PostgresParts {
   const notifier = new PostgresNotifier(database)
   return {
@@ -178,6 +202,7 @@ function driverOf(
   const peers = new PostgresPeers(parts)
   const schedules = new PostgresSchedules(parts)
   const topics = new PostgresTopics(parts)
+  const health = new PostgresHealth(database)
   return {
     name: 'postgres',
     lacks: codec === 'json' ? ['maps.entities'] : [],
@@ -200,11 +225,9 @@ function driverOf(
     migration: postgresMigration(database, notifier),
     isWithin: () => own.current !== undefined,
     within: (transaction, call) => own.run(transaction, call),
-    connect: ({ prepares = true, maintains = true, ...call }) =>
-      database.calls.run({ timeout: connectMs, ...call }, async (signal) => {
-        await checkSettings(database, signal)
-        await prepareSchema(database, codec, signal, prepares)
-        await checkPrivacy(database, signal)
+    connect: ({ maintains = true, ...options }) =>
+      withTables(database, { codec, connectMs }, options, async (signal) => {
+        health.begin({ ...options, maintains })
         if (confirmReads && !isCleaning) await followStandby(database, signal)
         if (!maintains) return
         if (!isCleaning) keepUp(parts, historyMs)
@@ -212,7 +235,7 @@ function driverOf(
         void schedules.run()
       }),
     outcome: (operationId, call) => parts.outcomes.outcome(operationId, call),
-    ping: (call) => database.calls.run(call, (signal) => checkWritable(database, signal)),
+    ping: (call) => database.calls.run(call, (signal) => health.ping(signal)),
     async close() {
       await Promise.all([queues.close(), topics.close(), leases.close(), peers.close()])
       deputy.close()

@@ -2,6 +2,7 @@
 
 import { performance } from 'node:perf_hooks'
 import { withJitter } from '../../base/backoff.ts'
+import { parseHeaders } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
@@ -241,7 +242,7 @@ function messageOf(row: TakenRow, token: bigint, values: StoredValues, queue: st
     id: messageId(0, Number(row.id)),
     key: row.key === null ? '' : textOf(row.key),
     payload: isLeftOut ? row.payload : values.fromStored(row.payload),
-    headers: row.headers === '{}' ? {} : JSON.parse(row.headers),
+    headers: parseHeaders(row.headers),
     attempt: row.attempt,
     sentAt: Number(row.sentAt),
     leaseMs: row.leaseMs === null ? Number.POSITIVE_INFINITY : Number(row.leaseMs),

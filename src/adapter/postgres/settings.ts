@@ -3,6 +3,8 @@
 import { TroupeError } from '../../base/error.ts'
 import { warn } from '../shared/warning.ts'
 import type { Database, Statement } from './database.ts'
+import { READ_ONLY_HINT } from './failure.ts'
+import { PINNED } from './session.ts'
 
 const LEAST_VERSION = 13
 
@@ -15,6 +17,7 @@ interface Setting {
   readonly remedy: string
 }
 
+/** The driver corrects most of these on its own connections (`session.ts`), but not behind a pooler. */
 const SETTINGS: readonly Setting[] = [
   {
     name: 'fsync',
@@ -30,9 +33,39 @@ const SETTINGS: readonly Setting[] = [
   },
   {
     name: 'default_transaction_isolation',
-    isRight: (value) => value === 'read committed',
+    isRight: (value) => value.startsWith('read '),
     why: 'the driver locks rows and then reads them',
     remedy: "ALTER ROLE … SET default_transaction_isolation = 'read committed'",
+  },
+  {
+    name: 'session_replication_role',
+    isRight: (value) => value !== 'replica',
+    why: 'the triggers of the driver would not fire',
+    remedy: 'ALTER ROLE … SET session_replication_role = origin',
+  },
+  {
+    name: 'extra_float_digits',
+    isRight: (value) => Number(value) >= 0,
+    why: 'times and offsets would be rounded',
+    remedy: 'ALTER ROLE … SET extra_float_digits = 1',
+  },
+  {
+    name: 'array_nulls',
+    isRight: (value) => value === 'on',
+    why: 'the driver cannot pass arrays with gaps',
+    remedy: 'ALTER ROLE … SET array_nulls = on',
+  },
+  {
+    name: 'exit_on_error',
+    isRight: (value) => value === 'off',
+    why: 'each conflict would end a connection',
+    remedy: 'ALTER ROLE … SET exit_on_error = off',
+  },
+  {
+    name: 'plpgsql.extra_errors',
+    isRight: (value) => !/all|too_many_rows|strict_multi_assignment/i.test(value),
+    why: 'functions of the driver may fail',
+    remedy: "ALTER ROLE … SET plpgsql.extra_errors = 'none'",
   },
   {
     name: 'server_encoding',
@@ -43,7 +76,21 @@ const SETTINGS: readonly Setting[] = [
 ]
 
 const ASK: Statement = {
-  text: `SELECT coalesce(current_setting(name, true), '') AS value FROM unnest($1::text[]) name`,
+  text: `SELECT coalesce(pg_catalog.current_setting(name, true), '') AS value FROM pg_catalog.unnest($1::text[]) name`,
+  isWrite: false,
+}
+
+/**
+ * Finds a function that takes the place of a built-in one: it comes first in the path, or fits an array of the driver
+ * better. The functions of extensions are compatible.
+ */
+const SHADOWING: Statement = {
+  text: `SELECT own.oid::regprocedure::text AS name FROM pg_proc own
+    WHERE own.oid >= 16384 AND pg_function_is_visible(own.oid) AND EXISTS (
+      SELECT FROM pg_proc WHERE proname = own.proname AND pronamespace = 'pg_catalog'::regnamespace AND oid <> own.oid
+        AND (proargtypes = own.proargtypes OR proargtypes[0] = 'anyarray'::regtype AND pronargs = own.pronargs
+          AND own.proargtypes[0] = ANY ('{_bytea,_int8,_text}'::regtype[]))
+    ) AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_proc'::regclass AND objid = own.oid AND deptype = 'e')`,
   isWrite: false,
 }
 
@@ -57,17 +104,19 @@ const IS_EXPOSED: Statement = {
   isWrite: false,
 }
 
-/** It reads a table, so that it also waits for a synchronous standby. */
-const IS_READ_ONLY: Statement = {
-  text: `SELECT current_setting('transaction_read_only') AS value FROM @.about`,
-  isWrite: false,
-}
+const IS_READ_ONLY = `SELECT current_setting('transaction_read_only') AS value`
 
 /** Rejects with `UNSUPPORTED` if the server is too old or has a wrong setting. */
-export async function checkSettings(database: Database, signal: AbortSignal): Promise<void> {
-  const names = ['server_version_num', OF_NEON, 'synchronous_standby_names', ...SETTINGS.map(({ name }) => name)]
+export async function checkSettings(database: Database, signal: AbortSignal, tell: typeof warn = warn): Promise<void> {
+  const names = [
+    'server_version_num',
+    OF_NEON,
+    'synchronous_standby_names',
+    'search_path',
+    ...SETTINGS.map(({ name }) => name),
+  ]
   const rows = await database.run<{ value: string }>(ASK, [names], signal)
-  const [version = '0', neon, standbys, ...values] = rows.map(({ value }) => value)
+  const [version = '0', neon, standbys, path, ...values] = rows.map(({ value }) => value)
   const needsFsync = database.receipt.durability === 'disk' && neon === ''
   const release = Math.floor(Number(version) / 10_000)
   if (release < LEAST_VERSION) {
@@ -79,7 +128,7 @@ export async function checkSettings(database: Database, signal: AbortSignal): Pr
   for (const [at, { name, isRight, why, remedy }] of SETTINGS.entries()) {
     const value = values[at] ?? ''
     if (name === 'synchronous_commit' && value === 'local' && standbys !== '') {
-      warn(
+      tell(
         'TROUPE_POSTGRES',
         `PostgreSQL has \`${name}\` = 'local', so a failover may lose acknowledged writes: run ${remedy}`,
       )
@@ -91,6 +140,13 @@ export async function checkSettings(database: Database, signal: AbortSignal): Pr
       { details: { setting: name, value } },
     )
   }
+  const [shadow] = path === PINNED.search_path ? [] : await database.run<{ name: string }>(SHADOWING, [], signal)
+  if (shadow === undefined) return
+  throw new TroupeError(
+    'UNSUPPORTED',
+    `with \`search_path\` = '${path}', the function ${shadow.name} hides one of PostgreSQL: give Troupe a role of its own, and run ALTER ROLE … SET search_path = pg_catalog`,
+    { details: { setting: 'search_path', value: path } },
+  )
 }
 
 /** Warns if Supabase's API may serve the driver's tables to everybody. */
@@ -103,8 +159,10 @@ export async function checkPrivacy(database: Database, signal: AbortSignal): Pro
 }
 
 /** Rejects unless the server answers and accepts writes. */
-export async function checkWritable(database: Database, signal: AbortSignal): Promise<void> {
-  const [row] = await database.run<{ value: string }>(IS_READ_ONLY, [], signal)
+export async function checkWritable(database: Database, signal: AbortSignal, hasTables = true): Promise<void> {
+  // A statement that reads a table also waits for a synchronous standby.
+  const text = hasTables ? `${IS_READ_ONLY} FROM @.about` : IS_READ_ONLY
+  const [row] = await database.run<{ value: string }>({ text, isWrite: false }, [], signal)
   if (row?.value !== 'on') return
-  throw new TroupeError('NO_QUORUM', 'PostgreSQL is read-only: check that the address leads to the primary')
+  throw new TroupeError('NO_QUORUM', `PostgreSQL is read-only: ${READ_ONLY_HINT}`)
 }

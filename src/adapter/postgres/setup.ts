@@ -1,8 +1,9 @@
 /** Writes the SQL with which an administrator prepares a database for a user who may not create tables. */
 
 import { badArgument, checkChoice, refuseUnknownOptions } from '../../base/argument.ts'
-import { inSchema } from './database.ts'
+import type { Millis } from '../../base/time.ts'
 import { checkSchema, VERSIONS } from './migration.ts'
+import { upgradeOf } from './upgrade.ts'
 
 /** Options of `postgresSetup`. */
 export interface PostgresSetupOptions {
@@ -16,6 +17,8 @@ export interface PostgresSetupOptions {
 
 const OPTIONS: ReadonlySet<string> = new Set<keyof PostgresSetupOptions>(['user', 'schema', 'codec'])
 const MOST_NAME_BYTES = 63
+/** How long the SQL tries to lock tables that are in use. */
+const LOCKING_MS: Millis = 60_000
 
 /**
  * Returns the SQL that creates or upgrades the driver's tables, and lets a user use them. It connects to nothing. An
@@ -33,29 +36,10 @@ export function postgresSetup(options: PostgresSetupOptions): string {
     throw badArgument('user', `the name of a role, of at most ${MOST_NAME_BYTES} bytes`, user)
   }
   const role = `"${user.replaceAll('"', '""')}"`
-  return `${inSchema(schema, tablesOf(schema, codec ?? 'troupe'))}
+  return `${upgradeOf(VERSIONS, { schema, codec: codec ?? 'troupe', patienceMs: LOCKING_MS })}
 GRANT USAGE ON SCHEMA "${schema}" TO ${role};
 GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA "${schema}" TO ${role};
 GRANT USAGE, SELECT, UPDATE ON ALL SEQUENCES IN SCHEMA "${schema}" TO ${role};
 GRANT EXECUTE ON ALL ROUTINES IN SCHEMA "${schema}" TO ${role};
-`
-}
-
-/** One statement, so that it changes everything or nothing, also inside the transaction of a migration tool. */
-function tablesOf(schema: string, codec: string): string {
-  const changes = VERSIONS.map((change, at) => `IF present <= ${at} THEN EXECUTE $change$${change}$change$; END IF;`)
-  return `-- Creates the tables of Troupe, or upgrades them to version ${VERSIONS.length}.
-DO $setup$
-DECLARE
-  present int := 0;
-BEGIN
-PERFORM pg_advisory_xact_lock(hashtext('troupe'), hashtext('${schema}'));
-IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}') THEN CREATE SCHEMA "${schema}"; END IF;
-IF EXISTS (SELECT FROM pg_tables WHERE schemaname = '${schema}' AND tablename = 'about') THEN
-  SELECT version INTO present FROM @.about;
-END IF;
-${changes.join('\n')}
-UPDATE @.about SET version = greatest(version, ${VERSIONS.length}), codec = coalesce(codec, '${codec}');
-END $setup$;
 `
 }

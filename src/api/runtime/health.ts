@@ -105,7 +105,7 @@ export class HealthChecks {
     )
     const problems = cluster.status === 'fulfilled' ? writeProblems(cluster.value).map(({ message }) => message) : []
     const unwritable = [...problems, ...new Set(failures), ...denied, ...(bar === undefined ? [] : [barReason(bar)])]
-    const isReached = needed.status === 'fulfilled' && (hasStatusOfBroker || !isStalled(cluster))
+    const isReached = hasAnswered(needed) && (hasStatusOfBroker || !isStalled(cluster))
     const isReady =
       this.#serves(isReached, cluster) && ended.length === 0 && (bar === undefined || bar.state === 'frozen')
     return { isReady, isWritable: unwritable.length === 0, reasons: [...unwritable, ...ended] }
@@ -127,6 +127,11 @@ export class HealthChecks {
     const isProbed = this.#ports.retire() || this.#ports.clock.now() - this.#askedAt < PROBED_MS
     if (isProbed) await pause(this.#ports, notice)
   }
+}
+
+/** A fault of one queue concerns all replicas at once, so it must not take them from the load balancer. */
+function hasAnswered(ping: PromiseSettledResult<void>): boolean {
+  return ping.status === 'fulfilled' || (isTroupeError(ping.reason) && ping.reason.details.isReached === true)
 }
 
 /** An engine such as etcd tells only in its status that it has no majority. Troupe's own nodes answer the ping. */

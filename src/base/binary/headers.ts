@@ -51,6 +51,14 @@ export function decodeHeaders(bytes: Uint8Array): Headers {
   return headers
 }
 
+/** Reads headers from the JSON of any program. Numbers and booleans become strings, and other values are left out. */
+export function parseHeaders(json: string): Headers {
+  const parsed: unknown = json === '{}' ? null : JSON.parse(json)
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) return {}
+  const plain = Object.entries(parsed).filter(([, value]) => typeof value !== 'object')
+  return Object.fromEntries(plain.map(([name, value]) => [name, String(value)]))
+}
+
 /** Whether encoded headers have one of this name. Faster than `decodeHeaders`, because it decodes no value. */
 export function hasHeader(bytes: Uint8Array, name: string): boolean {
   if (bytes.length === 0) return false

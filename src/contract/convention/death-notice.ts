@@ -3,7 +3,13 @@
  * notice queue that exists for the queue. See docs/decisions/0080-engines-send-death-notices.md.
  */
 
-import { encodeHeaders, HEADERS_LIMIT_BYTES, type Headers, withoutOrigin } from '../../base/binary/headers.ts'
+import {
+  encodeHeaders,
+  HEADERS_LIMIT_BYTES,
+  type Headers,
+  parseHeaders,
+  withoutOrigin,
+} from '../../base/binary/headers.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { DeathReason } from '../contract.ts'
 import { messageId } from './message.ts'
@@ -64,6 +70,6 @@ export function deathOf(notice: { readonly id: string; readonly headers: Headers
     ...known,
     id: messageId(Number.parseInt(notice.id, 10), known.number),
     error: Uint8Array.from(error.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)),
-    headers: withoutOrigin(JSON.parse(headers)),
+    headers: withoutOrigin(parseHeaders(headers)),
   }
 }

@@ -58,6 +58,8 @@ export interface ConnectOptions extends CallOptions {
   readonly prepares?: boolean
   /** Whether the driver works for all programs in the background, such as firing schedules. Default true. */
   readonly maintains?: boolean
+  /** Writes to the program's log. Call it for a lasting error of work in the background, which no caller gets. */
+  readonly report?: (error: Error) => void
 }
 
 /** The members that every driver has. */
@@ -92,7 +94,8 @@ export interface Connection {
   outcome?(operationId: string, options: CallOptions): Promise<OperationOutcome>
   /**
    * Asks the engine whether it accepts writes now, for `troupe.health`. Reject within the `timeout` if it does not. Omit
-   * this method if `status` tells that.
+   * this method if `status` tells that. If only some work fails, give the error `details: { isReached: true }`: the
+   * program then stays ready.
    */
   ping?(options: CallOptions): Promise<void>
   /**

@@ -17,9 +17,6 @@ export function isBetween(from: string, until: string): string {
  * keys that PostgreSQL can compress. Functions take whole keys, and the table `changes` has whole keys.
  */
 export const LONG_KEYS: string = `
--- All other statements on a table wait behind these, so they must not wait long for a backup or a transaction.
-SET LOCAL lock_timeout = '2s';
-
 -- A hash index takes values of any length.
 DROP INDEX @.holds_name;
 CREATE INDEX holds_name ON @.holds USING hash (name);
