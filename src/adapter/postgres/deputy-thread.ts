@@ -12,7 +12,11 @@ import type { Errand, PostgresDeputyData } from './deputy.ts'
 import { AS_ENCODED, numbersArray } from './encoding.ts'
 import { Servers } from './servers.ts'
 
-const RENEW: Statement = { text: 'SELECT @.renew($1) AS id UNION ALL SELECT @.vouch($2)', isWrite: false }
+const CARRY: Statement = {
+  text: 'SELECT unnest($3::bigint[]) AS id EXCEPT SELECT id FROM @.carry($1, $2, $3)',
+  isWrite: false,
+}
+const VOUCH: Statement = { text: 'SELECT @.vouch($1) AS id', isWrite: false, isUnlogged: true }
 const PING: Statement = { text: 'SELECT', isWrite: false }
 const LOOK_MS: Millis = 50
 /** The pool closes a connection that is idle for 10 s, and a blocked program could not give the password for a new one. */
@@ -38,7 +42,7 @@ async function serve({ address, password, schema, port }: PostgresDeputyData): P
   port.postMessage(null)
   for (let pingedAt = clock.now(); !closing.aborted; await pauseUnlessAborted(REAL_TIME, LOOK_MS, closing)) {
     // A failed renewal needs no handling, because the next look repeats it.
-    await renewLate(database, errands).catch(() => {})
+    for (const table of ['holds', 'members'] as const) await renewLate(database, errands, table).catch(() => {})
     if (clock.now() - pingedAt < PING_MS) continue
     await ping()
     pingedAt = clock.now()
@@ -46,19 +50,26 @@ async function serve({ address, password, schema, port }: PostgresDeputyData): P
   if (typeof password === 'object') password.close()
 }
 
-async function renewLate(database: Database, errands: Map<Errand, SharedRenewals>): Promise<void> {
+/** Renews all errands of a table if one is late. The program's places in lines then expire: it could not take a lock. */
+async function renewLate(
+  database: Database,
+  errands: Map<Errand, SharedRenewals>,
+  table: Errand['table'],
+): Promise<void> {
   const now = REAL_TIME.clock.now()
   for (const [errand, { isEnded }] of errands) if (isEnded) errands.delete(errand)
-  const late = [...errands].filter(
-    ([{ ttl, pauseLimit }, { sentAt, answeredAt, deputyAt }]) =>
-      now >= sentAt + ttl * LATE && now >= deputyAt + ttl / 4 && now - answeredAt < pauseLimit,
+  const all = [...errands].filter(
+    ([errand, { answeredAt }]) => errand.table === table && now - answeredAt < errand.pauseLimit,
   )
-  if (late.length === 0) return
-  const idsIn = (table: Errand['table']): Uint8Array =>
-    numbersArray(late.filter(([errand]) => errand.table === table).map(([{ id }]) => id))
-  const rows = await database.query<{ id: bigint }>({ timeout: ANSWER_MS }, RENEW, [idsIn('holds'), idsIn('members')])
+  const [late] =
+    all.find(([{ ttl }, { sentAt, deputyAt }]) => now >= sentAt + ttl * LATE && now >= deputyAt + ttl / 4) ?? []
+  if (late === undefined) return
+  const ids = numbersArray(all.map(([{ id }]) => id))
+  const term = Math.ceil(all.reduce((most, [{ ttl }]) => Math.max(most, ttl), 0))
+  const [statement, values] = table === 'holds' ? [CARRY, [late.program ?? null, term, ids]] : [VOUCH, [ids]]
+  const rows = await database.query<{ id: bigint }>({ timeout: ANSWER_MS }, statement, values)
   const renewed = new Set(rows.map(({ id }) => id))
-  for (const [{ id }, renewals] of late) if (renewed.has(id)) renewals.deputyAt = now
+  for (const [{ id }, renewals] of all) if (renewed.has(id)) renewals.deputyAt = now
 }
 
 async function ask(passwords: MessagePort): Promise<string> {

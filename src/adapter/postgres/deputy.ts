@@ -15,6 +15,8 @@ import type { Login } from './client.ts'
 export interface Errand {
   readonly table: 'holds' | 'members'
   readonly id: bigint
+  /** The program that carries the hold. */
+  readonly program?: bigint
   /** How long one renewal lasts. */
   readonly ttl: Millis
   /** How long the deputy continues after the last answer to the program's own renewals. */

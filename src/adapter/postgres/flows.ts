@@ -126,7 +126,11 @@ export class PostgresFlows implements Flows {
             if (message === undefined || message.state === 'done') return message?.result
             if (message.state === 'dead') throw deadLetter(queue, message)
             isRequest = message.headers[REQUEST_HEADER] !== undefined
-            await wakeup.wait(signal)
+            await notifier.until(
+              wakeup,
+              [{ kind: 'result', name: queue, numbers: [readMessageId(id, 1).number] }],
+              signal,
+            )
             signal.throwIfAborted()
           }
         }),

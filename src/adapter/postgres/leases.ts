@@ -10,17 +10,24 @@ import { leaseEnded } from '../shared/errors.ts'
 import type { Database, Statement } from './database.ts'
 import type { PostgresDeputy } from './deputy.ts'
 import { newId, numbersArray } from './encoding.ts'
+import type { PostgresParts } from './parts.ts'
+import { type Asker, type Inquiry, type PostgresPoll, ROUND_MS } from './poll.ts'
+import { RENEWAL } from './schema/poll-functions.ts'
 import { Slowness } from './slowness.ts'
 import type { PostgresWrites } from './writes.ts'
 
 /** How often the driver looks at each lease. The shortest lease has 1000 ms. */
 const CHECK_MS: Millis = 150
+/** The parts of its `ttl` after which a lease joins the poll, and after which it gets a statement of its own. */
+const DUE = 0.24
+const LATE = 0.45
+/** The pace of the locks that the program carries. */
+const CARRIED = -1
 /** How long the driver tries to end a lost or unneeded lease. If that fails, the lease expires. */
 const RELEASE: CallOptions = { timeout: 2000 }
 
 /** The statement that renews leases. It has the same effect if it is repeated. */
 const RENEW: Statement = { text: 'SELECT @.renew($1) AS holder', isWrite: false }
-const RENEW_FOR: Statement = { text: 'SELECT @.renew_for($1, $2) AS holder', isWrite: false }
 const END: Statement = { text: 'SELECT @.release($1, $2)', isWrite: false }
 const CREATE: Statement = {
   text: 'INSERT INTO @.holds (holder, ttl, expires_at) VALUES ($1, $2, @.clock() + $2) ON CONFLICT (holder) DO NOTHING',
@@ -37,8 +44,8 @@ interface Grant {
 class Kept {
   readonly ttl: Millis
   /**
-   * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the deputy renews has the
-   * negative of its `ttl`: its terms grow while the server is slow, because losing it makes the server slower still.
+   * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the deputy renews is
+   * `CARRIED`: its terms grow while the server is slow, because losing it makes the server slower still.
    */
   readonly pace: number
   readonly #lost = new AbortController()
@@ -52,7 +59,7 @@ class Kept {
 
   constructor(ttl: Millis, { sentAt, term }: Grant, shared: SharedRenewals | undefined) {
     this.ttl = ttl
-    this.pace = shared === undefined ? Math.floor(Math.log2(ttl)) : -ttl
+    this.pace = shared === undefined ? Math.floor(Math.log2(ttl)) : CARRIED
     this.renewedAt = sentAt
     this.endsAt = sentAt + term
     this.#shared = shared
@@ -68,10 +75,10 @@ class Kept {
   }
 
   renewed({ sentAt, term }: Grant): void {
-    this.renewedAt = sentAt
+    this.renewedAt = Math.max(this.renewedAt, sentAt)
     this.endsAt = Math.max(this.endsAt, sentAt + term)
     if (this.#shared === undefined) return
-    this.#shared.sentAt = sentAt
+    this.#shared.sentAt = this.renewedAt
     this.#shared.answeredAt = performance.now()
   }
 
@@ -86,17 +93,30 @@ class Kept {
   }
 }
 
+type Entries = readonly (readonly [holder: bigint, kept: Kept])[]
+
 export class PostgresLeases implements Leases {
   readonly slowness: Slowness = new Slowness()
   readonly #database: Database
   readonly #writes: PostgresWrites
   readonly #deputy: PostgresDeputy
   readonly #kept = new Map<bigint, Kept>()
+  readonly #poll: PostgresPoll
+  /** The places in lines that the program carries, each with its `ttl`. */
+  readonly #places = new Map<bigint, Millis>()
+  readonly #askers: Readonly<Record<'carried' | 'others', Asker>> = {
+    carried: { everyMs: () => this.#shortest(true) / 3, inquire: (sentAt) => this.#carry(sentAt) },
+    others: {
+      everyMs: () => Math.min(ROUND_MS, this.#shortest(false) / 3),
+      inquire: (sentAt) => this.#renewDue(sentAt),
+    },
+  }
   #timer: NodeJS.Timeout | undefined
   /** The paces whose renewal is under way. */
   readonly #renewing = new Set<number>()
 
-  constructor(database: Database, writes: PostgresWrites, deputy: PostgresDeputy) {
+  constructor({ database, deputy, poll }: PostgresParts, writes: PostgresWrites) {
+    this.#poll = poll
     this.#database = database
     this.#writes = writes
     this.#deputy = deputy
@@ -134,16 +154,27 @@ export class PostgresLeases implements Leases {
     { ttl, pauseLimit }: Pick<AcquireOptions, 'ttl' | 'pauseLimit'>,
     grant: Grant,
   ): Pick<Hold, 'lost'> {
-    const errand = pauseLimit === undefined ? undefined : ({ table: 'holds', id: holder, ttl, pauseLimit } as const)
+    const errand =
+      pauseLimit === undefined
+        ? undefined
+        : ({ table: 'holds', id: holder, program: this.#poll.program, ttl, pauseLimit } as const)
     const kept = new Kept(ttl, grant, errand && this.#deputy.take(errand, grant.sentAt))
     this.#kept.set(holder, kept)
+    this.#places.delete(holder)
+    this.#poll.add(this.#askers[errand === undefined ? 'others' : 'carried'], ttl / 3)
     this.#timer ??= setInterval(() => this.#check(), CHECK_MS)
     return kept
   }
 
+  /** Renews a place in a line together with the carried locks, until it is kept, ended or forgotten. */
+  carryPlace(holder: bigint, ttl: Millis): void {
+    this.#places.set(holder, ttl)
+    this.#poll.add(this.#askers.carried, ttl / 3)
+  }
+
   /** Ends a lock, a place in the line or a lease, even if it has ended already. */
   async end(holder: bigint, options: CallOptions = RELEASE, successor?: Uint8Array): Promise<void> {
-    this.#forget(holder)
+    this.forget(holder)
     await this.#database.query(options, END, [holder, successor ?? null])
   }
 
@@ -153,7 +184,9 @@ export class PostgresLeases implements Leases {
     await Promise.allSettled(all.map(([holder]) => this.end(holder)))
   }
 
-  #forget(holder: bigint): void {
+  /** Stops renewing a lock, a place or a lease. */
+  forget(holder: bigint): void {
+    this.#places.delete(holder)
     this.#kept.get(holder)?.end()
     this.#kept.delete(holder)
     if (this.#kept.size > 0) return
@@ -164,36 +197,85 @@ export class PostgresLeases implements Leases {
   #check(): void {
     const now = performance.now()
     for (const [holder, { lost }] of this.#kept) if (lost.aborted) void this.end(holder).catch(() => {})
-    const due = new Set<number>()
-    for (const { pace, renewedAt, ttl } of this.#kept.values()) if (now >= renewedAt + ttl / 3) due.add(pace)
-    for (const pace of due) if (!this.#renewing.has(pace)) void this.#renew(pace, now)
+    const late = [...this.#kept].filter(([, { renewedAt, ttl }]) => now >= renewedAt + ttl * LATE)
+    for (const [, { pace }] of late) {
+      if (this.#renewing.has(pace)) continue
+      this.#renewing.add(pace)
+      const renewal =
+        pace === CARRIED
+          ? this.#poll.ask([this.#carry(now)], this.slowness.termOf(this.#shortest(true)) / 2)
+          : this.#renewLate(
+              late.filter(([, kept]) => kept.pace === pace),
+              now,
+            )
+      void renewal.then(() => this.#renewing.delete(pace))
+    }
   }
 
-  /** Renews all leases of a pace, also the younger ones, so that from then on they are due together. */
-  async #renew(pace: number, sentAt: Millis): Promise<void> {
-    this.#renewing.add(pace)
-    const due = [...this.#kept].filter(([, kept]) => kept.pace === pace)
-    const shortest = due.reduce((least, [, { ttl }]) => Math.min(least, ttl), Number.POSITIVE_INFINITY)
-    const term = pace < 0 ? this.slowness.termOf(shortest) : undefined
-    const call = { timeout: term === undefined ? shortest / 3 : term / 2 }
+  #all(isCarried: boolean): Entries {
+    return [...this.#kept].filter(([, { pace }]) => (pace === CARRIED) === isCarried)
+  }
+
+  #ttls(isCarried: boolean): readonly Millis[] {
+    return [
+      ...new Set([...this.#all(isCarried).map(([, { ttl }]) => ttl), ...(isCarried ? this.#places.values() : [])]),
+    ]
+  }
+
+  #shortest(isCarried: boolean): Millis {
+    return Math.min(...this.#ttls(isCarried))
+  }
+
+  /** Renews all carried locks and places with one row. They share the term of the longest `ttl`. */
+  #carry(sentAt: Millis): Inquiry {
+    const held = this.#all(true)
+    const term = this.slowness.termOf(Math.max(...this.#ttls(true)))
+    const holders = [...held.map(([holder]) => holder), ...this.#places.keys()]
+    return {
+      questions: holders.map((holder) => ({ kind: 'carried', numbers: [holder, this.#poll.program, term] })),
+      isDurable: held.length > 0,
+      answered: (answers) => this.#note(held, answers, sentAt, term),
+      failed: () => this.slowness.note(sentAt),
+    }
+  }
+
+  /** Renews all leases of a pace if one of them is due, so that from then on they are due together. */
+  #renewDue(sentAt: Millis): Inquiry {
+    const all = this.#all(false)
+    const paces = new Set(all.flatMap(([, { pace, renewedAt, ttl }]) => (sentAt >= renewedAt + ttl * DUE ? pace : [])))
+    const due = all.filter(([, { pace }]) => paces.has(pace))
+    return {
+      questions: due.map(([holder]) => ({ kind: 'lease', numbers: [holder] })),
+      isDurable: due.length > 0,
+      answered: (answers) => this.#note(due, answers, sentAt),
+    }
+  }
+
+  /** Renews leases that the poll has missed. Unlike the poll, it waits for their rows. */
+  async #renewLate(late: Entries, sentAt: Millis): Promise<void> {
+    const timeout = late.reduce((least, [, { ttl }]) => Math.min(least, ttl / 3), Number.POSITIVE_INFINITY)
+    const holders = late.map(([holder]) => holder)
     try {
-      const holders = numbersArray(due.map(([holder]) => holder))
-      const rows = await (term === undefined
-        ? this.#database.query<{ holder: bigint }>(call, RENEW, [holders])
-        : this.#database.query<{ holder: bigint }>(call, RENEW_FOR, [holders, term]))
+      const rows = await this.#database.query<{ holder: bigint }>({ timeout }, RENEW, [numbersArray(holders)])
       const renewed = new Set(rows.map(({ holder }) => holder))
-      for (const [holder, kept] of due) {
-        if (renewed.has(holder)) kept.renewed({ sentAt, term: term ?? kept.ttl })
-        else if (this.#kept.get(holder) === kept) {
-          this.#forget(holder)
-          kept.lose('has ended in PostgreSQL')
-        }
-      }
+      this.#note(
+        late,
+        holders.map((holder) => (renewed.has(holder) ? RENEWAL.done : RENEWAL.gone)),
+        sentAt,
+      )
     } catch {
       // Go on after a failure: the next check tries again, or gives the lease up.
-    } finally {
-      this.slowness.note(sentAt)
-      this.#renewing.delete(pace)
+    }
+  }
+
+  #note(asked: Entries, answers: readonly number[], sentAt: Millis, term?: Millis): void {
+    this.slowness.note(sentAt)
+    for (const [at, [holder, kept]] of asked.entries()) {
+      if (answers[at] === RENEWAL.done) kept.renewed({ sentAt, term: term ?? kept.ttl })
+      else if (answers[at] === RENEWAL.gone && this.#kept.get(holder) === kept) {
+        this.forget(holder)
+        kept.lose('has ended in PostgreSQL')
+      }
     }
   }
 }

@@ -16,10 +16,19 @@ import { bytesOf, newId, textOf } from './encoding.ts'
 import type { PostgresLeases } from './leases.ts'
 import { type PostgresNotifier, topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
+import type { Question } from './poll.ts'
+import { SUM_LIMIT } from './schema/poll-functions.ts'
 import { LockWaiters } from './waiters.ts'
 
+/** The least `ttl` of a lock with a `pauseLimit`. Its program then renews it twice a second. */
+const CARRIED_TTL_MS: Millis = 1500
+
 /** The statement that acquires a lock. It has the same effect if it is repeated. */
-const ACQUIRE: Statement = { text: 'SELECT * FROM @.acquire($1, $2, $3, $4, $5, $6, $7, $8)', isWrite: false }
+const ACQUIRE: Statement = {
+  text: `SELECT *, CASE WHEN token IS NULL AND NOT $8 THEN @.end_programs(@.clock()) END AS "mayBeFree"
+    FROM @.acquire($1, $2, $3, $4, $5, $6, $7, $8)`,
+  isWrite: false,
+}
 const VERIFY: Statement = {
   text: 'SELECT EXISTS (SELECT FROM @.holds WHERE name = $1 AND token = $2 AND expires_at > @.clock()) AS "isHeld"',
   isWrite: false,
@@ -45,15 +54,17 @@ export class PostgresLocks implements Locks, Elections {
   readonly #leases: PostgresLeases
   readonly #waiters: LockWaiters
 
-  constructor({ database, notifier, deputy }: PostgresParts, leases: PostgresLeases) {
+  constructor(parts: PostgresParts, leases: PostgresLeases) {
+    const { database, notifier, deputy } = parts
     this.#database = database
     this.#notifier = notifier
     this.#deputy = deputy
     this.#leases = leases
-    this.#waiters = new LockWaiters(database, notifier)
+    this.#waiters = new LockWaiters(parts)
   }
 
-  async acquire(name: string, options: AcquireOptions): Promise<Hold> {
+  async acquire(name: string, given: AcquireOptions): Promise<Hold> {
+    const options = given.pauseLimit === undefined ? given : { ...given, ttl: Math.max(given.ttl, CARRIED_TTL_MS) }
     const holder = newId()
     const late = `'${name}' was not free before the timeout passed: try again, or allow more time`
     try {
@@ -62,6 +73,7 @@ export class PostgresLocks implements Locks, Elections {
       // End the request at the server: its place in the line, or a lock whose answer was lost, would block others until
       // it expires. A request that was refused has ended there already.
       if (!isTroupeError(error, 'LOCKED', 'CONFLICT')) void this.#end(name, holder).catch(() => {})
+      this.#leases.forget(holder)
       throw error
     }
   }
@@ -103,7 +115,7 @@ export class PostgresLocks implements Locks, Elections {
         const state = candidates.map(({ token }) => token ?? 'waits').join()
         if (last !== `=${state}`) yield statusOf(name, candidates)
         last = `=${state}`
-        await wakeup.wait(signal)
+        await this.#notifier.until(wakeup, [questionOf(name, candidates)], signal)
         signal.throwIfAborted()
       }
     } finally {
@@ -118,7 +130,7 @@ export class PostgresLocks implements Locks, Elections {
     const termNow = (): Millis => (options.pauseLimit === undefined ? Math.ceil(ttl) : slowness.termOf(ttl))
     const denials = denialRetry(`the request for '${name}'`)
     let [sentAt, term]: [Millis, Millis] = [0, 0]
-    const ask = (): Promise<{ token: bigint | null; other: bigint | null }[]> => {
+    const ask = (): Promise<{ token: bigint | null; other: bigint | null; mayBeFree: boolean | null }[]> => {
       sentAt = performance.now()
       term = termNow()
       const values = [holder, bytesOf(name), permits, of, value, term, Math.ceil(lockDelay), wait]
@@ -142,7 +154,9 @@ export class PostgresLocks implements Locks, Elections {
           release: ({ to, ...call }) => this.#end(name, holder, call, to),
         }
       }
+      if (row?.mayBeFree === true) continue
       if (!wait) throw new TroupeError('LOCKED', `the lock '${name}' is held: try again later, or wait for it`)
+      if (options.pauseLimit !== undefined) this.#leases.carryPlace(holder, ttl)
       await this.#waiters.wait({ holder, topic: topicOf('lock', name), ttl }, signal)
     }
   }
@@ -151,6 +165,12 @@ export class PostgresLocks implements Locks, Elections {
     await this.#leases.end(holder, options, successor)
     this.#notifier.notify(topicOf('lock', name))
   }
+}
+
+function questionOf(name: string, candidates: readonly Candidate[]): Question {
+  const tokens = candidates.flatMap(({ token }) => token ?? [])
+  const sum = tokens.reduce((total, token) => total + token, 0n) % SUM_LIMIT
+  return { kind: 'lock', name: Buffer.from(name).toString('hex'), numbers: [candidates.length, tokens.length, sum] }
 }
 
 function statusOf(name: string, candidates: readonly Candidate[]): LockStatus {

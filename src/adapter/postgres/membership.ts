@@ -1,5 +1,5 @@
 /**
- * The presence of this program in one room. One statement at a time renews it, posts parcels and collects those of the
+ * The presence of this program in one room. One statement at a time posts parcels and collects those of the
  * other members. Each statement can be repeated, so a lost connection loses no message.
  */
 
@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { withJitter } from '../../base/backoff.ts'
 import { messageOf } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { pauseUnlessAborted } from '../../call/pause.ts'
+import { pauseUnlessAborted, repeat } from '../../call/pause.ts'
 import { isRetryable } from '../../call/retry.ts'
 import type { Membership, PeerHandler } from '../../contract/contract.ts'
 import { closed } from '../../contract/errors.ts'
@@ -20,6 +20,7 @@ import { bytesArray, bytesOf, newId, numbersArray } from './encoding.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { helloOf, PostgresPeer } from './peer.ts'
+import { ROUND_MS } from './poll.ts'
 import { PRESENCE_MS } from './schema/peer-tables.ts'
 
 const JOIN: Statement = { text: 'SELECT @.join_room($1, $2, $3)', isWrite: false, isUnlogged: true }
@@ -29,7 +30,8 @@ const EXCHANGE: Statement = {
   isUnlogged: true,
 }
 const COLLECT: Statement = { text: 'SELECT * FROM @.collect($1)', isWrite: false, isUnlogged: true }
-const RENEW_MS: Millis = 1000
+/** The poll renews the presence each second. After this time without a renewal, the member's own statement does. */
+const RENEW_MS: Millis = 2000
 /** How long a statement may take, and how long statements may fail until the peers count as lost. */
 const SILENCE_MS: Millis = 5000
 const AGAIN_MS: Millis = 200
@@ -126,7 +128,9 @@ export class PostgresMembership implements Membership {
       const { id } = session
       if (pauseLimit !== undefined)
         session.shared = deputy.take({ table: 'members', id, ttl: PRESENCE_MS, pauseLimit }, REAL_TIME.clock.now())
+      const stop = this.#renew(session)
       await notifier.during(topicOf('peer', `${id}`), (wakeup) => this.#keep(session, wakeup))
+      stop()
       if (session.shared !== undefined) session.shared.isEnded = true
       for (const sender of session.peers.keys()) this.#lose(session, sender)
       this.#session = new Session(id + 1n)
@@ -140,6 +144,31 @@ export class PostgresMembership implements Membership {
     this.#wakeup?.wake()
   }
 
+  /** Renews the session until the returned function is called. */
+  #renew(session: Session): () => void {
+    const { notifier, poll } = this.#parts
+    const leave = poll.add({
+      everyMs: () => ROUND_MS,
+      inquire: (sentAt) => ({
+        questions: [{ kind: 'member', name: notifier.listener ?? '', numbers: [session.id] }],
+        answered: ([answer]) => {
+          if (answer === Number.POSITIVE_INFINITY) return session.renewed(sentAt)
+          session.renewedAt = Number.NEGATIVE_INFINITY
+          this.#wakeup?.nudge()
+        },
+      }),
+    })
+    const stop = repeat(REAL_TIME, RENEW_MS, async () => {
+      const left = session.renewedAt + RENEW_MS - REAL_TIME.clock.now()
+      if (left <= 0) this.#wakeup?.nudge()
+      return Math.max(left, AGAIN_MS)
+    })
+    return () => {
+      leave()
+      stop()
+    }
+  }
+
   /** Resolves when the session has ended. */
   async #keep(session: Session, wakeup: Wakeup): Promise<void> {
     const { calls } = this.#parts.database
@@ -151,7 +180,8 @@ export class PostgresMembership implements Membership {
       try {
         if (!(await calls.run({ timeout: SILENCE_MS }, (signal) => this.#exchange(session, signal)))) return
         failingSince = undefined
-        if (!this.#hasLeft) await wakeup.wait(calls.closing, session.renewedAt + RENEW_MS - clock.now())
+        if (!this.#hasLeft)
+          await this.#parts.notifier.until(wakeup, [{ kind: 'parcels', numbers: [session.id] }], calls.closing)
       } catch (error) {
         this.#report(error)
         failingSince ??= clock.now()
@@ -170,8 +200,7 @@ export class PostgresMembership implements Membership {
     session.hasJoined = true
     const now = REAL_TIME.clock.now()
     const isLast = session.pack() && this.#hasLeft
-    // A timer may fire a little early.
-    const isRenewal = now >= session.renewedAt + RENEW_MS * 0.9
+    const isRenewal = now >= session.renewedAt + RENEW_MS
     const purpose = isLast ? 'leave' : isRenewal ? 'renew' : 'look'
     const { listener = null } = notifier
     let parcels = await database.attempt<Parcel>(EXCHANGE, [session.id, purpose, listener, ...session.values], signal)

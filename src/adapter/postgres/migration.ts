@@ -30,6 +30,8 @@ import { PEER_TABLES } from './schema/peer-tables.ts'
 import { QUEUE_COLUMNS } from './schema/queue-columns.ts'
 import { QUEUE_DUPLICATES } from './schema/queue-duplicates.ts'
 import { QUEUE_ENDINGS } from './schema/queue-endings.ts'
+import { POLL_FUNCTIONS } from './schema/poll-functions.ts'
+import { PROGRAM_TABLES } from './schema/program-tables.ts'
 import { QUEUE_LIMITS } from './schema/queue-limits.ts'
 import { QUEUE_OPERATIONS } from './schema/queue-operations.ts'
 import { QUEUE_ORDER } from './schema/queue-order.ts'
@@ -107,6 +109,8 @@ const CHANGES: readonly string[] = [
     QUEUE_ENDINGS,
     FLOW_OUTCOMES,
     OWN_TRANSACTIONS,
+    PROGRAM_TABLES,
+    POLL_FUNCTIONS,
     KEPT_RIGHTS,
   ].join('\n'),
 ]

@@ -8,6 +8,7 @@ import { REAL_TIME } from '../shared/time.ts'
 import { Wakeup } from '../shared/wakeup.ts'
 import type { Database, Statement } from './database.ts'
 import { newId } from './encoding.ts'
+import { type PostgresPoll, type Question, ROUND_MS } from './poll.ts'
 
 /** The longest topic of a notification, which may have 8000 bytes in all. */
 const TOPIC_LENGTH = 1000
@@ -15,23 +16,15 @@ const RECONNECT_MS: Millis = 500
 const PING_MS: Millis = 10_000
 /** The least time between two statements that notify other processes. */
 const GAP_MS: Millis = 5
+/** How often a listening program looks for changes that send no notification, such as the commits of applications. */
+const LOOK_MS: Millis = 500
 const LISTENING: Pauses = { firstMs: 1000, longestMs: 1000 }
 const POLLING: Pauses = { firstMs: 10, longestMs: 250 }
 const NOTIFY: Statement = { text: 'SELECT pg_notify($1, topic) FROM unnest($2::text[]) topic', isWrite: false }
 
-/**
- * The statement that asks whether other processes listen. It compares the names of connections, which everybody may
- * see.
- */
-const OTHERS: Statement = {
-  text: `SELECT EXISTS (
-    SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name LIKE $1 AND application_name <> $2
-  ) AS "isThere"`,
-  isWrite: false,
-}
-
 export class PostgresNotifier {
   readonly #database: Database
+  readonly #poll: PostgresPoll
   readonly #id = newId().toString(36)
   readonly #wakeups = new Map<string, Set<Wakeup>>()
   #unsent = new Set<string>()
@@ -41,7 +34,8 @@ export class PostgresNotifier {
   #isListening = false
   #hasBegun = false
 
-  constructor(database: Database) {
+  constructor(database: Database, poll: PostgresPoll) {
+    this.#poll = poll
     this.#database = database
   }
 
@@ -76,14 +70,31 @@ export class PostgresNotifier {
   }
 
   /**
-   * Asks again whether other processes listen. A process that begins to listen looks for changes by itself until it is
-   * found.
+   * Waits until the loop is woken, the poll finds work for one of its questions, the signal aborts, or `most`
+   * milliseconds have passed.
    */
-  async findOthers(): Promise<void> {
-    const { schema, calls } = this.#database
-    const names = [`${nameOf(schema, '')}%`, nameOf(schema, this.#id)]
-    const [row] = await this.#database.attempt<{ isThere: boolean }>(OTHERS, names, calls.closing)
-    this.#hasOthers = row?.isThere !== false
+  async until(wakeup: Wakeup, questions: readonly Question[], signal: AbortSignal, most?: Millis): Promise<void> {
+    const end = this.#poll.watch(
+      () => questions,
+      () => wakeup.nudge(),
+      () => this.lookMs,
+    )
+    await wakeup.rest(signal, most)
+    end()
+  }
+
+  /** How often the poll looks for the work of a waiting loop. */
+  get lookMs(): Millis {
+    return this.#isListening ? LOOK_MS : POLLING.longestMs
+  }
+
+  /** Keeps asking whether other processes listen. A process that begins to listen relies on its poll until it is found. */
+  followOthers(): void {
+    const questions: Question[] = [{ kind: 'listeners', name: nameOf(this.#database.schema, this.#id) }]
+    const answered = ([answer]: readonly number[]): void => {
+      this.#hasOthers = answer === 0
+    }
+    this.#poll.add({ everyMs: () => ROUND_MS, inquire: () => ({ questions, answered }) })
   }
 
   /** Wakes the loops of a topic, here and in other processes. Call this after the change is committed. */

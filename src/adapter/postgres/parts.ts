@@ -9,12 +9,14 @@ import type { PostgresLine } from './line.ts'
 import type { PostgresNotifier } from './notifier.ts'
 import type { PostgresOutcomes } from './outcomes.ts'
 import type { OwnTransactions } from './own-transactions.ts'
+import type { PostgresPoll } from './poll.ts'
 import type { DefinedQueues } from './queue-rules.ts'
 import type { DefinedTopics } from './topic-rules.ts'
 
 export interface PostgresParts {
   readonly database: Database
   readonly notifier: PostgresNotifier
+  readonly poll: PostgresPoll
   readonly deputy: PostgresDeputy
   readonly defined: DefinedQueues
   readonly definedTopics: DefinedTopics

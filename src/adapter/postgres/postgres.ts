@@ -27,6 +27,7 @@ import { PostgresOutcomes } from './outcomes.ts'
 import { OwnTransactions } from './own-transactions.ts'
 import type { PostgresParts } from './parts.ts'
 import { PostgresPeers } from './peers.ts'
+import { PostgresPoll } from './poll.ts'
 import { PostgresQueueAdmin } from './queue-admin.ts'
 import { DefinedQueues } from './queue-rules.ts'
 import { PostgresQueues } from './queues.ts'
@@ -169,10 +170,12 @@ async function withTables(
 }
 
 function partsOf(database: Database, deputy: PostgresDeputy, url: string): PostgresParts {
-  const notifier = new PostgresNotifier(database)
+  const poll = new PostgresPoll(database)
+  const notifier = new PostgresNotifier(database, poll)
   return {
     database,
     notifier,
+    poll,
     deputy,
     own: new OwnTransactions(database, notifier),
     defined: new DefinedQueues(database),
@@ -194,7 +197,7 @@ function driverOf(
   const { notifier, own } = parts
   const writes = new PostgresWrites(parts)
   const atomics = new PostgresAtomics(parts, writes)
-  const leases = new PostgresLeases(database, writes, deputy)
+  const leases = new PostgresLeases(parts, writes)
   const locks = new PostgresLocks(parts, leases)
   let isCleaning = false
   const queues = new PostgresQueues({ ...parts, writes })
@@ -228,9 +231,9 @@ function driverOf(
     connect: ({ maintains = true, ...options }) =>
       withTables(database, { codec, connectMs }, options, async (signal) => {
         health.begin({ ...options, maintains })
-        if (confirmReads && !isCleaning) await followStandby(database, signal)
-        if (!maintains) return
-        if (!isCleaning) keepUp(parts, historyMs)
+        if (confirmReads && !isCleaning) await followStandby(parts, signal)
+        if (!maintains || isCleaning) return
+        keepUp(parts, historyMs)
         isCleaning = true
         void schedules.run()
       }),

@@ -1,7 +1,7 @@
 /** Provides queues in PostgreSQL: each message is a row, which a consumer has under a lease. */
 
 import { performance } from 'node:perf_hooks'
-import { withJitter } from '../../base/backoff.ts'
+import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
 import { parseHeaders } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -22,27 +22,33 @@ import { messageId } from '../../contract/convention/message.ts'
 import { Consumers, type MessageFeed } from '../shared/queue/consumers.ts'
 import type { HeldMessage, MessageOutcome, Settler } from '../shared/queue/delivery.ts'
 import { REAL_TIME } from '../shared/time.ts'
-import type { Wakeup } from '../shared/wakeup.ts'
+import { Wakeup } from '../shared/wakeup.ts'
 import { type CommitParts, commit } from './committing.ts'
 import type { Statement } from './database.ts'
 import { newId, numbersArray, type StoredValues, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
+import { type Asker, type Question, ROUND_MS } from './poll.ts'
 import { Sending } from './sending.ts'
 import { type Change, type Lease, Settling } from './settling.ts'
 
 const MOST_TAKEN = 1000
-/** How often a consumer tells the database that it is there, and asks whether its messages were taken from it. */
-const ATTEND_MS: Millis = 1000
+/** The pauses of a consumer whose work seems due, but yields no message: a transaction may have locked its row. */
+const FUTILE: Pauses = { firstMs: 1, longestMs: 1000 }
+/** `take` puts off a locked row by this time. */
+const SOON_MS: Millis = 100
 /** The pause after a failed statement. */
 const PAUSE_MS: Millis = 200
 
-/** The statement that takes messages. A consumer that asks again with the same token gets the same messages. */
+/**
+ * The statement that takes messages, and then tells when to ask again. Without messages, it returns a row without an id.
+ * A consumer that asks again with the same token gets the same messages.
+ */
 const TAKE: Statement = {
-  text: "SELECT * FROM @.take($1, $2, $3, $4, $5) WHERE @.check_marks('queue ' || $1, 'open')",
+  text: `SELECT taken.*, (SELECT @.next_take($1)) AS "nextMs" FROM (SELECT) one
+    LEFT JOIN @.take($1, $2, $3, $4, $5) taken ON true WHERE @.check_marks('queue ' || $1, 'open')`,
   isWrite: false,
 }
 const GIVE_BACK: Statement = { text: 'SELECT @.give_back($1, $2)', isWrite: false }
-const NEXT_DUE: Statement = { text: 'SELECT @.patience($1) AS ms', isWrite: false }
 const ATTEND: Statement = { text: 'SELECT @.attend($1, $2, $3, $4, $5) AS id', isWrite: false }
 const LEAVE: Statement = { text: 'DELETE FROM @.consumers WHERE id = $1', isWrite: false }
 
@@ -60,6 +66,8 @@ interface TakenRow {
   readonly attemptMs: bigint | null
 }
 
+type TakeRow = (TakenRow | { readonly id: null }) & { readonly nextMs: Millis | null }
+
 interface PostgresMessage extends HeldMessage {
   readonly lease: Lease
   /** Tells the handler that it has lost the message. */
@@ -72,6 +80,20 @@ export class PostgresQueues implements Queues {
   readonly #settling: Settling
   /** After the end of a consumer, its queue has no trace of it. */
   readonly #consumers = new Consumers({ awaitsFeeding: true })
+  readonly #running = new Set<PostgresConsumer>()
+  /** Tells the database that all consumers are there, with one row. */
+  readonly #presence: Asker = {
+    everyMs: () => ROUND_MS,
+    inquire: () => {
+      const all = [...this.#running]
+      return {
+        questions: all.map(({ id }) => ({ kind: 'consumer', numbers: [id, this.#parts.poll.program] })),
+        answered: (answers) => {
+          for (const [at, { attendance }] of all.entries()) if (answers[at] === 0) attendance.wake()
+        },
+      }
+    },
+  }
 
   constructor(parts: CommitParts) {
     this.#parts = parts
@@ -84,9 +106,12 @@ export class PostgresQueues implements Queues {
   }
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
-    return this.#consumers.consume(queue.name, options, (feed) =>
-      new PostgresConsumer(this.#parts, this.#settling, queue, options.consumer).run(feed),
-    )
+    return this.#consumers.consume(queue.name, options, (feed) => {
+      const consumer = new PostgresConsumer(this.#parts, this.#settling, queue, options.consumer)
+      this.#running.add(consumer)
+      this.#parts.poll.add(this.#presence)
+      return consumer.run(feed).finally(() => this.#running.delete(consumer))
+    })
   }
 
   /** Ends all consumers, and resolves when their messages are back in their queues. */
@@ -97,11 +122,13 @@ export class PostgresQueues implements Queues {
 
 class PostgresConsumer implements Settler<PostgresMessage> {
   readonly supports = ['postpone', 'progress', 'commit'] as const
+  readonly id = newId()
+  /** Lets the consumer write its row, and look for lost messages. */
+  readonly attendance = new Wakeup()
   readonly #parts: CommitParts
   readonly #settling: Settling
   readonly #queue: NamedQueue
   readonly #name: string
-  readonly #id = newId()
   readonly #held = new Map<bigint, PostgresMessage>()
 
   constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, name: string) {
@@ -116,15 +143,13 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     // A queue with a consumer cannot be deleted, so the consumer must be known before it gets a message.
     await this.#findLost()
     const over = new AbortController()
-    const attending = notifier.during(topicOf('consumers', this.#queue.name), (wakeup) =>
-      this.#attend(wakeup, over.signal),
-    )
+    const attending = this.#attend(over.signal)
     try {
       await notifier.during(topicOf('queue', this.#queue.name), (wakeup) => this.#fetch(wakeup, feed))
     } finally {
       over.abort()
       await attending
-      await database.query({ timeout: PAUSE_MS }, LEAVE, [this.#id]).catch(() => {})
+      await database.query({ timeout: PAUSE_MS }, LEAVE, [this.id]).catch(() => {})
     }
   }
 
@@ -149,17 +174,23 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   }
 
   async #fetch(wakeup: Wakeup, feed: MessageFeed): Promise<void> {
-    const { database, defined } = this.#parts
+    const { notifier, defined } = this.#parts
     const { signal } = feed
-    while (!signal.aborted) {
+    for (let futile = 0; !signal.aborted; ) {
       const room = await feed.whenRoom()
       // Stop here if the consumer has ended: its end makes room, too.
       if (signal.aborted) return
       try {
         await defined.define(this.#queue)
-        if ((await this.#take(Math.min(room, MOST_TAKEN), feed)) > 0) continue
-        const [{ ms } = { ms: null }] = await database.run<{ ms: bigint | null }>(NEXT_DUE, [this.#queue.name], signal)
-        await wakeup.wait(signal, ms === null ? undefined : Math.max(1, Number(ms)))
+        // The statement finds the changes of all earlier notifications.
+        wakeup.clear()
+        const { hasTaken, nextMs } = await this.#take(Math.min(room, MOST_TAKEN), feed)
+        if (!hasTaken && nextMs <= SOON_MS) {
+          if (await wakeup.rest(signal, Math.max(nextMs, pauseLength(FUTILE, futile++)))) futile = 0
+          continue
+        }
+        futile = 0
+        if (nextMs > 0) await notifier.until(wakeup, [{ kind: 'queue', name: this.#queue.name }], signal, nextMs)
       } catch (error) {
         if (!isRetryable(error)) throw error
         await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)
@@ -167,18 +198,20 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     }
   }
 
-  /** Takes messages, and returns their number. */
-  async #take(room: number, feed: MessageFeed): Promise<number> {
+  /** Takes messages, and tells in how many milliseconds there may be more. */
+  async #take(room: number, feed: MessageFeed): Promise<{ hasTaken: boolean; nextMs: Millis }> {
     const { database, notifier } = this.#parts
     const { name: queue, rules } = this.#queue
     const token = newId()
     const takenAt = performance.now()
-    const rows = await this.#ask(room, token, feed.signal)
+    const answer = await this.#ask(room, token, feed.signal)
+    const rows = answer.filter((row) => row.id !== null)
+    const outlook = { hasTaken: rows.length > 0, nextMs: answer[0]?.nextMs ?? Number.POSITIVE_INFINITY }
     if (feed.signal.aborted) {
-      if (rows.length === 0) return 0
+      if (rows.length === 0) return outlook
       await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)
       notifier.notify(topicOf('queue', queue))
-      return 0
+      return outlook
     }
     // In an ordered queue, a second message of a key means that the first one was taken from the consumer.
     const keys = new Set(Array.from(this.#held.values(), ({ key }) => key))
@@ -189,19 +222,19 @@ class PostgresConsumer implements Settler<PostgresMessage> {
       this.#held.set(row.id, message)
       message.revoke = feed.deliver(message, this, takenAt)
     }
-    return rows.length
+    return outlook
   }
 
   /**
    * Asks for messages until the server answers. The end of the consumer aborts no attempt, and allows one more: otherwise
    * nobody would know which messages the statement has taken.
    */
-  async #ask(room: number, token: bigint, signal: AbortSignal): Promise<TakenRow[]> {
+  async #ask(room: number, token: bigint, signal: AbortSignal): Promise<TakeRow[]> {
     const { database } = this.#parts
     for (let isAgain = false; ; isAgain = true) {
       try {
         const values = [this.#queue.name, room, token, this.#name, isAgain]
-        return await database.attempt<TakenRow>(TAKE, values, database.calls.closing)
+        return await database.attempt<TakeRow>(TAKE, values, database.calls.closing)
       } catch (error) {
         if (signal.aborted || !isRetryable(error)) throw error
         await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)
@@ -209,11 +242,26 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     }
   }
 
-  async #attend(wakeup: Wakeup, signal: AbortSignal): Promise<void> {
+  async #attend(signal: AbortSignal): Promise<void> {
+    const { notifier, poll } = this.#parts
+    const { name } = this.#queue
+    const wakeup = notifier.add(topicOf('consumers', name), this.attendance)
+    const questionOf = ({ lease }: PostgresMessage): Question => ({
+      kind: 'delivery',
+      name,
+      numbers: [lease.id, lease.token],
+    })
     while (!signal.aborted) {
-      await wakeup.wait(signal, ATTEND_MS)
+      const end = poll.watch(
+        () => Array.from(this.#held.values(), questionOf),
+        () => wakeup.wake(),
+        () => notifier.lookMs,
+      )
+      await wakeup.rest(signal)
+      end()
       if (!signal.aborted) await this.#findLost()
     }
+    notifier.remove(topicOf('consumers', name), wakeup)
   }
 
   /** Tells the database that the consumer is there, and revokes the messages that others have taken from it. */
@@ -221,7 +269,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { database } = this.#parts
     const asked = [...this.#held.values()]
     const [ids, tokens] = [asked.map(({ lease }) => lease.id), asked.map(({ lease }) => lease.token)]
-    const values = [this.#queue.name, this.#id, this.#name, numbersArray(ids), numbersArray(tokens)]
+    const values = [this.#queue.name, this.id, this.#name, numbersArray(ids), numbersArray(tokens)]
     // Ignore a failure, because the next round finds the same messages.
     const lost = await database.attempt<{ id: bigint }>(ATTEND, values, database.calls.closing).catch(() => [])
     for (const { id } of lost) {

@@ -63,7 +63,6 @@ interface ScheduleRow {
 export class PostgresSchedules implements Schedules {
   readonly #parts: PostgresParts
   readonly #times = new ScheduleTimes(planCron)
-  /** Ends its wait each second, to find the schedules that other processes have set. */
   readonly #wakeup = new Wakeup()
 
   constructor(parts: PostgresParts) {
@@ -136,7 +135,7 @@ export class PostgresSchedules implements Schedules {
 
   /** Fires the schedules that are due, until the driver closes. */
   async run(): Promise<void> {
-    const { database } = this.#parts
+    const { database, poll } = this.#parts
     const { closing } = database.calls
     while (!closing.aborted) {
       let ms: number | null = null
@@ -153,7 +152,13 @@ export class PostgresSchedules implements Schedules {
       } catch {
         // Ignore the failure, because the next round tries again.
       }
-      await this.#wakeup.wait(closing, ms === null ? undefined : Math.max(1, ms))
+      // The poll finds the schedules that other processes have set.
+      const end = poll.watch(
+        () => [{ kind: 'schedules' }],
+        () => this.#wakeup.wake(),
+      )
+      await this.#wakeup.rest(closing, ms === null ? undefined : Math.max(1, ms))
+      end()
     }
   }
 

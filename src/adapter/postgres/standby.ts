@@ -3,26 +3,32 @@
  * standby's confirmation if the wait for it was cancelled, and after a restart. A failover would take such a commit back.
  */
 
-import type { Millis } from '../../base/time.ts'
-import { repeat } from '../../call/pause.ts'
-import { REAL_TIME } from '../shared/time.ts'
-import type { Database, Statement } from './database.ts'
+import type { Statement } from './database.ts'
+import type { PostgresParts } from './parts.ts'
+import { ROUND_MS } from './poll.ts'
 
-const LOOK_MS: Millis = 1000
 const HAS_STANDBY: Statement = {
   text: `SELECT current_setting('synchronous_standby_names') <> '' AND NOT pg_is_in_recovery() AS "isThere"`,
   isWrite: false,
 }
 
 /** Lets the database confirm its statements as soon as the server has a synchronous standby, now or later. */
-export async function followStandby(database: Database, signal: AbortSignal): Promise<void> {
+export async function followStandby({ database, poll }: PostgresParts, signal: AbortSignal): Promise<void> {
   const { closing } = database.calls
   const [row] = await database.run<{ isThere: boolean }>(HAS_STANDBY, [], signal)
   if (row?.isThere === true) return database.confirmFromNowOn()
-  const stop = repeat(REAL_TIME, LOOK_MS, async () => {
-    const [later] = await database.attempt<{ isThere: boolean }>(HAS_STANDBY, [], closing).catch(() => [])
-    if (later?.isThere === true) database.confirmFromNowOn()
-    if (later?.isThere === true || closing.aborted) stop()
-    return LOOK_MS
+  const found = (isThere: boolean): void => {
+    if (!isThere) return
+    database.confirmFromNowOn()
+    stop()
+  }
+  const failed = (): void =>
+    void database.attempt<{ isThere: boolean }>(HAS_STANDBY, [], closing).then(
+      ([later]) => found(later?.isThere === true),
+      () => {},
+    )
+  const stop = poll.add({
+    everyMs: () => ROUND_MS,
+    inquire: () => ({ questions: [{ kind: 'standby' }], answered: ([answer]) => found(answer === 0), failed }),
   })
 }

@@ -11,7 +11,9 @@ import { denialRetry } from '../shared/warning.ts'
 import { topicOf } from './notifier.ts'
 import { type Bounds, type Cursor, cursorAt, openCursors, type Page, readBounds, readPages } from './pages.ts'
 import type { PostgresParts } from './parts.ts'
+import type { Question } from './poll.ts'
 import { ANY_TOPIC } from './publishing.ts'
+import { SUM_LIMIT } from './schema/poll-functions.ts'
 
 /** The least pause of a pattern that has found nothing. The records of all topics wake it. */
 const PATTERN_GAP_MS: Millis = 20
@@ -57,7 +59,7 @@ export class PostgresSubscription {
           if (cursors.delete(page.cursor)) cursors.add(page.cursor)
           yield* this.#take(page, signal)
         }
-        if (pages.length === 0) await wakeup.wait(signal)
+        if (pages.length === 0) await notifier.until(wakeup, Array.from(cursors, questionOf), signal)
         signal.throwIfAborted()
       }
     } finally {
@@ -72,11 +74,12 @@ export class PostgresSubscription {
     const wakeup = notifier.add(ANY_TOPIC)
     try {
       const first = await starts.add(ANY_TOPIC, this.#matching(from, signal))
-      let cursors = new Map(first.map((bounds) => [placeOf(bounds), cursorAt(bounds, from)]))
+      let cursors = new Map(first.found.map((bounds) => [placeOf(bounds), cursorAt(bounds, from)]))
       for (let round = 0; ; round++) {
         const [known, behind]: [typeof cursors, Cursor[]] = [cursors, []]
         cursors = new Map()
-        for (const bounds of await this.#matching('earliest', signal)) {
+        const { found, question } = await this.#matching('earliest', signal)
+        for (const bounds of found) {
           // A topic that is new is read from its first offset on.
           const cursor = known.get(placeOf(bounds)) ?? { ...bounds, next: 0n }
           cursors.set(placeOf(bounds), cursor)
@@ -84,7 +87,7 @@ export class PostgresSubscription {
         }
         if (behind.length === 0) {
           await pause(REAL_TIME, PATTERN_GAP_MS, signal)
-          await wakeup.wait(signal)
+          await notifier.until(wakeup, [question], signal)
         } else {
           // Begin with another partition each time, so that large pages starve none.
           behind.push(...behind.splice(0, round % behind.length))
@@ -142,7 +145,7 @@ export class PostgresSubscription {
           this.#waiting.get(page.cursor)?.resolve(page)
           this.#waiting.delete(page.cursor)
         }
-        if (pages.length === 0) await wakeup.wait(closing)
+        if (pages.length === 0) await notifier.until(wakeup, Array.from(this.#waiting.keys(), questionOf), closing)
         closing.throwIfAborted()
       }
     } catch (error) {
@@ -167,17 +170,26 @@ export class PostgresSubscription {
     return this.#denials.poll(() => readPages(this.#parts.database, cursors, options, signal), signal)
   }
 
-  async #matching(from: Position, signal: AbortSignal): Promise<Bounds[]> {
+  /** Lists the partitions of the pattern, with the question whether they have changed since. */
+  async #matching(from: Position, signal: AbortSignal): Promise<{ found: Bounds[]; question: Question }> {
     const pattern = this.#topic.name
     const prefix = pattern.slice(0, pattern.search(/[*>]/))
     const names = [prefix, prefix + LAST_CHARACTER] as const
     const all = await this.#persist(signal, (end) => readBounds(this.#parts.database, names, from, end))
-    return all.filter(({ topic }) => matchesPattern(pattern, topic))
+    const numbers = (['id', 'end'] as const).map(
+      (name) => all.reduce((sum, bounds) => sum + bounds[name], 0n) % SUM_LIMIT,
+    )
+    const found = all.filter(({ topic }) => matchesPattern(pattern, topic))
+    return { found, question: { kind: 'pattern', name: prefix, numbers } }
   }
 
   #persist<Result>(signal: AbortSignal, attempt: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
     return this.#denials.poll(() => this.#parts.database.persist({ signal, timeout: FOR_EVER }, attempt), signal)
   }
+}
+
+function questionOf({ topic, id, partition, next }: Cursor): Question {
+  return { kind: 'partition', name: topic, numbers: [id, partition, next] }
 }
 
 function placeOf({ id, partition }: Bounds): string {

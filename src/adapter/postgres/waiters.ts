@@ -7,6 +7,8 @@ import type { Wakeup } from '../shared/wakeup.ts'
 import type { Database, Statement } from './database.ts'
 import { numbersArray } from './encoding.ts'
 import type { PostgresNotifier } from './notifier.ts'
+import type { PostgresParts } from './parts.ts'
+import type { PostgresPoll, Question } from './poll.ts'
 
 const KEEP_WAITING: Statement = { text: 'SELECT @.keep_waiting($1) AS holder', isWrite: false, isUnlogged: true }
 
@@ -21,6 +23,7 @@ export interface Waiter {
 export class LockWaiters {
   readonly #database: Database
   readonly #notifier: PostgresNotifier
+  readonly #poll: PostgresPoll
   /** The waiting calls, each with the function that ends its wait. */
   readonly #waiting = new Map<Waiter, () => void>()
   /** The number of waiting calls for each topic. */
@@ -28,7 +31,8 @@ export class LockWaiters {
   #wakeup: Wakeup | undefined
   #isLooking = false
 
-  constructor(database: Database, notifier: PostgresNotifier) {
+  constructor({ database, notifier, poll }: PostgresParts) {
+    this.#poll = poll
     this.#database = database
     this.#notifier = notifier
   }
@@ -47,10 +51,16 @@ export class LockWaiters {
       await orAborted(mayAsk, signal)
     } finally {
       this.#waiting.delete(waiter)
+      if (this.#waiting.size === 0) wakeup.wake()
       const others = (this.#topics.get(topic) ?? 1) - 1
       if (others > 0) this.#topics.set(topic, others)
       else if (this.#topics.delete(topic)) this.#notifier.remove(topic, wakeup)
     }
+  }
+
+  #questions(): readonly Question[] {
+    const places = Array.from(this.#waiting.keys(), ({ holder }): Question => ({ kind: 'place', numbers: [holder] }))
+    return [{ kind: 'silence' }, ...places]
   }
 
   async #look(wakeup: Wakeup): Promise<void> {
@@ -59,7 +69,13 @@ export class LockWaiters {
     while (this.#waiting.size > 0 && !closing.aborted) {
       let shortest = Number.POSITIVE_INFINITY
       for (const { ttl } of this.#waiting.keys()) shortest = Math.min(shortest, ttl)
-      await wakeup.wait(closing, shortest / 3)
+      const end = this.#poll.watch(
+        () => this.#questions(),
+        () => wakeup.nudge(),
+        () => Math.min(shortest / 3, this.#notifier.lookMs),
+      )
+      await wakeup.rest(closing)
+      end()
       const asked = [...this.#waiting]
       if (asked.length === 0) break
       const holders = numbersArray(asked.map(([{ holder }]) => holder))

@@ -70,7 +70,7 @@ export class PostgresWatches implements Watches {
             ? { type: isExpired === true ? 'expired' : 'delete', ...change }
             : { type: 'set', ...change, value: this.#parts.database.values.fromStored(value) }
         }
-        if (isIdle) await wakeup.wait(signal)
+        if (isIdle) await this.#parts.notifier.until(wakeup, [{ kind: 'map', name: map, numbers: [at] }], signal)
         signal.throwIfAborted()
       }
     } finally {

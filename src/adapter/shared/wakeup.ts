@@ -21,14 +21,37 @@ export class Wakeup {
 
   /** Ends the wait of the loop. If the loop works at present, its next wait ends at once. */
   wake(): void {
-    this.#isWoken = true
     this.#idleWaits = 0
+    this.nudge()
+  }
+
+  /** Like `wake`, but the next pauses do not become short again. */
+  nudge(): void {
+    this.#isWoken = true
     this.#endWait?.()
+  }
+
+  /** Forgets a `wake` that came while the loop worked. */
+  clear(): void {
+    this.#isWoken = false
   }
 
   /** Resolves at the next `wake`, when the signal aborts, when it is time to look again, or after `most` milliseconds. */
   async wait(signal: AbortSignal, most: Millis = Number.POSITIVE_INFINITY): Promise<void> {
-    const length = Math.min(most, pauseLength(this.#pauses(), this.#idleWaits++))
+    await this.#sleep(signal, Math.min(most, pauseLength(this.#pauses(), this.#idleWaits++)))
+  }
+
+  /**
+   * Like `wait`, for a loop that another one looks for: it stops looking by itself when its pauses have grown fully.
+   * Resolves with whether it was woken.
+   */
+  rest(signal: AbortSignal, most: Millis = Number.POSITIVE_INFINITY): Promise<boolean> {
+    const pauses = this.#pauses()
+    const length = pauseLength(pauses, this.#idleWaits++)
+    return this.#sleep(signal, length < pauses.longestMs ? Math.min(most, length) : most)
+  }
+
+  async #sleep(signal: AbortSignal, length: Millis): Promise<boolean> {
     if (!this.#isWoken && !signal.aborted) {
       await new Promise<void>((resolve) => {
         const end = (): void => {
@@ -42,6 +65,8 @@ export class Wakeup {
         this.#endWait = end
       })
     }
+    const isWoken = this.#isWoken
     this.#isWoken = false
+    return isWoken
   }
 }

@@ -6,7 +6,7 @@ import { PLANS } from './plans.ts'
 /** The most changes or keys that one statement counts. */
 const PAGE = 10_000
 /** After this time without `trim`, a map is no cache any more. */
-const IDLE_MS = 86_400_000
+export const IDLE_MS = 86_400_000
 
 /** The part of `trim_cache` that later versions keep. It is released, and must not change. */
 export const RETURN_IF_WITHIN_LIMITS: string = `PERFORM @.lock_map(in_map);

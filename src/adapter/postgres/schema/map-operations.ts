@@ -4,7 +4,7 @@ import { PLANS } from './plans.ts'
 import { RECORD_NAMES, RECORDS } from './topic-tables.ts'
 
 /** For how long the outcome of a statement is known. */
-const OUTCOME_MS = 3_600_000
+export const OUTCOME_MS = 3_600_000
 
 /** The parameters for the changes, messages and records of a transaction or handler, and their names alone. */
 const EFFECTS = `maps text[], kinds text[], map_keys bytea[], map_values bytea[], conditions bigint[], map_ttls bigint[],

@@ -12,8 +12,8 @@ const DEPARTED_MS: Millis = 30_000
  * a suspended program accepts only what fits into the buffers of its connection.
  */
 const SHORT_BYTES = 32 * 1024
-const CONNECTIONS = "SELECT coalesce(application_name, '') FROM pg_stat_get_activity(NULL)"
-const LOCK = "hashtext('@.members'), 0"
+export const CONNECTIONS = "SELECT coalesce(application_name, '') FROM pg_stat_get_activity(NULL)"
+export const MEMBERS_LOCK = "hashtext('@.members'), 0"
 
 /**
  * Both tables are unlogged, so a message waits for no disk and no standby. A crash or failover empties them. Each member
@@ -70,7 +70,7 @@ DECLARE
       AND listener NOT IN (${CONNECTIONS}))
   );
 BEGIN
-  IF cardinality(lost) = 0 OR NOT pg_try_advisory_xact_lock(${LOCK}) THEN RETURN; END IF;
+  IF cardinality(lost) = 0 OR NOT pg_try_advisory_xact_lock(${MEMBERS_LOCK}) THEN RETURN; END IF;
   PERFORM @.depart(id) FROM unnest(lost) id;
   WITH forgotten AS (DELETE FROM @.members WHERE room IS NULL AND expires_at < moment RETURNING id)
   DELETE FROM @.parcels WHERE receiver = ANY (ARRAY(SELECT id FROM forgotten));
@@ -81,7 +81,7 @@ CREATE FUNCTION @.join_room(in_id bigint, in_room bytea, in_hello bytea) RETURNS
 DECLARE
   others bigint[];
 BEGIN
-  PERFORM pg_advisory_xact_lock(${LOCK});
+  PERFORM pg_advisory_xact_lock(${MEMBERS_LOCK});
   IF EXISTS (SELECT FROM @.members WHERE id = in_id) THEN RETURN; END IF;
   PERFORM @.sweep_members(in_id), @.depart(in_id - 1);
   others := ARRAY(SELECT id FROM @.members WHERE room = in_room);
@@ -102,7 +102,7 @@ DECLARE
   posted bigint;
 BEGIN
   IF purpose = 'renew' THEN PERFORM @.sweep_members(in_id); END IF;
-  IF purpose = 'leave' THEN PERFORM pg_advisory_xact_lock(${LOCK}); END IF;
+  IF purpose = 'leave' THEN PERFORM pg_advisory_xact_lock(${MEMBERS_LOCK}); END IF;
   IF purpose = 'look' AND cardinality(receivers) = 0 THEN
     SELECT turn INTO posted FROM @.members WHERE id = in_id AND room IS NOT NULL;
   ELSE

@@ -1,0 +1,172 @@
+/** Contains the SQL that answers all periodic questions of a program in one statement. It belongs to version 4. */
+
+import { IDLE_MS } from './cache-tables.ts'
+import { OUTCOME_MS } from './map-operations.ts'
+import { PLANS } from './plans.ts'
+
+/** The answers to a renewal. Any other one says that the row was locked. */
+export const RENEWAL: Readonly<Record<'done' | 'gone', number>> = { done: Number.POSITIVE_INFINITY, gone: 0 }
+
+/** Sums in questions wrap around here, so that they fit a `bigint`. */
+export const SUM_LIMIT: bigint = 2n ** 62n
+
+const ASKED = 'unnest(asked.places, asked.names, asked.a, asked.b, asked.c) q(place, name, a, b, c)'
+const dueIn = (ms: string, condition = 'true'): string =>
+  `RETURN QUERY SELECT q.place, (${ms})::float8 FROM ${ASKED} WHERE ${condition};`
+const dueIf = (condition: string): string => dueIn('0', condition)
+/** Without `OFFSET 0`, a plan may read all rows once instead of looking one up for each question. */
+const has = (rows: string): string => `EXISTS (SELECT FROM ${rows} OFFSET 0)`
+/** A loop learns of a migration from its own statement. */
+const isMarked = (subject: string): string => `marked && ARRAY['engine', ${subject}]`
+
+/**
+ * The SQL for each kind of question. A question has a `name`, and the numbers `a`, `b` and `c`. Unless noted, its answer
+ * says in how many milliseconds its loop has work. Kinds that write come last, so that they hold their locks briefly.
+ */
+const ANSWERS = {
+  /** The queue `name` has a message to take. */
+  queue: dueIn(
+    `CASE WHEN ${isMarked("'queue ' || q.name")} THEN 0 ELSE @.next_take(q.name) END`,
+    `${isMarked("'queue ' || q.name")} OR ${has('@.visits WHERE queue = q.name')}
+      OR (SELECT min(priority) FROM @.messages WHERE queue = q.name AND state = 'ready') IS NOT NULL
+      OR (SELECT min(lease_ends) FROM @.messages WHERE queue = q.name AND state = 'held') IS NOT NULL`,
+  ),
+  /** The message `a` of the queue `name` is no longer held under the token `b`. */
+  delivery: dueIf(`NOT ${has('@.messages WHERE queue = q.name AND id = q.a AND token = q.b')}`),
+  /** The message `a` of the queue `name` has ended. */
+  result: dueIf("coalesce((SELECT state FROM @.messages WHERE queue = q.name AND id = q.a), 'dead') = 'dead'"),
+  /** The map `name` has changed after the revision `a`. */
+  map: dueIf("'engine' = ANY (marked) OR @.newest(q.name) > q.a"),
+  /** The partition `b` of the topic `name` with the id `a` does not end at the offset `c`. */
+  partition: dueIf(`${isMarked("'topic ' || q.name")} OR NOT ${has('@.topics WHERE id = q.a')}
+    OR NOT ${has('@.partitions WHERE topic = q.a AND part = q.b AND end_offset = q.c')}`),
+  /** In the topics that begin with `name`, the ids of all partitions do not add up to `a`, or their ends not to `b`. */
+  pattern: dueIf(`(
+    SELECT coalesce(sum(t.id), 0) % ${SUM_LIMIT} <> q.a OR coalesce(sum(p.end_offset), 0) % ${SUM_LIMIT} <> q.b
+    FROM @.topics t JOIN @.partitions p ON p.topic = t.id WHERE t.name BETWEEN q.name AND q.name || chr(1114111)
+  )`),
+  /** The lock with the hexadecimal `name` does not have `a` candidates, `b` holders and the sum of tokens `c`. */
+  lock: dueIf(`(
+    SELECT (count(*), count(token), coalesce(sum(token), 0) % ${SUM_LIMIT}) <> (q.a, q.b, q.c) FROM @.holds h
+    WHERE h.name = decode(q.name, 'hex') AND expires_at > moment
+  )`),
+  /** The member `a` has parcels. */
+  parcels: dueIf(has('@.parcels WHERE receiver = q.a')),
+  schedules: dueIn('(SELECT min(next_at) FROM @.schedules WHERE NOT is_paused) - moment'),
+  /** The term of a program is over. */
+  silence: dueIn('(SELECT min(until) FROM @.programs, @.last_beat(id) until) + 1 - moment'),
+  endedLeases: dueIf(has('@.holds h WHERE h.name IS NULL AND expires_at < moment')),
+  /** Rows have outlived their use, or `b` is 1. Changes are kept for `a` milliseconds. */
+  oldRows:
+    dueIf(`q.b = 1 OR (SELECT min(changed_at) FROM @.changes) < moment - q.a OR (SELECT min(until) FROM @.results) <= moment
+    OR (SELECT min(sent_at) FROM @.outcomes) < moment - ${2 * OUTCOME_MS}
+    OR ${has(`@.caches WHERE trimmed_at < moment - ${IDLE_MS}`)} OR ${has('@.guards WHERE ends < moment')}`),
+  expiredKeys: dueIf('(SELECT min(expires_at) FROM @.entries) <= moment'),
+  untendedTopics: dueIf(
+    '(SELECT min(due_at) FROM @.partitions) <= moment OR (SELECT min(expires_at) FROM @.topic_groups) < moment',
+  ),
+  untendedQueues: dueIf(has('@.untended()')),
+  standby: dueIf("current_setting('synchronous_standby_names') <> '' AND NOT pg_is_in_recovery()"),
+  /** A connection other than `name` listens. Everybody may see the names of connections. */
+  listeners: dueIf(
+    has(`pg_stat_activity WHERE datname = current_database() AND application_name <> q.name
+      AND starts_with(application_name, 'troupe.' || '@.')`),
+  ),
+  /** Renews the consumer `a` of the program `b`. It has work if its row is gone. */
+  consumer: `PERFORM @.sight(asked.b[1], asked.a); ${dueIf(`NOT ${has('@.consumers WHERE id = q.a')}`)}`,
+  /** Renews the member `a`, which listens on the connection `name`. It has work if a row of the members is outdated. */
+  member: `PERFORM @.sight(id, NULL) FROM unnest(asked.a) id; ${dueIf(`${has('@.lost_members(q.a, moment)')}
+    OR NOT ${has("@.members WHERE id = q.a AND room IS NOT NULL AND coalesce(listener, '') = q.name")}`)}`,
+  /** Renews the place of the holder `a` in its line. It has work if it may get the lock. */
+  place: dueIf('q.a NOT IN (SELECT @.keep_places(asked.a))'),
+  /** Renews the hold or lease `a`: see `RENEWAL`. */
+  lease: dueIn(
+    `${has('@.holds WHERE holder = q.a')}::int`,
+    `q.a NOT IN (SELECT @.renew(ARRAY(SELECT holder FROM @.holds WHERE holder = ANY (asked.a) FOR NO KEY UPDATE SKIP LOCKED)))`,
+  ),
+  /** Lets the program `b` carry the hold `a` for the term `c`: see `RENEWAL`. */
+  carried: `RETURN QUERY SELECT asked.places[array_position(asked.a, id)], (NOT "isGone")::int::float8
+    FROM @.carry(asked.b[1], asked.c[1], asked.a);`,
+}
+
+export type QuestionKind = keyof typeof ANSWERS
+
+/** Returns the SQL for the earliest time of each queue that has such rows. It reads one entry of an index for each. */
+function earliest(name: string, time: string, rows: string): string {
+  const first = (after: string): string =>
+    `SELECT queue, ${time} FROM ${rows} queue > ${after} ORDER BY queue, ${time} LIMIT 1`
+  return `${name} (name, at) AS ((${first("''")}) UNION ALL SELECT next.* FROM ${name} e, LATERAL (${first('e.name')}) next)`
+}
+
+export const POLL_FUNCTIONS: string = `
+-- In how many milliseconds 'take' may find a message without a change by anybody; null for never.
+CREATE FUNCTION @.next_take(in_queue text) RETURNS float8 LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  rules @.queues%ROWTYPE := @.rules(in_queue);
+  is_open boolean := NOT rules.is_paused;
+BEGIN
+  IF is_open AND rules.concurrency IS NOT NULL THEN
+    is_open := rules.concurrency > (SELECT count(*) FROM @.messages WHERE queue = in_queue AND state = 'held');
+  END IF;
+  IF is_open AND rules.rate IS NOT NULL THEN
+    is_open := coalesce(rules.tokens >= 1, true) AND (@.recent(in_queue, '', rules.rate_ms)).used < rules.rate;
+  END IF;
+  IF is_open AND (SELECT min(priority) FROM @.messages WHERE queue = in_queue AND state = 'ready') IS NOT NULL THEN
+    RETURN 0;
+  END IF;
+  RETURN @.patience(in_queue);
+END $$;
+
+-- The queues in which 'tend' has work.
+CREATE FUNCTION @.untended() RETURNS SETOF text LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  moment bigint := @.clock();
+BEGIN
+  RETURN QUERY WITH RECURSIVE
+    ${earliest('held', 'lease_ends', "@.messages WHERE state = 'held' AND")},
+    ${earliest('expiring', 'expires_at', "@.messages WHERE expires_at IS NOT NULL AND state <> 'dead' AND")},
+    ${earliest('dead', 'died_at', "@.messages WHERE state = 'dead' AND")},
+    ${earliest('ids', 'look_at', '@.known WHERE')}
+  SELECT DISTINCT name FROM (
+    TABLE held UNION ALL TABLE expiring UNION ALL TABLE ids UNION ALL SELECT name, at + (@.rules(name)).dead_ms FROM dead
+  ) due WHERE at <= moment AND NOT EXISTS (
+    SELECT FROM @.marks WHERE subject IN ('engine', 'queue ' || name) AND state <> 'open'
+  );
+END $$;
+
+-- Tends a queue, unless another statement has its lock. Returns whether it has.
+CREATE FUNCTION @.try_tend(in_queue text) RETURNS boolean LANGUAGE plpgsql ${PLANS} SET lock_timeout = '100ms' AS $$
+BEGIN
+  IF NOT pg_try_advisory_xact_lock(hashtext('@.messages'), hashtext(in_queue)) THEN RETURN false; END IF;
+  PERFORM @.tend(in_queue, @.rules(in_queue));
+  RETURN true;
+EXCEPTION WHEN lock_not_available THEN
+  RETURN false;
+END $$;
+
+-- Returns the answers with the positions of their questions. A kind that meets a locked table answers with NaN.
+CREATE FUNCTION @.poll(is_durable boolean, kinds text[], names text[], all_a bigint[], all_b bigint[], all_c bigint[])
+RETURNS TABLE (question int, answer float8) LANGUAGE plpgsql ${PLANS} SET lock_timeout = '10ms' AS $$
+DECLARE
+  moment bigint := @.clock();
+  marked text[] := ARRAY(SELECT subject FROM @.marks WHERE state <> 'open');
+  asked record;
+BEGIN
+  IF NOT is_durable THEN PERFORM set_config('synchronous_commit', 'off', true); END IF;
+  FOR asked IN
+    SELECT kind, array_agg(place::int) AS places, array_agg(name) AS names, array_agg(a) AS a, array_agg(b) AS b, array_agg(c) AS c
+    FROM unnest(kinds, names, all_a, all_b, all_c) WITH ORDINALITY q(kind, name, a, b, c, place)
+    GROUP BY kind ORDER BY array_position('{${Object.keys(ANSWERS).join()}}', kind)
+  LOOP
+    BEGIN
+      CASE asked.kind
+        ${Object.entries(ANSWERS)
+          .map(([kind, sql]) => `WHEN '${kind}' THEN ${sql}`)
+          .join('\n        ')}
+      END CASE;
+    EXCEPTION WHEN lock_not_available THEN
+      RETURN QUERY SELECT unnest(asked.places), 'NaN'::float8;
+    END;
+  END LOOP;
+END $$;
+`
