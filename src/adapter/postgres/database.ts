@@ -36,6 +36,8 @@ export interface Statement {
   readonly isWrite: boolean
   /** Whether a failover may undo the statement, as with unlogged tables, so that it need not wait for a standby. */
   readonly isUnlogged?: boolean
+  /** Whether the statement gets the next free connection, because leases depend on it. */
+  readonly isUrgent?: boolean
   /** How long the statement may take until it is cancelled; default 10 s. */
   readonly answerMs?: Millis
   /** Whether nobody needs to hear that the statement fails again and again. */
@@ -119,7 +121,7 @@ export class Database {
   async attempt<Row extends object>(statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     let sentAt: Millis | undefined
     try {
-      const client = await this.#pool.lend(signal)
+      const client = await this.#pool.lend(signal, statement.isUrgent)
       if (signal.aborted) this.#pool.release(client)
       signal.throwIfAborted()
       sentAt = performance.now()

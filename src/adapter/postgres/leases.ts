@@ -27,7 +27,7 @@ const CARRIED = -1
 const RELEASE: CallOptions = { timeout: 2000 }
 
 /** The statement that renews leases. It has the same effect if it is repeated. */
-const RENEW: Statement = { text: 'SELECT @.renew($1) AS holder', isWrite: false }
+const RENEW: Statement = { text: 'SELECT @.renew($1) AS holder', isWrite: false, isUrgent: true }
 const END: Statement = { text: 'SELECT @.release($1, $2)', isWrite: false }
 const CREATE: Statement = {
   text: 'INSERT INTO @.holds (holder, ttl, expires_at) VALUES ($1, $2, @.clock() + $2) ON CONFLICT (holder) DO NOTHING',

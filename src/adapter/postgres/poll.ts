@@ -21,6 +21,7 @@ const pollOf = (isDurable: boolean): Statement => ({
   text: `SELECT * FROM @.poll(${isDurable}, $1, $2, $3, $4, $5) WHERE answer IS NOT NULL`,
   isWrite: false,
   isUnlogged: !isDurable,
+  isUrgent: true,
 })
 const [DURABLE, HINTS] = [pollOf(true), pollOf(false)]
 

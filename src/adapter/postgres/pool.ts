@@ -47,7 +47,7 @@ export class Pool {
   readonly #idle: OwnClient[] = []
   /** The connections that are lent, each with the time from which `#busyMs` lacks its work. */
   readonly #lent = new Map<OwnClient, Millis>()
-  readonly #waiters = new Set<Waiter>()
+  #waiters = new Set<Waiter>()
   readonly #ending = new Set<Promise<void>>()
   #opening = 0
   #isInDoubt = false
@@ -67,7 +67,7 @@ export class Pool {
   }
 
   /** Lends a connection. The caller passes it to `release`, `discard` or `abandon`. */
-  lend(signal: AbortSignal): Promise<OwnClient> {
+  lend(signal: AbortSignal, isUrgent = false): Promise<OwnClient> {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       if (this.#isClosed) throw closed()
@@ -82,7 +82,8 @@ export class Pool {
         }
       const waiter: Waiter = { since: performance.now(), resolve: leaving(resolve), reject: leaving(reject) }
       const leave = onAbort(signal, () => waiter.reject(signal.reason))
-      this.#waiters.add(waiter)
+      if (isUrgent) this.#waiters = new Set([waiter, ...this.#waiters])
+      else this.#waiters.add(waiter)
       this.#serve()
     })
   }

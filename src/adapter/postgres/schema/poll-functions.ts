@@ -129,6 +129,7 @@ BEGIN
     ${earliest('ids', 'look_at', '@.known WHERE')}
   SELECT DISTINCT name FROM (
     TABLE held UNION ALL TABLE expiring UNION ALL TABLE ids UNION ALL SELECT name, at + (@.rules(name)).dead_ms FROM dead
+    UNION ALL SELECT queue, 0 FROM @.undecided
   ) due WHERE at <= moment AND NOT EXISTS (
     SELECT FROM @.marks WHERE subject IN ('engine', 'queue ' || name) AND state <> 'open'
   );

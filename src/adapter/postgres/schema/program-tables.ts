@@ -104,8 +104,10 @@ END $$;
 CREATE TRIGGER end_all_programs BEFORE UPDATE ON @.marks FOR EACH ROW
 WHEN (NEW.subject = 'engine' AND OLD.state = 'open' AND NEW.state <> 'open') EXECUTE FUNCTION @.end_all_programs();
 
--- A lease whose row or map is locked stays until a later round.
-CREATE OR REPLACE FUNCTION @.end_leases() RETURNS void LANGUAGE plpgsql ${PLANS} SET lock_timeout = '1s' AS $$
+CREATE INDEX holds_leases ON @.holds (holder) WHERE name IS NULL;
+
+-- A lease whose row is locked stays until a later round.
+CREATE OR REPLACE FUNCTION @.end_leases() RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE
   moment bigint := @.clock();
 BEGIN
