@@ -369,6 +369,11 @@ const OTHER_ENGINES = {
     size: { counts: 'calls', default: 20_000 },
     options: ['postgres'],
   },
+  'postgres-idle': {
+    checks: 'idle programs cost PostgreSQL little: all of them behind PgBouncer, and two fifths of them without it',
+    files: ['test/adapter/postgres-idle.test.ts'],
+    size: { counts: 'programs', default: 50 },
+  },
   'postgres-contract': {
     checks: 'the conformance suite passes with the least rights while PostgreSQL is killed',
     files: ['test/adapter/postgres-conformance.test.ts'],

@@ -16,7 +16,7 @@ export class Pgbouncer {
   readonly address: string
   readonly #process: OsProcess
 
-  private constructor(server: Postgres, port: number, target: number) {
+  private constructor(server: Postgres, port: number, target: number, size: number) {
     const file = join(server.directory, 'pgbouncer.ini')
     writeFileSync(
       file,
@@ -29,16 +29,20 @@ unix_socket_dir =
 auth_type = any
 pool_mode = transaction
 server_login_retry = 1
-default_pool_size = 2`,
+default_pool_size = ${size}
+max_client_conn = 1000`,
     )
     this.address = `postgres://test@127.0.0.1:${port}/postgres`
     this.#process = new OsProcess(program ?? '', ['-q', file], {}, server.user)
   }
 
-  /** @param target the port that leads to the server */
-  static async before(server: Postgres, target: number = server.port): Promise<Pgbouncer> {
+  /**
+   * @param target the port that leads to the server
+   * @param size the most connections to the server
+   */
+  static async before(server: Postgres, target: number = server.port, size = 2): Promise<Pgbouncer> {
     const [port = 0] = await freePorts(1)
-    const bouncer = new Pgbouncer(server, port, target)
+    const bouncer = new Pgbouncer(server, port, target, size)
     const [command, ...words] = server.psql
     const ask = [...words, '-p', `${port}`, '-h', '127.0.0.1', '-c', 'SELECT 1']
     await until(() => new OsProcess(command, ask).ended.then(({ code }) => code === 0))

@@ -3,10 +3,14 @@
  * roster outdates what other members know. So members commit without colliding.
  */
 
+import type { Millis } from '../../base/time.ts'
+import { orAborted } from '../../call/pause.ts'
 import type { StoredText, TextStore } from '../shared/group/record.ts'
 import type { GroupState } from '../shared/group/state.ts'
 import type { Database, Statement } from './database.ts'
 import { bytesOf, numbersArray } from './encoding.ts'
+import type { PostgresParts } from './parts.ts'
+import { type Question, ROUND_MS } from './poll.ts'
 import { topicRefusalOf } from './topic-rules.ts'
 
 const COLUMNS = 'SELECT roster, to_json(offsets) AS offsets FROM @.topic_groups WHERE topic = $1'
@@ -17,6 +21,8 @@ const REPLACE: Statement = {
   text: 'SELECT to_json(@.replace_group($1, $2, $3, $4, $5, $6, $7)) AS offsets',
   isWrite: false,
 }
+/** How long a member waits for the poll, until it renews itself. */
+const RENEWAL_MS: Millis = 2 * ROUND_MS
 const NO_GROUP: StoredText = { text: '', revision: '' }
 
 interface GroupRow {
@@ -30,12 +36,28 @@ interface Roster extends Omit<GroupState, 'partitions'> {
   readonly owners: readonly string[]
 }
 
-export function groupStore(database: Database, topic: string, group: string): TextStore {
+export function groupStore({ database, poll }: PostgresParts, topic: string, group: string): TextStore {
   const name = bytesOf(group)
   return {
     async read(signal) {
       const [row] = await database.attempt<GroupRow>(ONE, [topic, name], signal)
       return row === undefined ? NO_GROUP : storedOf(row)
+    },
+    async renew(member, now, keepMs, signal) {
+      const names = JSON.stringify([topic, Buffer.from(name).toString('hex'), member])
+      const questions: Question[] = [{ kind: 'group', name: names, numbers: [Math.ceil(now), Math.ceil(keepMs)] }]
+      let leave = (): void => {}
+      const answer = new Promise<string | null>((resolve) => {
+        leave = poll.add({
+          everyMs: () => ROUND_MS,
+          inquire: () => ({ questions, isDurable: true, answered: (_, [note = null]) => resolve(note), failed: () => resolve(null) }),
+        })
+      })
+      const roster = await database.calls.run({ signal, timeout: RENEWAL_MS }, (end) => orAborted(answer, end)).catch(() => null)
+      leave()
+      if (roster === null) return undefined
+      const { owners, ...rest }: Roster = JSON.parse(roster)
+      return { ...rest, partitions: owners.map((owner) => ({ owner, next: 0 })) }
     },
     async replace({ revision }, text, signal) {
       const state: GroupState | undefined = text === '' ? undefined : JSON.parse(text)

@@ -38,8 +38,14 @@ export interface Inquiry {
   /** Whether the poll must reach the disk and the standby before it answers. */
   readonly isDurable?: boolean
   /** Gets a number for each question: Infinity if there is nothing to tell, and NaN if a table was locked. */
-  answered(answers: readonly number[]): void
+  answered(answers: readonly number[], notes: readonly (string | null)[]): void
   failed?(): void
+}
+
+interface Answer {
+  readonly question: number
+  readonly answer: number
+  readonly note: string | null
 }
 
 export interface Asker {
@@ -115,13 +121,17 @@ export class PostgresPoll {
     const columns = [0, 1, 2].map((at) => numbersArray(all.map(({ numbers }) => numbers?.[at])))
     const values = [all.map(({ kind }) => kind), all.map(({ name = '' }) => name), ...columns]
     const rows = await database.calls
-      .run({ timeout }, (signal) => database.attempt<{ question: number; answer: number }>(statement, values, signal))
+      .run({ timeout }, (signal) => database.attempt<Answer>(statement, values, signal))
       .catch(() => undefined)
     const answers = all.map(() => Number.POSITIVE_INFINITY)
-    for (const { question, answer } of rows ?? []) answers[question - 1] = answer
+    const notes = all.map((): string | null => null)
+    for (const { question, answer, note } of rows ?? []) {
+      answers[question - 1] = answer
+      notes[question - 1] = note
+    }
     for (const inquiry of inquiries) {
       if (rows === undefined) inquiry.failed?.()
-      else inquiry.answered(answers.splice(0, inquiry.questions.length))
+      else inquiry.answered(answers.splice(0, inquiry.questions.length), notes.splice(0, inquiry.questions.length))
     }
   }
 }

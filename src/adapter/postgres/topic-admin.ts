@@ -124,6 +124,6 @@ export class PostgresTopicAdmin implements TopicAdmin {
   }
 
   #group(topic: string, group: string): KnownGroup {
-    return { topic, group, store: groupStore(this.#parts.database, topic, group), now: REAL_TIME.clock.wallTime() }
+    return { topic, group, store: groupStore(this.#parts, topic, group), now: REAL_TIME.clock.wallTime() }
   }
 }

@@ -54,7 +54,7 @@ export class PostgresTopics implements Topics {
       topic: topic.name,
       calls: database.calls,
       feeds: this.#groups,
-      storeOf: (group) => groupStore(database, topic.name, group),
+      storeOf: (group) => groupStore(this.#parts, topic.name, group),
       starts: async (from, signal) => (await subscription.open(from, signal)).map(({ next }) => Number(next)),
       read: ({ from, signal }, partition) =>
         new EndableIterator(database.calls, signal, (end) => {

@@ -12,7 +12,7 @@ export const SUM_LIMIT: bigint = 2n ** 62n
 
 const ASKED = 'unnest(asked.places, asked.names, asked.a, asked.b, asked.c) q(place, name, a, b, c)'
 const dueIn = (ms: string, condition = 'true'): string =>
-  `RETURN QUERY SELECT q.place, (${ms})::float8 FROM ${ASKED} WHERE ${condition};`
+  `RETURN QUERY SELECT q.place, (${ms})::float8, NULL FROM ${ASKED} WHERE ${condition};`
 const dueIf = (condition: string): string => dueIn('0', condition)
 /** Without `OFFSET 0`, a plan may read all rows once instead of looking one up for each question. */
 const has = (rows: string): string => `EXISTS (SELECT FROM ${rows} OFFSET 0)`
@@ -77,6 +77,8 @@ const ANSWERS = {
   /** Renews the member `a`, which listens on the connection `name`. It has work if a row of the members is outdated. */
   member: `PERFORM @.sight(id, NULL) FROM unnest(asked.a) id; ${dueIf(`${has('@.lost_members(q.a, moment)')}
     OR NOT ${has("@.members WHERE id = q.a AND room IS NOT NULL AND coalesce(listener, '') = q.name")}`)}`,
+  /** Renews a member of a group at the time `a`, and keeps the group for `b` ms. The note has the group's roster. */
+  group: `RETURN QUERY SELECT q.place, 0::float8, @.renew_in_group(q.name::json, q.a, q.b) FROM ${ASKED};`,
   /** Renews the place of the holder `a` in its line. It has work if it may get the lock. */
   place: dueIf('q.a NOT IN (SELECT @.keep_places(asked.a))'),
   /** Renews the hold or lease `a`: see `RENEWAL`. */
@@ -85,7 +87,7 @@ const ANSWERS = {
     `q.a NOT IN (SELECT @.renew(ARRAY(SELECT holder FROM @.holds WHERE holder = ANY (asked.a) FOR NO KEY UPDATE SKIP LOCKED)))`,
   ),
   /** Lets the program `b` carry the hold `a` for the term `c`: see `RENEWAL`. */
-  carried: `RETURN QUERY SELECT asked.places[array_position(asked.a, id)], (NOT "isGone")::int::float8
+  carried: `RETURN QUERY SELECT asked.places[array_position(asked.a, id)], (NOT "isGone")::int::float8, NULL
     FROM @.carry(asked.b[1], asked.c[1], asked.a);`,
 }
 
@@ -145,9 +147,23 @@ EXCEPTION WHEN lock_not_available THEN
   RETURN false;
 END $$;
 
+-- Takes the names of a topic, a group (hexadecimal) and a member. Returns null if the group is gone or locked. The roster
+-- is changed as text, because the operators of JSON would fail if the group's name had the character 0.
+CREATE FUNCTION @.renew_in_group(names json, at bigint, keep_ms bigint) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  renewed text;
+BEGIN
+  UPDATE @.topic_groups SET expires_at = ((@.clock() + keep_ms) / 10000 + 2) * 10000,
+    roster = regexp_replace(roster, '(?<="(?:usedAt|' || (names ->> 2) || ')":)[0-9.]+', at::text, 'g')
+  WHERE number = (
+    SELECT number FROM @.topic_groups WHERE topic = names ->> 0 AND name = decode(names ->> 1, 'hex') FOR UPDATE SKIP LOCKED
+  ) RETURNING roster INTO renewed;
+  RETURN renewed;
+END $$;
+
 -- Returns the answers with the positions of their questions. A kind that meets a locked table answers with NaN.
 CREATE FUNCTION @.poll(is_durable boolean, kinds text[], names text[], all_a bigint[], all_b bigint[], all_c bigint[])
-RETURNS TABLE (question int, answer float8) LANGUAGE plpgsql ${PLANS} SET lock_timeout = '10ms' AS $$
+RETURNS TABLE (question int, answer float8, note text) LANGUAGE plpgsql ${PLANS} SET lock_timeout = '10ms' AS $$
 DECLARE
   moment bigint := @.clock();
   marked text[] := ARRAY(SELECT subject FROM @.marks WHERE state <> 'open');
@@ -166,7 +182,7 @@ BEGIN
           .join('\n        ')}
       END CASE;
     EXCEPTION WHEN lock_not_available THEN
-      RETURN QUERY SELECT unnest(asked.places), 'NaN'::float8;
+      RETURN QUERY SELECT unnest(asked.places), 'NaN'::float8, NULL;
     END;
   END LOOP;
 END $$;

@@ -95,12 +95,36 @@ export class GroupMember {
       if (state === undefined || signal.aborted) return
       this.#group = state.id
       this.#denials.admitted()
-      clearTimeout(this.#session)
-      this.#session = setTimeout(() => this.#lose([...this.#own]), from + SESSION_MS - performance.now()).unref()
+      this.#extendSession(from)
       this.#apply(state)
-      const isBalanced = this.#own.size === shareOf(state, this.#id)
-      await pauseUnlessAborted(REAL_TIME, isBalanced ? BEAT_MS : WAIT_MS, signal)
+      if (this.#own.size === shareOf(state, this.#id)) await this.#rest(state.keepMs)
+      else await pauseUnlessAborted(REAL_TIME, WAIT_MS, signal)
     }
+  }
+
+  /** Waits for the next turn. If the store renews members, that is only when something must change. */
+  async #rest(keepMs: Millis): Promise<void> {
+    const { store, wallTime } = this.#options
+    const { signal } = this.#ending
+    if (store.renew === undefined) return pauseUnlessAborted(REAL_TIME, BEAT_MS, signal)
+    for (;;) {
+      await pauseUnlessAborted(REAL_TIME, BEAT_MS * 0.75, signal)
+      const from = performance.now()
+      const state = await store.renew(this.#id, wallTime(), keepMs, signal)
+      this.#record.forget()
+      if (signal.aborted || state === undefined || state.keepMs !== keepMs || !this.#isSettled(state)) return
+      this.#extendSession(from)
+    }
+  }
+
+  #isSettled(state: GroupState): boolean {
+    const counts = [ownedBy(state, this.#id).length, shareOf(state, this.#id)]
+    return this.#silent(state).length === 0 && this.#id in state.members && counts.every((count) => count === this.#own.size)
+  }
+
+  #extendSession(from: Millis): void {
+    clearTimeout(this.#session)
+    this.#session = setTimeout(() => this.#lose([...this.#own]), from + SESSION_MS - performance.now()).unref()
   }
 
   /** Moves a partition forward. Rejects with `FENCED` if this member does not own it. */

@@ -1,6 +1,7 @@
 /** Reads and changes the state of a consumer group where its engine keeps it. */
 
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Millis, WallMillis } from '../../../base/time.ts'
 import { isRetryable, type RetryPolicy, retry } from '../../../call/retry.ts'
 import { REAL_TIME } from '../time.ts'
 import type { GroupState } from './state.ts'
@@ -17,6 +18,11 @@ export interface TextStore {
   read(signal: AbortSignal): Promise<StoredText>
   /** Replaces the text. Resolves with undefined if the text is no longer `present`, and changes nothing then. */
   replace(present: StoredText, text: string, signal: AbortSignal): Promise<StoredText | undefined>
+  /**
+   * Notes a member's sign of life within about a second, more cheaply than `replace`. Resolves with the state without
+   * its offsets, or with undefined if that has failed.
+   */
+  renew?(member: string, now: WallMillis, keepMs: Millis, signal: AbortSignal): Promise<GroupState | undefined>
   /** Called when the member has left its group. */
   close?(): void
 }
@@ -34,6 +40,11 @@ export class GroupRecord {
 
   constructor(store: TextStore) {
     this.#store = store
+  }
+
+  /** Notes that the state has changed in another way. */
+  forget(): void {
+    this.#known = undefined
   }
 
   /**
