@@ -47,7 +47,10 @@ async function expectCalm(programs: number, statements: number): Promise<void> {
   }
   await expect
     .poll(measure)
-    .toSatisfy((cost) => cost.statements <= statements && cost.walMbPerDay <= 100 && cost.connections <= 3 && cost.shards === 160)
+    .toSatisfy(
+      (cost) =>
+        cost.statements <= statements && cost.walMbPerDay <= 100 && cost.connections <= 3 && cost.shards === 160,
+    )
 }
 
 describe.skipIf(Postgres.programs() === undefined)('idle programs on PostgreSQL (skipped without it)', () => {

@@ -6,7 +6,9 @@ import { postgres } from 'troupe/postgres'
 const [address = '', count] = process.argv.slice(2)
 const PATIENT = { timeout: 120_000 }
 const five = [1, 2, 3, 4, 5]
-const entities = five.map((at) => defineEntity(`entity-${at}`, { state: () => 0, handlers: { add: (self) => ++self.state } }))
+const entities = five.map((at) =>
+  defineEntity(`entity-${at}`, { state: () => 0, handlers: { add: (self) => ++self.state } }),
+)
 const workflows = five.map((at) => defineWorkflow(`workflow-${at}`, (run) => run.step('one', () => 1)))
 
 for (let left = Number(count); left > 0; left--) {

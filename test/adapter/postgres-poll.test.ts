@@ -9,7 +9,15 @@ import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
 const PATIENT = { timeout: 120_000 }
-const LOCK: AcquireOptions = { permits: 1, of: 1, ttl: 6000, lockDelay: 0, wait: true, value: new Uint8Array(0), ...PATIENT }
+const LOCK: AcquireOptions = {
+  permits: 1,
+  of: 1,
+  ttl: 6000,
+  lockDelay: 0,
+  wait: true,
+  value: new Uint8Array(0),
+  ...PATIENT,
+}
 
 describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for PostgreSQL (skipped without it)', () => {
   let server: Postgres
@@ -64,7 +72,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
       follow('watch', troupe.map(defineMap('map')).watch()),
       follow('subscription', topic.subscribe()),
       follow('group', topic.subscribe({ group: 'group' })),
-      follow('pattern', troupe.topic(defineTopic('news.*')).subscribe()),
+      follow('pattern', troupe.subscribe('news.*')),
       follow('observer', driver.elections.observe('lock', {})),
       driver.locks.acquire('lock', LOCK).then(() => seen.add('lock')),
       driver.flows.result('unserved', id, PATIENT).then(() => seen.add('result')),
@@ -75,7 +83,9 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
       INSERT INTO @.changes VALUES ('map', nextval('@.numbers'), 'key', NULL, @.clock())`)
     await driver.within(client, () => jobs.send(1).then(() => topic.publish(1)))
     await client.query('COMMIT')
-    await expect.poll(() => [...seen].sort().join(' ')).toBe('group lock observer pattern result subscription watch worker')
+    await expect
+      .poll(() => [...seen].sort().join(' '))
+      .toBe('group lock observer pattern result subscription watch worker')
   })
 
   test('messages expire in a queue without a worker', async () => {
@@ -89,14 +99,19 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
   test('a worker stays listed, although its row is not written', async () => {
     await using troupe = await open({ driver })
     troupe.queue(defineQueue('jobs')).work(() => {})
-    await until(async () => (await sql('SELECT count(*) FROM @.consumers c, @.sightings WHERE c.id = ANY (consumers)')) === '1')
+    await until(
+      async () => (await sql('SELECT count(*) FROM @.consumers c, @.sightings WHERE c.id = ANY (consumers)')) === '1',
+    )
     await sql('UPDATE @.consumers SET seen_at = 0; SELECT @.forget_old()')
     expect(await sql("SELECT count(*) FROM @.present('jobs')")).toBe('1')
   })
 
   test('a locked table and a fenced transaction hold up no renewal', async () => {
     await driver.connect?.(PATIENT)
-    const holds = [await driver.locks.acquire('a', LOCK), await driver.locks.acquire('b', { ...LOCK, pauseLimit: 60_000 })]
+    const holds = [
+      await driver.locks.acquire('a', LOCK),
+      await driver.locks.acquire('b', { ...LOCK, pauseLimit: 60_000 }),
+    ]
     const client = await session('BEGIN; LOCK @.messages, @.entries; SELECT @.is_held(name, token) FROM @.holds')
     await onlyPolls()
     await client.query('ROLLBACK')
@@ -126,7 +141,9 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
   test('after the renewals of ten minutes under an open snapshot, a renewal reads less than twice as many pages', async () => {
     await carry(1500)
     const client = await session("SELECT @.join_room(8, 'room', '')")
-    const renewal = named(`SELECT @.poll(false, '{carried,member,consumer,silence}', '{"","","",""}', '{1,8,9}', '{7,0,7}', '{1500}')`)
+    const renewal = named(
+      `SELECT @.poll(false, '{carried,member,consumer,silence}', '{"","","",""}', '{1,8,9}', '{7,0,7}', '{1500}')`,
+    )
     const pagesAfter = async (renewals: number): Promise<number> => {
       for (let left = renewals; left > 0; left--) await client.query(renewal)
       const { rows } = await client.query(`EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${renewal}`)
@@ -134,7 +151,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     }
     const before = await pagesAfter(10)
     await session('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM @.about')
-    const after = await pagesAfter(1200); console.log('PAGES', before, after)
+    const after = await pagesAfter(1200)
     expect(after).toBeLessThan(2 * before)
   })
 })

@@ -50,10 +50,17 @@ export function groupStore({ database, poll }: PostgresParts, topic: string, gro
       const answer = new Promise<string | null>((resolve) => {
         leave = poll.add({
           everyMs: () => ROUND_MS,
-          inquire: () => ({ questions, isDurable: true, answered: (_, [note = null]) => resolve(note), failed: () => resolve(null) }),
+          inquire: () => ({
+            questions,
+            isDurable: true,
+            answered: (_, [note = null]) => resolve(note),
+            failed: () => resolve(null),
+          }),
         })
       })
-      const roster = await database.calls.run({ signal, timeout: RENEWAL_MS }, (end) => orAborted(answer, end)).catch(() => null)
+      const roster = await database.calls
+        .run({ signal, timeout: RENEWAL_MS }, (end) => orAborted(answer, end))
+        .catch(() => null)
       leave()
       if (roster === null) return undefined
       const { owners, ...rest }: Roster = JSON.parse(roster)

@@ -84,7 +84,10 @@ export class PostgresPoll {
    */
   watch(questions: () => readonly Question[], due: () => void, everyMs: () => Millis = () => ROUND_MS): () => void {
     const answered = (answers: readonly number[]): void => {
-      const ms = answers.reduce((least, each) => (Number.isNaN(each) ? least : Math.min(each, least)), Number.POSITIVE_INFINITY)
+      const ms = answers.reduce(
+        (least, each) => (Number.isNaN(each) ? least : Math.min(each, least)),
+        Number.POSITIVE_INFINITY,
+      )
       if (ms <= 0) due()
       else if (ms < everyMs() && this.#askers.has(asker)) {
         this.#askers.set(asker, Number.NEGATIVE_INFINITY)

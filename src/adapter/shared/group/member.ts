@@ -119,7 +119,9 @@ export class GroupMember {
 
   #isSettled(state: GroupState): boolean {
     const counts = [ownedBy(state, this.#id).length, shareOf(state, this.#id)]
-    return this.#silent(state).length === 0 && this.#id in state.members && counts.every((count) => count === this.#own.size)
+    return (
+      this.#silent(state).length === 0 && this.#id in state.members && counts.every((count) => count === this.#own.size)
+    )
   }
 
   #extendSession(from: Millis): void {
