@@ -125,6 +125,8 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       convey: { args: ['name', 'plain', 'plain', 'options'], isOptional: true },
       peek: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
       changedKeys: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      getWithin: { args: ['name', 'plain', 'options'], within: 'joins', isOptional: true },
+      claim: { args: ['name', 'plain', 'plain', 'options'], within: 'joins', isOptional: true },
     },
   },
   watches: {

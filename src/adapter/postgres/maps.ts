@@ -19,6 +19,7 @@ import type {
 import { PostgresBatches } from './batches.ts'
 import type { Statement } from './database.ts'
 import { bytesOf, textOf } from './encoding.ts'
+import { causeOf } from './failure.ts'
 import { END_OF_MAP, type KeyPages, keyPages, readKeyPage } from './key-pages.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
@@ -29,6 +30,11 @@ import type { PostgresWrites } from './writes.ts'
 const CONCURRENT_READS = 4
 
 const TIME: Statement = { text: 'SELECT @.clock()::float8 AS time', isWrite: false, isUnlogged: true }
+const GET_WITHIN: Statement = {
+  text: "SELECT encode(value, 'hex') AS hex FROM @.find_keys(ARRAY[$1], ARRAY[$2::bytea]) WHERE ttl IS NULL OR ttl > 0",
+  isWrite: false,
+}
+const CLAIM: Statement = { text: 'SELECT WHERE @.claim_key($1, $2, $3, $4)', isWrite: true }
 const CLEAR: Statement = { text: 'SELECT @.clear($1, NULL) AS count', isWrite: true }
 const LIST: Statement = {
   text: `SELECT map AS name, count(*)::float8 AS keys FROM @.entries
@@ -70,6 +76,21 @@ export class PostgresMaps implements Maps {
     return options.read === undefined || options.read === 'linearizable'
       ? found
       : { ...found, receipt: { ...found.receipt, guarantee: 'local' } }
+  }
+
+  async getWithin(map: string, key: string, options: CallOptions): Promise<Uint8Array | undefined> {
+    const { database, own } = this.#parts
+    const [row] = await own.query<{ hex: string }>(options, GET_WITHIN, [map, bytesOf(key)])
+    return row && database.values.fromStored(Buffer.from(row.hex, 'hex'))
+  }
+
+  async claim(map: string, key: string, value: Uint8Array, options: CallOptions): Promise<boolean> {
+    const { database, own } = this.#parts
+    const values = [map, bytesOf(key), database.values.toStored(value), own.current !== undefined]
+    return own.query(options, CLAIM, values).then(
+      (rows) => rows.length > 0,
+      (error: unknown) => (causeOf(error).code === 'TCLMD' ? false : Promise.reject(error)),
+    )
   }
 
   async set(map: string, key: string, value: Uint8Array, options: WriteOptions): Promise<Written> {

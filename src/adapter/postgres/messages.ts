@@ -90,11 +90,11 @@ export class PostgresMessages implements Messages {
   }
 
   async find(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined> {
-    const [row] = await this.#parts.database.query<{ id: bigint | null }>(options, FIND, [
+    const [row] = await this.#parts.own.query<{ id: bigint | number | null }>(options, FIND, [
       queue,
       bytesOf(deduplicationId),
     ])
-    return row === undefined || row.id === null ? undefined : idOf(row.id)
+    return row === undefined || row.id === null ? undefined : idOf(BigInt(row.id))
   }
 
   async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {

@@ -2,9 +2,10 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { checkFunction } from '../../base/argument.ts'
+import type { CallOptions } from '../../contract/contract.ts'
 import { outsideOnly } from '../../contract/errors.ts'
 import { CommitWatch } from './commit-watch.ts'
-import type { Database } from './database.ts'
+import type { Database, Statement, Values } from './database.ts'
 import { newId } from './encoding.ts'
 import { type AnyPostgresTransaction, borrow, innermost } from './libraries.ts'
 import type { PostgresNotifier } from './notifier.ts'
@@ -28,6 +29,14 @@ export class OwnTransactions {
     checkFunction('call', call)
     const transaction = new OwnTransaction(this.#lineOf(await innermost(given)), this.#parts)
     return transaction.during(() => this.#current.run(transaction, async () => call()))
+  }
+
+  /** Runs a statement in the present transaction, if there is one. After its end, a read runs by itself. */
+  query<Row extends object>(options: CallOptions, statement: Statement, values: Values): Promise<Row[]> {
+    const { current } = this
+    if (current === undefined || (current.isOver && !statement.isWrite))
+      return this.#parts.database.query(options, statement, values)
+    return current.run(options, (ask) => ask(statement, values))
   }
 
   /** Refuses a call that would otherwise take effect outside of the transaction. */

@@ -215,6 +215,17 @@ export interface Maps {
    * others do.
    */
   changedKeys?(map: string, shard: number, options: ChangedKeysOptions): Promise<ChangedKeys>
+  /**
+   * Reads a value as the application's present transaction sees it, without a lock. With this method, `messages.find` must
+   * see that transaction too. Omit it if runs cannot start in such a transaction.
+   */
+  getWithin?(map: string, key: string, options: CallOptions): Promise<Uint8Array | undefined>
+  /**
+   * Creates a key, and holds up no other key. Watches need not see it. Resolves with false if the key exists, or if an open
+   * transaction has claimed it. In a transaction of the application, the call waits for that other one, and after false
+   * its own cannot commit. Omit this method if steps cannot commit in such a transaction.
+   */
+  claim?(map: string, key: string, value: Uint8Array, options: CallOptions): Promise<boolean>
 }
 
 /** Options of {@link Maps.changedKeys}. */

@@ -23,6 +23,7 @@ import { endOf, type RunStore } from '../history/store.ts'
 import type { Asked } from '../owner/questions.ts'
 import { AWAIT_END, COMMAND } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
+import { PostedCommands } from './posted.ts'
 
 /**
  * How long a command waits for the owner of its run, and how long it then tries without one. Both times double, because
@@ -48,6 +49,8 @@ export class Commander {
   readonly #parts: WorkflowParts
   /** Whether this program executes the workflow. */
   readonly #isRunner: boolean
+  /** Undefined if the engine has no transactions of the application. */
+  readonly #posted: PostedCommands | undefined
   #shards: Shards | undefined
 
   constructor(store: RunStore, owners: Owners, parts: WorkflowParts, isRunner: boolean) {
@@ -55,6 +58,7 @@ export class Commander {
     this.#owners = owners
     this.#parts = parts
     this.#isRunner = isRunner
+    this.#posted = parts.driver.maps.getWithin && new PostedCommands(this)
   }
 
   /** How many programs execute the workflow, as far as this one knows. */
@@ -86,6 +90,19 @@ export class Commander {
       : this.#parts.driver.transactions.shards(this.store.map, options).then(choose)
   }
 
+  /** Makes a call that needs an existing run, whose start may still be a message. */
+  reach<Result>(id: string, options: CallOptions, call: () => Promise<Result>): Promise<Result> {
+    return this.#posted?.reach(id, options, call) ?? call()
+  }
+
+  /** Reads the head of a run, whose start may still be a message. */
+  async headOf(id: string, options: CallOptions): Promise<Head | undefined> {
+    const { head } = await this.store.readHead(id, options)
+    if (head !== undefined || this.#posted === undefined) return head
+    await this.#posted.hasten(id, options)
+    return (await this.store.readHead(id, options)).head
+  }
+
   /** Starts a run, whose spans belong to the present trace or to a new one. */
   start(id: string, command: Start, options: CallOptions): Promise<boolean> {
     const { tracer } = this.#parts
@@ -104,6 +121,9 @@ export class Commander {
   async send(id: string, command: Command, options: CallOptions): Promise<boolean> {
     const { clock } = this.#parts
     const { signal, deadline } = endOfCall(this.#parts, options)
+    const mayJoin = command.type === 'start' || command.type === 'signal'
+    if (mayJoin && this.#posted !== undefined && this.#parts.driver.isWithin?.() === true)
+      return this.#posted.send(id, command, options).then(() => true)
     refuseWithin(this.#parts.driver, `the ${command.type} of a run`)
     const isForOwner = 'isUnchecked' in command
     let mayHaveApplied = false

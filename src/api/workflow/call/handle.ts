@@ -158,7 +158,7 @@ class Run implements RunHandle {
 
   async result(options: CallOptions = NO_OPTIONS): Promise<unknown> {
     checkCall('run.result', options, CALL_OPTIONS)
-    return this.#valueOf(await this.#commander.awaitEnd(this.id, options))
+    return this.#valueOf(await this.#reach(options, () => this.#commander.awaitEnd(this.id, options)))
   }
 
   update(update: Named, ...[input, options = NO_OPTIONS]: [unknown?, RunSignalOptions?]): Promise<never> {
@@ -191,7 +191,9 @@ class Run implements RunHandle {
     const value = this.#commander.store.values.encode(input, `the input of ${type} '${name}'`)
     // A signal may have the same name and deduplication id.
     const number = derived(type, this.#workflow.numberOf(options))
-    return this.#valueOf(await this.#commander.ask(this.id, { type, name, value, number }, callOf(options)))
+    return this.#valueOf(
+      await this.#reach(options, () => this.#commander.ask(this.id, { type, name, value, number }, callOf(options))),
+    )
   }
 
   #valueOf({ state, value }: End): unknown {
@@ -204,20 +206,20 @@ class Run implements RunHandle {
     checkCall('run.signal', options, SIGNAL_OPTIONS)
     const signal = await this.#workflow.signalOf(name, value, options)
     const command = { type: 'signal', signal, ...(this.#workflow.definition === undefined && UNCHECKED) } as const
-    await this.#commander.send(this.id, command, callOf(options))
+    await this.#reach(options, () => this.#commander.send(this.id, command, callOf(options)))
   }
 
   async status(options: CallOptions = NO_OPTIONS): Promise<RunStatus | undefined> {
     checkCall('run.status', options, CALL_OPTIONS)
     const { store } = this.#commander
-    const { head } = await store.readHead(this.id, options)
+    const head = await this.#commander.headOf(this.id, options)
     return head && statusOf(store, this.id, head)
   }
 
   async history(options: CallOptions = NO_OPTIONS): Promise<readonly RunEvent[]> {
     checkCall('run.history', options, CALL_OPTIONS)
     const { store } = this.#commander
-    const { head, records } = await readRun(store, this.id, options)
+    const { head, records } = await this.#reach(options, () => readRun(store, this.id, options))
     return eventsOf([...records, ...head.notes], store.values)
   }
 
@@ -248,6 +250,11 @@ class Run implements RunHandle {
 
   async #order(type: Order['type'], options: CallOptions): Promise<boolean> {
     checkCall(`run.${type}`, options, CALL_OPTIONS)
-    return this.#commander.send(this.id, { type, number: randomId(this.#commander.store.parts.random) }, options)
+    const order = { type, number: randomId(this.#commander.store.parts.random) }
+    return this.#reach(options, () => this.#commander.send(this.id, order, options))
+  }
+
+  #reach<Result>(options: CallOptions, call: () => Promise<Result>): Promise<Result> {
+    return this.#commander.reach(this.id, callOf(options), call)
   }
 }

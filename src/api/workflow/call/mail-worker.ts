@@ -150,7 +150,15 @@ export class MailWorker {
   /** Nobody listens for a detached start. It goes to the workflow's queue, whose worker makes it a dead letter. */
   async #refused(id: string, command: Command, error: unknown, context: HandlerContext): Promise<void> {
     if (command.type !== 'start' && command.type !== 'signal') return this.#notApplied(id, command, context)
-    if (command.type === 'start' && command.parent === undefined)
+    if (command.signal !== undefined && command.parent === undefined) {
+      const message = `the signal '${command.signal.name}' of a committed transaction was refused: ${messageOf(error)}`
+      this.#parts.log?.add({
+        level: 'warn',
+        module: `workflow:${this.#definition.name}`,
+        code: 'SIGNAL_UNREAD',
+        message,
+      })
+    } else if (command.type === 'start' && command.parent === undefined)
       context.emit(this.#definition.queue, this.#commander.store.values.decode(command.input), { key: id })
     else report(command.parent, this.#failureOf(error), context)
   }

@@ -24,7 +24,7 @@ export async function* readStream(
       return patiently(read)
     })
   for (let [offset, page] = [from, 0]; ; await commander.awaitEntry(id, offset, options)) {
-    const { head } = await patiently(() => store.readHead(id, options))
+    const head = await patiently(() => commander.headOf(id, options))
     if (head === undefined) throw notFound(store.nameOf(id))
     const { stream } = head
     if (stream !== undefined && offset < stream.length) {

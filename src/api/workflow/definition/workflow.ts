@@ -104,6 +104,11 @@ export interface StepContext extends Transaction {
   heartbeat(this: void, checkpoint?: unknown): void
   /** Appends a value of at most 64 KiB to the stream of the run. Readers get it at once, also if the step fails later. */
   write(this: void, value: unknown): void
+  /**
+   * Ends the step with this result in your own PostgreSQL transaction, so that your SQL happens exactly once. Call it in
+   * `engine.within`, and roll back if it rejects. Resolves with `result`, which counts whatever the function returns.
+   */
+  commit<Result = void>(this: void, result?: Result): Promise<Result>
 }
 
 /** The access of an `undo` to its attempt. */

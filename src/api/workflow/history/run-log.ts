@@ -79,6 +79,10 @@ export class RunLog {
     return this.#stored.head
   }
 
+  get isHeld(): boolean {
+    return this.#writer.isHeld
+  }
+
   get isIdle(): boolean {
     return !this.#isWriting
   }

@@ -1,5 +1,6 @@
 /** One attempt of a step: runs its function as a transaction, whose commit is the step's record. */
 
+import { invalidArgument } from '../../../base/argument.ts'
 import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { Clock, Millis, Timer } from '../../../base/time.ts'
@@ -16,19 +17,15 @@ import { callTitle, type NewRecord } from '../history/record.ts'
 import { derived, hasCode } from '../history/values.ts'
 import type { Call, Work } from './call.ts'
 import { Output, type OutputPorts } from './output.ts'
+import { OwnCommit, type OwnCommitPorts } from './own-commit.ts'
 
 const FULL_PAUSE_MS: Millis = 500
 /** An attempt fails when its function has lost so many conflicts, and so much time in them. Each counts as `leastMs` or more. */
 const LOST = { runs: 3, ms: 10_000, leastMs: 100 } as const
 
-export interface AttemptPorts extends OutputPorts {
+export interface AttemptPorts extends OutputPorts, OwnCommitPorts {
+  readonly log: OwnCommitPorts['log']
   readonly parts: TransactionParts & { readonly engineClock: Clock }
-  /** The name of the workflow with the nonce of the history. */
-  readonly source: string
-  /** Whether a failure may be the result of this program's end, and must not be recorded. */
-  isLeaving(): boolean
-  record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void>
-  warn(message: string): void
 }
 
 export class Attempt {
@@ -52,11 +49,17 @@ export class Attempt {
   #beatAt: Millis = 0
   #runs = 0
   #spentMs: Millis = 0
+  /** Whether an earlier attempt may have committed the step in a transaction of the application. */
+  readonly #isRepeat: boolean
+  /** Whether the function has called `commit`, or has effects that commit with the record. */
+  #way: 'own' | 'effects' | undefined
+  #hasReturned = false
 
   constructor(ports: AttemptPorts, call: Call, work: Work) {
     this.#ports = ports
     this.call = call
     this.#work = work
+    this.#isRepeat = call.attempts > 0 || call.mayHaveBegun
   }
 
   get number(): number {
@@ -92,6 +95,27 @@ export class Attempt {
     if (checkpoint !== undefined) this.output?.save(checkpoint)
   }
 
+  async commitWithin<Result>(result: Result): Promise<Result> {
+    const title = callTitle(this.call.key)
+    const own = OwnCommit.of(this.#ports, this.call.key)
+    if (own === undefined)
+      throw new TroupeError('UNSUPPORTED', `the \`commit\` of ${title} needs PostgreSQL: return the result instead`)
+    if (!this.#isWorking) throw new TroupeError('FENCED', `this attempt of ${title} is over: roll its transaction back`)
+    this.choose('own')
+    await own.store(this.#encode(result), this.signal)
+    return result
+  }
+
+  /** A crash after the application's commit would lose the effects, so a step cannot have both. */
+  choose(way: 'own' | 'effects'): void {
+    this.#way ??= way
+    if (this.#way === way) return
+    this.#isFinal = true
+    throw invalidArgument(
+      `${callTitle(this.call.key)} cannot use both \`commit\` and \`set\`, \`delete\`, \`emit\` or \`publish\`: send and publish in \`within\`, and change maps in another step`,
+    )
+  }
+
   /** Aborts the attempt, and gives it up if it does not end soon. */
   cancel(reason: () => unknown): void {
     if (this.#isOver || this.#timers.grace !== undefined) return
@@ -110,14 +134,20 @@ export class Attempt {
 
   /** Resolves with false if the attempt has no record, because the runtime has failed and not the step. */
   async run(): Promise<boolean> {
+    const { parts } = this.#ports
+    const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.engineClock.wallTime()) }
+    const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
+    const earlier = this.#isRepeat ? OwnCommit.of(this.#ports, this.call.key) : undefined
+    if (earlier !== undefined && (await earlier.look())) {
+      this.#end()
+      return earlier.record(done()).then(() => true)
+    }
+    this.#isFinal ||= earlier?.isClaimed === true
     const { timeout } = this.#work
     if (timeout < Number.POSITIVE_INFINITY)
       this.#timers.timeout = this.#after(timeout, () =>
         this.#giveUp(`did not finish within its \`timeout\` of ${timeout} ms`),
       )
-    const { parts } = this.#ports
-    const base = { subject: this.call.key, number: this.number, began: Math.floor(parts.engineClock.wallTime()) }
-    const done = (): NewRecord => Object.assign({ type: 'done', value: this.#value } as const, base)
     let isCommitted = false
     const commit = async (effects: readonly TransactionEffect[]): Promise<void> => {
       await this.#commit(done(), effects)
@@ -126,21 +156,37 @@ export class Attempt {
     try {
       await this.#unlessLate(transactWith(parts, (transaction) => this.#use(transaction), commit))
     } catch (error) {
-      this.failure = { error }
-      await this.#output?.flush()
-      if (this.#ports.isLeaving() && !this.#isFinal) return false
-      if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
-        this.#ports.warn(`${callTitle(this.call.key)} begins again: ${messageOf(error)}`)
-        return false
-      }
-      await this.#ports.record({ ...base, ...(await this.#failureOf(error)) })
-      return true
+      return await this.#failed(error, done())
     } finally {
-      this.#isOver = true
-      this.#timers.timeout?.cancel()
-      this.#timers.grace?.cancel()
+      this.#end()
     }
     if (!isCommitted) await this.#ports.record(done())
+    return true
+  }
+
+  #end(): void {
+    this.#isOver = true
+    this.#timers.timeout?.cancel()
+    this.#timers.grace?.cancel()
+  }
+
+  /** Records a failure, unless a transaction of the application has committed the step. Resolves as `run` does. */
+  async #failed(error: unknown, base: NewRecord): Promise<boolean> {
+    const title = callTitle(this.call.key)
+    const own = OwnCommit.of(this.#ports, this.call.key)
+    await this.#output?.flush()
+    if (this.#way === 'own' && own !== undefined && (await own.look())) {
+      if (!this.#hasReturned) this.#ports.warn(`${title} has committed, so its error is ignored: ${messageOf(error)}`)
+      return own.record(base).then(() => true)
+    }
+    this.failure = { error }
+    if (this.#ports.isLeaving() && !this.#isFinal) return false
+    if (this.#abortion === undefined && hasCode(error, 'NO_QUORUM', 'OVERLOADED')) {
+      this.#ports.warn(`${title} begins again: ${messageOf(error)}`)
+      return false
+    }
+    const record = { ...base, ...(await this.#failureOf(error)) }
+    await (record.type === 'failed' && own !== undefined ? own.fail(record) : this.#ports.record(record))
     return true
   }
 
@@ -165,7 +211,7 @@ export class Attempt {
   }
 
   async #use(transaction: Transaction): Promise<void> {
-    const { kind, key } = this.call
+    const { key } = this.call
     const { parts, log } = this.#ports
     this.#checkRepeat()
     const began = parts.clock.now()
@@ -183,9 +229,22 @@ export class Attempt {
       this.#timers.heartbeat?.cancel()
       if (this.#output !== undefined) await this.#output.flush()
     }
-    if (kind === 'undo') return
+    this.#hasReturned = true
+    this.#leaveToOwn()
+    this.#value = this.#encode(result)
+  }
+
+  /** After `commit`, only the engine knows the outcome. The attempt has this error unless it finds its result there. */
+  #leaveToOwn(): void {
+    if (this.#way !== 'own') return
+    const message = `the transaction with the \`commit\` of ${callTitle(this.call.key)} has not committed: await its commit in the step`
+    throw new TroupeError('CONFLICT', message)
+  }
+
+  #encode(result: unknown): Uint8Array {
+    const { kind, key } = this.call
     try {
-      this.#value = this.#ports.values.encode(result, `the result of ${callTitle(key)}`)
+      return kind === 'undo' ? NO_BYTES : this.#ports.values.encode(result, `the result of ${callTitle(key)}`)
     } catch (error) {
       // Another attempt would repeat work that is done, and return the same.
       this.#isFinal = true
@@ -196,6 +255,7 @@ export class Attempt {
   /** The function runs again after each conflict, but not for ever. */
   #checkRepeat(): void {
     if (this.#late !== undefined) throw this.#late
+    this.#leaveToOwn()
     if (this.#runs++ < LOST.runs || this.#spentMs < LOST.ms) return
     const message = `${callTitle(this.call.key)} has run ${this.#runs - 1} times, because others kept changing the keys that it reads: do its slow work in a step of its own`
     throw new TroupeError('TIMEOUT', message)
@@ -276,6 +336,10 @@ class Context implements UndoContext {
     return (value) => this.#attempt.output?.write(value)
   }
 
+  get commit(): UndoContext['commit'] {
+    return <Result>(result?: Result) => this.#attempt.commitWithin(result as Result)
+  }
+
   get get(): Transaction['get'] {
     return this.#transaction.get
   }
@@ -285,18 +349,25 @@ class Context implements UndoContext {
   }
 
   get set(): Transaction['set'] {
-    return this.#transaction.set
+    return this.#asEffect(this.#transaction.set)
   }
 
   get delete(): Transaction['delete'] {
-    return this.#transaction.delete
+    return this.#asEffect(this.#transaction.delete)
   }
 
   get emit(): Transaction['emit'] {
-    return this.#transaction.emit
+    return this.#asEffect(this.#transaction.emit)
   }
 
   get publish(): Transaction['publish'] {
-    return this.#transaction.publish
+    return this.#asEffect(this.#transaction.publish)
+  }
+
+  #asEffect<Args extends unknown[], Result>(add: (...args: Args) => Result): (...args: Args) => Result {
+    return (...args) => {
+      this.#attempt.choose('effects')
+      return add(...args)
+    }
   }
 }

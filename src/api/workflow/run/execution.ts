@@ -22,6 +22,7 @@ import type { Call, Work } from './call.ts'
 import { checkedInput } from './checked.ts'
 import { Children, givenUp } from './children.ts'
 import { enter, needsBreak, type RunHost, settled, takeBreak } from './host.ts'
+import { OwnCommit } from './own-commit.ts'
 import { Replay } from './replay.ts'
 
 /** The pause before a step begins again that the runtime has kept from its work. */
@@ -321,9 +322,11 @@ export class Execution {
   }
 
   /** Commits the failure of a call that has no attempt. */
-  #fail({ key: subject, work, attempts, began }: Call, error: TroupeError): Promise<void> {
+  #fail({ key: subject, work, attempts, began, mayHaveBegun }: Call, error: TroupeError): Promise<void> {
     const value = this.replay.values.encodeError(error)
-    return this.#record({ type: 'failed', subject, number: work === undefined ? 0 : attempts + 1, began, value })
+    const record = { type: 'failed', subject, number: work === undefined ? 0 : attempts + 1, began, value } as const
+    const own = work !== undefined && (attempts > 0 || mayHaveBegun) ? OwnCommit.of(this.#ports, subject) : undefined
+    return own?.fail(record) ?? this.#record(record)
   }
 
   #record(record: NewRecord, effects?: readonly TransactionEffect[]): Promise<void> {

@@ -37,7 +37,12 @@ async function passing(engine: ReturnType<typeof combineDrivers>): Promise<strin
 }
 
 test("in the application's transaction, each operation reads, joins it or is refused", async () => {
-  expect(await passing(engineOf({ isWithin: () => true }))).toEqual(['queues.send', 'topics.publish'])
+  expect(await passing(engineOf({ isWithin: () => true }))).toEqual([
+    'maps.getWithin',
+    'maps.claim',
+    'queues.send',
+    'topics.publish',
+  ])
 })
 
 test('a change in another engine is refused if no outbox leads there from the transaction', async () => {
