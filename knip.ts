@@ -21,6 +21,7 @@ export default {
       project: [
         'src/**/*.ts!',
         'test/**/*.ts',
+        '!test/libraries/**',
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',
         'scripts/**/*.mjs',
