@@ -2,12 +2,24 @@
 
 import type { AnyPostgresTransaction } from '../../src/adapter/postgres/libraries.ts'
 
-export const LIBRARY_NAMES = ['pg', 'postgres.js 3', 'postgres.js 4', 'Knex', 'Kysely', 'Drizzle on pg', 'Drizzle on postgres.js', 'TypeORM', 'Prisma'] as const
+export const LIBRARY_NAMES = [
+  'pg',
+  'postgres.js 3',
+  'postgres.js 4',
+  'Knex',
+  'Kysely',
+  'Drizzle on pg',
+  'Drizzle on postgres.js',
+  'TypeORM',
+  'Prisma',
+] as const
 
 export interface Library {
   /** The objects of the library that are no transactions. */
   readonly pools: readonly unknown[]
-  transact(work: (transaction: AnyPostgresTransaction, run: (sql: string) => PromiseLike<unknown>) => Promise<unknown>): Promise<unknown>
+  transact(
+    work: (transaction: AnyPostgresTransaction, run: (sql: string) => PromiseLike<unknown>) => Promise<unknown>,
+  ): Promise<unknown>
   end(): Promise<unknown>
 }
 

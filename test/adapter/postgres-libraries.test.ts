@@ -86,7 +86,7 @@ describe.skipIf(Postgres.programs() === undefined)('database libraries (skipped 
       expect(await server.run(`SELECT count(*) FROM orders WHERE name = '${name}'`)).toBe('1')
     })
 
-    test("a handler recognises a serialization failure, and commits in its next transaction", async () => {
+    test('a handler recognises a serialization failure, and commits in its next transaction', async () => {
       const queue = troupe.queue(defineQueue<number>(`handled-${name}`))
       let failure: unknown
       const worker = queue.work(async (_, { commit, extend, emit, result }) => {

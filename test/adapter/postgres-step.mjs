@@ -2,8 +2,8 @@
 
 import { writeSync } from 'node:fs'
 import pg from 'pg'
-import { defineWorkflow, open } from '../../dist/index.js'
-import { postgres } from '../../dist/postgres.js'
+import { defineWorkflow, open } from 'troupe'
+import { postgres } from 'troupe/postgres'
 
 const [address = '', id = ''] = process.argv.slice(2)
 const driver = postgres(address)

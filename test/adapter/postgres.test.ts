@@ -50,8 +50,10 @@ describe.skipIf(!isHere)('the driver for PostgreSQL (these tests are skipped wit
   const address = conformBehind(async (server) => server.address)
 
   test('the program of the guide page about PostgreSQL runs', async () => {
-    const output = await outputOfPage('postgres', {
-      addresses: { 'postgres://app@127.0.0.1:5432/shop': address() },
+    const addresses = { 'postgres://app@127.0.0.1:5432/shop': address() }
+    expect(await outputOfPage('postgres', { addresses, end: 'console.log(await orders.purge())' })).toBe('1\n')
+    const output = await outputOfPage('postgres-transactions', {
+      addresses,
       begin: `
         import { Client } from 'pg'
         const setup = new Client({ connectionString: '${address()}' })

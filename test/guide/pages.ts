@@ -413,6 +413,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
   'docs/guide/engines/kafka.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres-hosting.md': { isOnlyCompiled: true },
   'docs/guide/engines/combine.md': { isOnlyCompiled: true },
+  'docs/guide/engines/postgres-transactions.md': { isOnlyCompiled: true },
   'docs/guide/engines/postgres.md': { isOnlyCompiled: true },
   'docs/guide/engines/rabbitmq.md': { isOnlyCompiled: true },
   'docs/guide/engines/sqs.md': { isOnlyCompiled: true },

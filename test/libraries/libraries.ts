@@ -36,19 +36,34 @@ export const LIBRARIES: Libraries = {
   },
   'postgres.js 4'(address) {
     const db = postgres(address, { transform: postgres.pascal })
-    return { pools: [db], end: () => db.end(), transact: (work) => db.begin((tx) => work(tx, (text) => tx.unsafe(text))) }
+    return {
+      pools: [db],
+      end: () => db.end(),
+      transact: (work) => db.begin((tx) => work(tx, (text) => tx.unsafe(text))),
+    }
   },
   'postgres.js 3'(address) {
     const db = postgres3(address, { transform: postgres3.camel, fetch_types: false })
-    return { pools: [db], end: () => db.end(), transact: (work) => db.begin((tx) => work(tx, (text) => tx.unsafe(text))) }
+    return {
+      pools: [db],
+      end: () => db.end(),
+      transact: (work) => db.begin((tx) => work(tx, (text) => tx.unsafe(text))),
+    }
   },
   Knex(connection) {
     const db = knex({ client: 'pg', connection, postProcessResponse: () => 'processed' })
-    return { pools: [db], end: () => db.destroy(), transact: (work) => db.transaction((tx) => work(tx, (text) => tx.raw(text))) }
+    return {
+      pools: [db],
+      end: () => db.destroy(),
+      transact: (work) => db.transaction((tx) => work(tx, (text) => tx.raw(text))),
+    }
   },
   Kysely(address) {
     const plugins = [new CamelCasePlugin({ upperCase: true }), new ParseJSONResultsPlugin()]
-    const db = new Kysely<{ orders: { name: string } }>({ dialect: new PostgresDialect({ pool: poolOf(address) }), plugins })
+    const db = new Kysely<{ orders: { name: string } }>({
+      dialect: new PostgresDialect({ pool: poolOf(address) }),
+      plugins,
+    })
     return {
       pools: [db],
       end: () => db.destroy(),
@@ -57,11 +72,19 @@ export const LIBRARIES: Libraries = {
   },
   'Drizzle on pg'(address) {
     const db = drizzleOnPg(address, { casing: 'camelCase' })
-    return { pools: [db], end: () => db.$client.end(), transact: (work) => db.transaction((tx) => work(tx, (text) => tx.execute(text))) }
+    return {
+      pools: [db],
+      end: () => db.$client.end(),
+      transact: (work) => db.transaction((tx) => work(tx, (text) => tx.execute(text))),
+    }
   },
   'Drizzle on postgres.js'(address) {
     const db = drizzleOnJs(address)
-    return { pools: [db], end: () => db.$client.end(), transact: (work) => db.transaction((tx) => work(tx, (text) => tx.execute(text))) }
+    return {
+      pools: [db],
+      end: () => db.$client.end(),
+      transact: (work) => db.transaction((tx) => work(tx, (text) => tx.execute(text))),
+    }
   },
   async TypeORM(url) {
     const db = await new DataSource({ type: 'postgres', url }).initialize()
