@@ -1,9 +1,7 @@
 /** Stores the items of a migration in PostgreSQL. Neighbours of the same kind share a statement. */
 
-import { shown } from '../../base/argument.ts'
 import { PARENT_HEADER } from '../../base/binary/headers.ts'
 import { planCron } from '../../base/calendar/cron.ts'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { CallOptions, MovedItem, MovedKey, MovedMessage, MovedWindow } from '../../contract/contract.ts'
 import { headerOf, NO_RESULT } from '../../contract/convention/flow.ts'
 import { ScheduleTimes } from '../../contract/convention/schedule.ts'
@@ -11,8 +9,8 @@ import { newGroup } from '../shared/group/state.ts'
 import type { Database, Values } from './database.ts'
 import { bytesArray, bytesOf, newId, numbersArray } from './encoding.ts'
 import { rosterOf } from './group-store.ts'
-import { NEVER } from './move-reading.ts'
 import { rowOf } from './queue-rules.ts'
+import { NEVER } from './schema/flow-outcomes.ts'
 import { storable, wholeOf } from './sending.ts'
 import { rulesText } from './topic-rules.ts'
 
@@ -33,10 +31,7 @@ export class Loading {
     for (let start = 0, end = 0; start < items.length; start = end) {
       const subject = subjectOf(items[end++])
       while (subject !== undefined && subjectOf(items[end]) === subject) end++
-      const alike = items.slice(start, end)
-      await this.#store(alike)?.catch((error: unknown) => {
-        throw isTroupeError(error, 'TOO_LARGE') ? withLongestKey(error, alike) : error
-      })
+      await this.#store(items.slice(start, end))
     }
   }
 
@@ -104,19 +99,31 @@ export class Loading {
   async #messages(queue: string, messages: readonly MovedMessage[]): Promise<void> {
     const columns = messageColumns(messages, this.#database)
     const ids = (await this.#run<bigint>('load_messages', [queue, NEVER, ...columns])).map(({ result }) => result)
-    for (const [at, { flow }] of messages.entries()) {
-      if (flow === undefined) continue
-      const results = flow.ends.map((end) => end && (end.state === 'done' ? end.result : NO_RESULT))
-      await this.#run('load_flow', [queue, ids[at] ?? 0n, bytesOf(flow.name), bytesArray(results)])
-    }
+    for (const [at, { flow }] of messages.entries())
+      if (flow !== undefined) await this.#flow(queue, ids[at] ?? 0n, flow)
     const links = messages.flatMap(({ parents }, at) => parents.map((parent) => ({ ...parent, id: ids[at] })))
     if (links.length === 0) return
-    await this.#run('load_parents', [
+    await this.#run('load_links', [
       queue,
       numbersArray(links.map(({ id }) => id)),
       links.map((link) => link.queue),
       bytesArray(links.map(({ flow }) => bytesOf(flow))),
       numbersArray(links.map(({ child }) => child)),
+      links.map(({ ifDead }) => ifDead),
+    ])
+  }
+
+  #flow(queue: string, id: bigint, { name, ends }: NonNullable<MovedMessage['flow']>): Promise<unknown> {
+    const dead = ends.map((end) => (end?.state === 'dead' ? end : undefined))
+    return this.#run('load_children', [
+      queue,
+      id,
+      bytesOf(name),
+      bytesArray(ends.map((end) => end && (end.state === 'done' ? end.result : NO_RESULT))),
+      ends.map((end) => end?.state ?? 'done'),
+      dead.map((end) => end?.queue ?? ''),
+      dead.map((end) => end?.death ?? ''),
+      bytesArray(dead.map((end) => end?.lastError)),
     ])
   }
 
@@ -174,19 +181,6 @@ function rowOfQueue({ rules, isSingleUnknown }: Item<'queue'>): string | null {
   return isSingleUnknown === true ? JSON.stringify({ ...JSON.parse(rowOf(rules)), is_single: null }) : rowOf(rules)
 }
 
-/** PostgreSQL does not tell which key is too long for its index. */
-function withLongestKey(error: TroupeError, items: readonly MovedItem[]): TroupeError {
-  const keys = items.flatMap((item) => {
-    const place = 'map' in item ? `map '${item.map}'` : 'queue' in item ? `queue '${item.queue}'` : undefined
-    const texts = ['key' in item ? item.key : '', ('deduplication' in item && item.deduplication) || '']
-    return place === undefined ? [] : texts.map((text) => ({ place, text, bytes: bytesOf(text).length }))
-  })
-  const [longest] = keys.sort((one, other) => other.bytes - one.bytes)
-  if (longest === undefined) return error
-  const fact = `the ${longest.place} has a key or id of ${longest.bytes} bytes, ${shown(longest.text)}`
-  return new TroupeError('TOO_LARGE', `${fact}. ${error.message}`, { cause: error })
-}
-
 /** Items with the same subject can share a statement. */
 function subjectOf(item: MovedItem | undefined): string | undefined {
   if (item?.type === 'key') return `key ${item.map}`
@@ -220,12 +214,7 @@ function kindOf({ death, isSuccessor, attempts, blocksKey = attempts > 0 }: Move
   return death?.reason ?? (isSuccessor ? 'next' : blocksKey ? 'blocking' : '')
 }
 
-function headersOf({ queue, headers, parents }: MovedMessage): MovedMessage['headers'] {
-  const impatient = parents.find(({ ifDead }) => ifDead !== 'wait')
-  if (impatient !== undefined) {
-    const rule = `a message of '${queue}' is a child with \`ifDead: '${impatient.ifDead}'\`, which PostgreSQL does not have`
-    throw new TroupeError('UNSUPPORTED', `${rule}: wait until the flows of '${impatient.queue}' are done`)
-  }
+function headersOf({ headers, parents }: MovedMessage): MovedMessage['headers'] {
   const [parent] = parents
   return parent === undefined ? headers : { ...headers, [PARENT_HEADER]: headerOf({ ...parent, shard: 0 }) }
 }

@@ -16,10 +16,10 @@ import { WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
 import { messageId } from '../../contract/convention/message.ts'
 import type { Database, Statement } from './database.ts'
 import { bytesArray, bytesOf, textOf } from './encoding.ts'
+import { CHILD_COLUMNS, type ChildRow, endOf } from './flows.ts'
 import { END_OF_MAP, keyPages, readKeyPage } from './key-pages.ts'
+import { NEVER } from './schema/flow-outcomes.ts'
 
-/** When a flow is due whose children are not done. */
-export const NEVER: number = Math.floor(WAITING_FOR_CHILDREN / 1000)
 const PAGE_ROWS = 5000
 const PAGE_BYTES = 2 * 2 ** 20
 
@@ -43,22 +43,26 @@ const FIND = reading(`SELECT g.at::int, e.* FROM unnest($1::text[], $2::bytea[])
 
 const CHANGES = reading(`SELECT * FROM @.changes_since($1, ${PAGE_ROWS})`)
 
+/** A flow whose last children have ended at once is due, although its row says so only after a visit. */
 const MESSAGES = paged(
-  `SELECT id, key, payload, octet_length(payload) AS size, headers::text, priority, state, death, deduplication, attempts,
+  `SELECT id, coalesce(long_key, key) AS key, coalesce(long_deduplication, deduplication) AS deduplication, payload,
+    octet_length(payload) AS size, headers::text, priority, state, death, attempts,
     progress, first_error AS "firstError", last_error AS "lastError", sent_at::float8 AS "sentAt",
-    due_at::float8 AS "dueAt", expires_at::float8 AS "expiresAt", died_at::float8 AS "diedAt"
+    CASE WHEN due_at >= ${NEVER} AND @.has_all_children(queue, id) THEN sent_at ELSE due_at END::float8 AS "dueAt",
+    expires_at::float8 AS "expiresAt", died_at::float8 AS "diedAt"
   FROM @.messages WHERE queue = $1 AND id > $2`,
   'id',
 )
-const FLOWS = reading(`SELECT c.flow AS id, f.name, c.result FROM @.children c
+const FLOWS = reading(`SELECT c.flow AS id, coalesce(f.long_name, f.name) AS name, ${CHILD_COLUMNS} FROM @.children c
   JOIN @.flows f ON f.queue = c.queue AND f.message = c.flow
   WHERE c.queue = $1 AND c.flow BETWEEN $2 AND $3 ORDER BY c.flow, c.child`)
-const PARENTS = reading(`SELECT p.message AS id, f.queue, f.name, p.child FROM @.parents p
-  JOIN @.flows f ON f.queue = p.flow_queue AND f.message = p.flow
+const PARENTS =
+  reading(`SELECT p.message AS id, f.queue, coalesce(f.long_name, f.name) AS name, p.child, p.if_dead AS "ifDead"
+  FROM @.parents p JOIN @.flows f ON f.queue = p.flow_queue AND f.message = p.flow
   WHERE p.queue = $1 AND p.message BETWEEN $2 AND $3 ORDER BY p.flow, p.child`)
 const WINDOWS = paged(
-  `SELECT id, until::float8, octet_length(id) AS size,
-    (SELECT key FROM @.messages m WHERE m.queue = k.queue AND m.id = k.message) AS key
+  `SELECT id, coalesce(long_id, id) AS whole, until::float8, octet_length(id) AS size,
+    (SELECT coalesce(long_key, key) FROM @.messages m WHERE m.queue = k.queue AND m.id = k.message) AS key
   FROM @.known k WHERE queue = $1 AND id >= $2 AND until > (SELECT @.clock())`,
   'id',
 )
@@ -147,15 +151,15 @@ export async function* messagesOf(
     known = last
   }
   for (let from: Uint8Array = new Uint8Array(0); ; ) {
-    type Row = { id: Uint8Array; key: Uint8Array | null; until: number }
+    type Row = { id: Uint8Array; whole: Uint8Array; key: Uint8Array | null; until: number }
     const rows = await database.query<Row>(call, WINDOWS, [queue, from])
     const last = rows.at(-1)
     if (last === undefined) return
-    yield rows.map(({ id, key, until }) => ({
+    yield rows.map(({ whole, key, until }) => ({
       type: 'window',
       queue,
       key: keyOf(key),
-      deduplication: textOf(id),
+      deduplication: textOf(whole),
       until,
     }))
     from = after(last.id)
@@ -172,14 +176,14 @@ async function linksOf(
 ): Promise<(id: bigint) => Links> {
   type Named = { id: bigint; name: Uint8Array }
   const flows = new Map<bigint, { name: string; ends: NonNullable<Links['flow']>['ends'][number][] }>()
-  for (const { id, name, result } of await database.query<Named & { result: Uint8Array | null }>(call, FLOWS, range)) {
+  for (const { id, name, ...child } of await database.query<Named & ChildRow>(call, FLOWS, range)) {
     const flow = flows.get(id) ?? { name: textOf(name), ends: [] }
-    flow.ends.push(result === null ? undefined : { state: 'done', result })
+    flow.ends.push(endOf(child))
     flows.set(id, flow)
   }
   const parents = new Map<bigint, MovedParent[]>()
-  for (const { id, name, queue, child } of await database.query<Named & MovedParent>(call, PARENTS, range))
-    parents.set(id, [...(parents.get(id) ?? []), { queue, flow: textOf(name), child, ifDead: 'wait' }])
+  for (const { id, name, queue, child, ifDead } of await database.query<Named & MovedParent>(call, PARENTS, range))
+    parents.set(id, [...(parents.get(id) ?? []), { queue, flow: textOf(name), child, ifDead }])
   return (id) => ({ flow: flows.get(id), parents: parents.get(id) ?? [] })
 }
 

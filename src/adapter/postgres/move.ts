@@ -25,6 +25,7 @@ const MARKS: Statement = {
 /** The statements that mark. They have the same effect if they are repeated. */
 const MARK: Statement = { text: 'SELECT @.mark($1, $2, $3, $4, $5) AS "isDone"', isWrite: false }
 const FOLLOW: Statement = { text: 'SELECT @.follow_marks($1)', isWrite: false }
+const DECIDE: Statement = { text: 'SELECT @.decide_frozen()', isWrite: false }
 /** A later mark waits for the lock, so that the run which sets it finds the pause. */
 const PAUSE: Statement = {
   text: 'SELECT @.pause($1, $2) FROM (SELECT FROM @.marks WHERE subject = $3 AND step = $4 FOR SHARE) AS mark',
@@ -94,6 +95,7 @@ async function mark(
     if (state === 'open') await database.attempt(FOLLOW, [table], database.calls.closing).catch(() => {})
     else await database.query(call, FOLLOW, [table])
   }
+  if (state === 'frozen') await database.query(call, DECIDE, [])
 }
 
 function overtaken(): TroupeError {

@@ -306,8 +306,9 @@ describe.skipIf(Postgres.programs() === undefined)(
 
     test('a switch that the target refuses opens the source again by itself', async () => {
       const { source, target, before } = await pair('troupe', 'postgres')
-      await before.queue(volumes).sendFlow('atlas', (children) => children.send(pages, 1, { ifDead: 'fail' }))
-      expect(await migrate(source.url, target.url)).toEqual([expect.any(Number), having("`ifDead: 'fail'`")])
+      await before.queue(pages).send(1)
+      await server.run(`ALTER TABLE ${target.url.replace(/^.*=/, '')}.messages ADD CONSTRAINT refuses CHECK (false)`)
+      expect(await migrate(source.url, target.url)).toEqual([expect.any(Number), having('refuses')])
       expect(await take(before, pages, 1)).toEqual([1])
     })
 

@@ -1,9 +1,12 @@
 /** A migration keeps all rules and idempotency keys, and creates nothing by mistake. */
 
+import { randomBytes } from 'node:crypto'
+import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { postgres } from '../../../src/adapter/postgres/postgres.ts'
 import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
-import { defineMap, defineQueue, defineTopic, type Troupe } from '../../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../../src/index.ts'
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
@@ -135,6 +138,49 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     }
     const used = [...keys.values()].flatMap((each) => [...each])
     expect([used.length, new Set(used).size]).toEqual([4, 4])
+  })
+
+  test('keeps long keys, ids and names, and `ifDead`, in both directions', async () => {
+    const [own, other] = [await engineOf('troupe', server), await engineOf('postgres', server)]
+    const [long, users, flows] = [randomBytes(2700).toString('base64'), defineMap('users'), defineQueue('flows')]
+    const options = { key: long, deduplicate: { id: long, window: DAY } }
+    const before = await own.open()
+    await before
+      .queue(flows)
+      .sendFlow(1, (children) => children.send(orders, '1', { ...options, ifDead: 'fail' }), { name: long.slice(0, 2048) })
+    await before.schedule(orders, long, { every: DAY }, { value: 'later' })
+    await before.lock(long, { ttl: DAY })
+    expect(await migrate(own.url, other.url)).toEqual(SWITCHED)
+    const [between, { migration }] = [await other.open(), await driverOf(other)]
+    const since = await migration?.changes(undefined, PATIENT)
+    await between.map(users).set(long, 1)
+    expect((await migration?.changes(since?.position, PATIENT))?.keys).toContainEqual({ map: 'users', key: long })
+    expect(await between.queue(orders).send('2', options)).toMatchObject({ isDuplicate: true })
+    expect(await migrate(other.url, own.url)).toEqual(SWITCHED)
+    const after = await own.open()
+    await expect(after.lock(long, { wait: false })).rejects.toMatchObject({ code: 'LOCKED' })
+    after.queue(orders).work(() => Promise.reject(new Error('no way')))
+    await until(async () => (await after.queue(flows).stats()).dead === 1)
+    expect(await all(after.queue(orders).deadLetters())).toMatchObject([{ key: long }])
+    expect(await after.queue(orders).send('3', options)).toMatchObject({ isDuplicate: true })
+  })
+
+  test('drops a duplicate whose sender could not wait for its id, also during the switch', async () => {
+    const [source, target] = [await engineOf('postgres', server), await engineOf('postgres', server)]
+    const schema = source.url.replace(/^.*=/, '')
+    const driver = postgres(server.address, { schema })
+    const queue = closedLater(await open({ driver })).queue(orders)
+    const clients = [new Client(server.address), new Client(server.address)]
+    for (const [at, client] of clients.entries()) {
+      await client.connect()
+      await client.query('BEGIN')
+      for (const id of [`${at}`, 'same']) await driver.within(client, () => queue.send(id, { deduplicate: id }))
+    }
+    const switched = migrate(source.url, target.url)
+    await until(async () => (await server.run(`SELECT state FROM ${schema}.marks`)) === 'frozen')
+    for (const client of clients) await client.query('COMMIT').finally(() => client.end())
+    expect(await switched).toEqual(SWITCHED)
+    expect(await (await target.open()).queue(orders).stats()).toMatchObject({ waiting: 3 })
   })
 
   test('writes nothing with --check, although a message is due and a key has expired', async () => {

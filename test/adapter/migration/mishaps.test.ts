@@ -1,6 +1,5 @@
 /** Migrations that are interrupted, cancelled, repeated or held up. */
 
-import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
@@ -135,8 +134,8 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
 
   test('a cancelled way back leaves the old engine barred', async () => {
     const [source, target] = [await engineOf('postgres', server), await engineOf('postgres', server)]
-    await (await source.open()).map(users).set('ann', 1)
     const before = await source.open()
+    await before.map(users).set('ann', 1)
     expect(await migrate(source.url, target.url)).toEqual(SWITCHED)
     await migrate(target.url, source.url, '--prepare')
     await migrate(target.url, source.url, '--prepare')
@@ -145,18 +144,9 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
     expect(await migrate(target.url, source.url)).toEqual(SWITCHED)
   })
 
-  test('a key that is too long for PostgreSQL is named with its map, and the source goes on', async () => {
-    const [source, target] = [await engineOf('troupe', server, 1), await engineOf('postgres', server)]
-    const before = await source.open()
-    await before.map(users).set('ann', 1)
-    await before.map(users).set(`long${randomBytes(2700).toString('base64')}`, 1)
-    expect((await migrate(source.url, target.url))[1]).toMatch(/map 'users' has a key or id of 3604 bytes, .long/)
-    await before.map(users).set('bob', 2)
-  })
-
   test('autovacuum gives way to the switch', async () => {
     const [source, target] = [await engineOf('postgres', server), await engineOf('postgres', server)]
-    await (await source.open()).map(users).set('ann', 1)
+    await (await source.open()).queue(mails).send('1')
     const entries = `${source.url.replace(/^.*=/, '')}.entries`
     await server.run(
       `ALTER TABLE ${entries} SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1)`,

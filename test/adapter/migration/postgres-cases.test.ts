@@ -11,10 +11,7 @@ import { closeAll, closedLater, PATIENT } from './stage.ts'
 
 /** These cases have about a second between two steps, which a busy machine can exceed. So only a campaign runs them. */
 const TIMED = /^(?:workers, |a frozen queue|a held lock|a mark of a queue)/
-/** PostgreSQL has no `ifDead`, which the case of flows uses. The tests of the command move a flow without it. */
-const CASES = MIGRATION_CASES.filter(
-  ({ name }) => !name.startsWith('a flow keeps') && (IS_CAMPAIGN || !TIMED.test(name)),
-)
+const CASES = MIGRATION_CASES.filter(({ name }) => IS_CAMPAIGN || !TIMED.test(name))
 
 describe.skipIf(Postgres.programs() === undefined)('a migration on PostgreSQL (skipped without it)', () => {
   let server: Postgres

@@ -40,10 +40,7 @@ export async function planOf({ source, target, call }: MigrationPorts): Promise<
   }
   const losses = [...eventual.map(lost('eventually consistent')), ...paxos.map(lost('Paxos'))]
   if (source.driver.name !== target.driver.name) losses.push(...(await unknownRules(source, call)))
-  const hasIfDead = (side: Side): boolean => side.driver.flows.outcomes !== undefined
-  const ifDead = 'The target has no `ifDead`: the switch is refused while such a flow waits for its children.'
-  const changes = hasIfDead(source) && !hasIfDead(target) ? [...CHANGES, ifDead] : CHANGES
-  return { amounts: await amountsOf(source, call), losses, changes }
+  return { amounts: await amountsOf(source, call), losses, changes: CHANGES }
 }
 
 /** `single` decides the shards of messages and deduplication ids, so either guess can break their order. */

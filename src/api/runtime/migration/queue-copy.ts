@@ -67,8 +67,8 @@ class FlowsFirst {
   /** Spells how a message is linked to flows that wait. The links to other flows have no effect, and may be lost. */
   linksOf({ flow, parents }: MovedMessage): unknown {
     const waiting = parents.filter((parent) => this.#flows.has(`${parent.queue} ${parent.flow}`))
-    const links = waiting.map((parent) => `${parent.queue} ${parent.flow} ${parent.child}`)
-    return [flow?.name, flow?.ends.map((end) => end === undefined), links.sort()]
+    const links = waiting.map((parent) => `${parent.queue} ${parent.flow} ${parent.child} ${parent.ifDead}`)
+    return [flow?.name, flow?.ends.map((end) => end?.state), links.sort()]
   }
 
   #loadOnce(page: Page): Promise<void> {
