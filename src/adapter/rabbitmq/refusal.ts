@@ -1,7 +1,7 @@
 /** Turns the errors of RabbitMQ into those of the driver contract. */
 
 import { TroupeError } from '../../base/error.ts'
-import { tlsRemedy } from '../shared/dial.ts'
+import { tlsRemedy } from '../../contract/convention/tls-failure.ts'
 
 /** The words with which RabbitMQ refuses a connection or a queue beyond the limit of a node, virtual host or user. */
 const LIMIT_REACHED = /limit.* (is|has been) reached/

@@ -1,7 +1,7 @@
 /** Turns the errors of Redis and of its client into those of the driver contract. */
 
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
-import { tlsRemedy } from '../shared/dial.ts'
+import { tlsRemedy } from '../../contract/convention/tls-failure.ts'
 
 export interface Refusal {
   readonly error: TroupeError

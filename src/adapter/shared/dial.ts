@@ -2,26 +2,7 @@
 
 import { isIP } from 'node:net'
 import { isTroupeError } from '../../base/error.ts'
-
-/** For the messages of Node and OpenSSL about a failed handshake, the remedy. */
-const TLS_REMEDIES: readonly (readonly [pattern: RegExp, remedy: string])[] = [
-  [
-    /self.signed certificate|unable to (verify the first|get( local)? issuer) certificate/,
-    'Node does not trust the certificate of the server, so pass the certificate of its authority as `tls.ca`',
-  ],
-  [/does not match certificate/, 'connect by a name that the certificate has, or set `tls.servername`'],
-  [/certificate (has expired|is not yet valid)/, 'renew the certificate of the server, or check the clock'],
-  [
-    /alert (certificate (required|expired|unknown)|bad certificate|unknown ca)/,
-    'the server needs a certificate of this program that it trusts, so check `tls.cert` and `tls.key`',
-  ],
-  [/wrong version number|packet length too long/, 'the server does not speak TLS at this port, so check the address'],
-]
-
-/** Returns the remedy for a connection that has failed in the handshake of TLS; undefined for other failures. */
-export function tlsRemedy(message: string): string | undefined {
-  return TLS_REMEDIES.find(([pattern]) => pattern.test(message))?.[1]
-}
+import { tlsRemedy } from '../../contract/convention/tls-failure.ts'
 
 /** Returns the option with which TLS names the server (SNI). Node leaves it out by default, and it is never an IP address. */
 export function serverName(hostname: string): { readonly servername?: string } {

@@ -10,6 +10,7 @@ import { lateStream } from '../../call/late-stream.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions, ConnectOptions, FacetDriver } from '../../contract/contract.ts'
+import { tlsRemedy } from '../../contract/convention/tls-failure.ts'
 import { closed } from '../../contract/errors.ts'
 import { facetsOf } from '../../contract/middleware/complete.ts'
 import { type Facet, invoke, type Method } from '../../contract/middleware/wrap.ts'
@@ -51,6 +52,10 @@ export function mayBeAbsent(driver: FacetDriver, ports: Ports): FacetDriver {
   }
 }
 
+function isAbsence(error: unknown): boolean {
+  return isTransient(error) && tlsRemedy(messageOf(error)) === undefined
+}
+
 class Contact {
   readonly #driver: FacetDriver
   readonly #ports: Ports
@@ -69,7 +74,7 @@ class Contact {
     try {
       await this.#driver.connect?.({ timeout: CONNECT_MS, ...options })
     } catch (error) {
-      if (!isTransient(error)) throw error
+      if (!isAbsence(error)) throw error
       this.#note(error)
       // The attempts end only when the driver closes.
       retry(this.#ports, AGAIN, this.#over.signal, () => this.#again(options)).catch(() => undefined)
@@ -113,7 +118,12 @@ class Contact {
     })
     this.#failure = undefined
     this.#over.abort()
-    this.#ports.log?.add({ level: 'info', module: 'outbox', code: 'CONNECTED', message: `the broker '${name}' answers now` })
+    this.#ports.log?.add({
+      level: 'info',
+      module: 'outbox',
+      code: 'CONNECTED',
+      message: `the broker '${name}' answers now`,
+    })
   }
 
   /** Waits for the connection within the time of a call. Resolves with the options for the rest of that time. */
@@ -146,7 +156,7 @@ class Contact {
   #report(cause: unknown): TroupeError {
     const { clock, log } = this.#ports
     const code = isTroupeError(cause) ? cause.code : 'INTERNAL'
-    const [level, state] = isTransient(cause) ? (['warn', 'is away'] as const) : (['error', 'cannot be used'] as const)
+    const [level, state] = isAbsence(cause) ? (['warn', 'is away'] as const) : (['error', 'cannot be used'] as const)
     const message = `the broker '${this.#driver.name}' ${state}, and commits keep their messages in the outbox: ${messageOf(cause)}`
     if (clock.now() >= (this.#warnsAt.get(level) ?? Number.NEGATIVE_INFINITY)) {
       this.#warnsAt.set(level, clock.now() + WARNING_MS)

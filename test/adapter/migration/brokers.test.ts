@@ -112,7 +112,7 @@ for (const { name, from, url, hasTopics, hasQueues } of BROKERS) {
           const worker = before.queue(mails).work(() => Promise.reject(new Error('no way')))
           await until(async () => (await before.queue(mails).stats()).dead === 1)
           await worker.drain()
-          await before.queue(mails).sendAll(['1', '2', '3'], { key: 'k', priority: 1 })
+          const sent = await before.queue(mails).sendAll(['1', '2', '3'], { key: 'k', priority: 1 })
           await before.queue(others).send('stays')
 
           const words = [source.url, url(broker.address), '--queues', 'mails']
@@ -123,10 +123,12 @@ for (const { name, from, url, hasTopics, hasQueues } of BROKERS) {
           expect(await migrate(...words, '--accept-losses')).toEqual([0, having('acknowledged 4 messages')])
           const after = await program()
           const values: string[] = []
-          const copy = after.queue(mails).work(({ value }) => void values.push(value))
+          const copy = after
+            .queue(mails)
+            .work(({ value }, { idempotencyKey }) => void values.push(idempotencyKey(value)))
           await until(() => values.length === 3)
           await copy.drain()
-          expect(values).toEqual(['1', '2', '3'])
+          expect(values).toEqual(sent.map(({ id }, at) => `${mails.name}/${id}/${at + 1}`))
           // RabbitMQ has no statistics.
           await until(async () => name === 'rabbitmq' || (await after.queue(mails).stats(PATIENT)).dead === 1)
 

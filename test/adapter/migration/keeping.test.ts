@@ -147,7 +147,9 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     const before = await own.open()
     await before
       .queue(flows)
-      .sendFlow(1, (children) => children.send(orders, '1', { ...options, ifDead: 'fail' }), { name: long.slice(0, 2048) })
+      .sendFlow(1, (children) => children.send(orders, '1', { ...options, ifDead: 'fail' }), {
+        name: long.slice(0, 2048),
+      })
     await before.schedule(orders, long, { every: DAY }, { value: 'later' })
     await before.lock(long, { ttl: DAY })
     expect(await migrate(own.url, other.url)).toEqual(SWITCHED)

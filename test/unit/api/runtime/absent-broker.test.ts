@@ -31,6 +31,14 @@ test('a broker that refuses the login fails the start', async () => {
   await expect(start('UNAUTHENTICATED')).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
 })
 
+test('a certificate that the program does not trust fails the start', async () => {
+  const refusal = new TroupeError('UNREACHABLE', 'no server answers (self-signed certificate)')
+  const { broker, time } = new EnginePair({ connect: () => Promise.reject(refusal) })
+  await expect(
+    mayBeAbsent(broker, { clock: time, scheduler: time, random: new SeededRandom(1) }).connect?.({}),
+  ).rejects.toBe(refusal)
+})
+
 test('a broker that comes with a wrong setting is reported, and gets nothing until it is repaired', async () => {
   const { server, pair, troupe } = await start('UNREACHABLE')
   await pair.during(troupe.transaction(async (t) => t.emit(jobs, 1)))
