@@ -85,6 +85,17 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     expect(seen).not.toContain('lost')
   })
 
+  test('calls that give up their wait for the standby leave no waiting connection', async () => {
+    await (await connect()).close()
+    const driver = postgres(pair.primary.address, { schema: `test_${tests}` })
+    ends.push(() => driver.close())
+    await driver.connect?.({ ...PATIENT, maintains: false })
+    await pair.standby.kill()
+    ends.push(() => pair.standby.restart())
+    for (const _ of [1, 2, 3]) await expect(driver.ping?.({ timeout: 200 })).rejects.toThrow()
+    await expect.poll(() => pair.run(`SELECT count(*) ${WAITERS}`)).toBe('0')
+  })
+
   test('a lock stays with its holder through a failover, and later tokens and revisions are higher', async () => {
     const [one, other] = [await connect(), await connect()]
     const held = await one.lock('nightly', { ttl: 600_000 })

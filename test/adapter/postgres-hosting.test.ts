@@ -4,7 +4,9 @@ import { type AddressInfo, createServer, connect as dial, type Socket } from 'no
 import { join } from 'node:path'
 import { TLSSocket } from 'node:tls'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { addressOf as addressWith } from '../../src/adapter/postgres/address.ts'
 import { VERSIONS } from '../../src/adapter/postgres/migration.ts'
+import { Servers } from '../../src/adapter/postgres/servers.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import { open } from '../../src/platform/open.ts'
@@ -195,6 +197,20 @@ host all test,"app.project" 127.0.0.1/32 trust`,
     const query = '?sslmode=require&options=-c%20neon.endpoint%3Dep-calm-1'
     await (await connect(`postgres://test@127.0.0.1:${port}/postgres${query}`, { tls })).map(notes).set('a', 'note')
     expect([...new Set(logins)]).toEqual(['engine.test endpoint=ep-calm-1'])
+  })
+
+  test('a cancel request passes a proxy that only takes TLS', async () => {
+    const port = await proxy(async (plain) => {
+      await once(plain, 'data')
+      plain.write('S')
+      const socket = new TLSSocket(plain, { isServer: true, cert: issued.certificate, key: issued.key })
+      socket.on('error', () => {}).once('data', (first: Buffer) => passOn(socket, first))
+    })
+    const address = addressWith(`postgres://test@127.0.0.1:${port}/postgres`, tls)
+    const client = await new Servers({ address, password: undefined }).dial()
+    ends.push(() => client.end())
+    const outcome = client.query('SELECT pg_sleep(1000)').catch(({ code }) => code)
+    await expect.poll(() => Promise.race([outcome, client.cancelStatement()])).toBe('57014')
   })
 
   test("`open` explains the user's name when a pooler like Supabase's does not know it", async () => {

@@ -18,8 +18,8 @@ import type { Servers } from './servers.ts'
 const LOOK_MS: Millis = 10
 /** The looks after which the pool grows: for each connection that it has, or in all if none of them answers. */
 const GROWTH_LOOKS = 10
-/** Beyond this size, the pool grows at a constant pace. */
-const LARGE = 4
+/** A load that has led to this size is no burst, so the pool grows on without a pause. */
+const LARGE = 5
 /** After so many looks without an answer, the pool may take some of the room that it leaves to the application. */
 const STUCK_LOOKS = 100
 /** A time without waiting statements that ends the pressure. */
@@ -203,7 +203,6 @@ export class Pool {
     const isAdmitted = client && (await this.#room.admits(client, this.#size, this.#silentLooks >= STUCK_LOOKS))
     if (client && !isAdmitted) await this.#end(client)
     this.#opening--
-    this.#pressure = 0
     if (!client || !isAdmitted) return this.#serve()
     this.#nextDialAt = 0
     this.release(client)
@@ -218,6 +217,7 @@ export class Pool {
     }
     const needed = Math.ceil((RESERVE * this.#busyMs) / SHRINK_MS)
     this.#busyMs = 0
+    if (needed <= this.#size) this.#pressure = 0
     this.#endIdle(this.#size - Math.max(1, needed))
     if (needed > 0) this.#serve()
     else this.#idle[0]?.keepProcessAlive(false)

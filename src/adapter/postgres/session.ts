@@ -43,14 +43,18 @@ SELECT set_config(key, value, false) FROM (
   UNION ALL SELECT 'synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on')
   -- The server then ends the waiting statements of a program that was killed.
   UNION ALL SELECT 'client_connection_check_interval', '2s' WHERE version() LIKE '%linux%'
-) pinned WHERE current_setting(key, true) IS NOT NULL;
-SELECT ${BACKEND} AS backend FROM pg_stat_get_activity(pg_backend_pid())`
+) pinned WHERE current_setting(key, true) IS NOT NULL`
+const NAME = `SELECT ${BACKEND} AS backend FROM pg_stat_get_activity(pg_backend_pid())`
 
 /** Behind a pooler, it changes nothing, because the application gets the same sessions. */
 export async function beginSession(client: OwnClient): Promise<{ readonly isStandby: boolean }> {
   const [server] = await client.ask<{ isStandby: boolean; pid: number }>(GREET)
   // A pooler makes up the id that it tells at the login.
-  if (server?.pid === client.processID)
-    client.backend = (await client.ask<{ backend: string | null }>(PIN))[0]?.backend ?? undefined
+  if (server?.pid === client.processID) {
+    await client.ask(PIN)
+    // A server may hide its statistics.
+    const [own] = await client.ask<{ backend: string | null }>(NAME).catch(() => [])
+    client.backend = own?.backend ?? ''
+  }
   return { isStandby: server?.isStandby === true }
 }
