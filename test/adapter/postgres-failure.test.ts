@@ -3,7 +3,8 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client, Pool } from 'pg'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { Database } from '../../src/adapter/postgres/database.ts'
 import { type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
@@ -160,10 +161,12 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL in use (skipped w
     const count = (condition: string): Promise<string> =>
       server.run(`SELECT count(*) FROM pg_stat_activity WHERE ${condition}`)
     await until(async () => (await count("wait_event = 'advisory'")) === '1')
+    const attempts = vi.spyOn(Database.prototype, 'attempt')
+    ends.push(() => attempts.mockRestore())
+    const isAnswered = (at: number): boolean => attempts.mock.settledResults[at]?.type === 'fulfilled'
     controller.abort(new Error('no longer needed'))
     await expect(asking).rejects.toThrow('no longer needed')
-    const hasEnded = `state = 'idle' AND (query LIKE 'SELECT ${schema}.release%' OR query LIKE 'SELECT pg_notify%')`
-    await until(async () => (await count(hasEnded)) !== '0')
+    await until(() => attempts.mock.calls.some(([{ text }], at) => text.includes('@.release') && isAnswered(at)))
     await blocker.query(`SELECT pg_advisory_unlock(${key})`)
     await until(async () => (await count("wait_event = 'advisory'")) === '0')
     await other.lock('nightly', { wait: false })
