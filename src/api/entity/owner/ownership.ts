@@ -190,7 +190,9 @@ export class Ownership implements OwnerEvents {
       this.#refused.delete(recipient)
       return
     }
-    const earlier = this.#refused.get(recipient)?.failures ?? 0
+    const { failures: earlier = 0, until = 0 } = this.#refused.get(recipient) ?? {}
+    // Shards that were handed over together count as one failure.
+    if (until > this.#parts.clock.now()) return
     this.#refused.set(recipient, {
       until: this.#parts.clock.now() + pauseLength(REFUSAL, earlier),
       failures: earlier + 1,
