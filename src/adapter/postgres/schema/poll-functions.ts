@@ -10,6 +10,31 @@ export const RENEWAL: Readonly<Record<'done' | 'gone', number>> = { done: Number
 /** Sums in questions wrap around here, so that they fit a `bigint`. */
 export const SUM_LIMIT: bigint = 2n ** 62n
 
+export type QuestionKind =
+  | 'queue'
+  | 'delivery'
+  | 'result'
+  | 'map'
+  | 'partition'
+  | 'pattern'
+  | 'lock'
+  | 'parcels'
+  | 'schedules'
+  | 'silence'
+  | 'endedLeases'
+  | 'oldRows'
+  | 'expiredKeys'
+  | 'untendedTopics'
+  | 'untendedQueues'
+  | 'standby'
+  | 'listeners'
+  | 'consumer'
+  | 'member'
+  | 'group'
+  | 'place'
+  | 'lease'
+  | 'carried'
+
 const ASKED = 'unnest(asked.places, asked.names, asked.a, asked.b, asked.c) q(place, name, a, b, c)'
 const dueIn = (ms: string, condition = 'true'): string =>
   `RETURN QUERY SELECT q.place, (${ms})::float8, NULL FROM ${ASKED} WHERE ${condition};`
@@ -23,7 +48,7 @@ const isMarked = (subject: string): string => `marked && ARRAY['engine', ${subje
  * The SQL for each kind of question. A question has a `name`, and the numbers `a`, `b` and `c`. Unless noted, its answer
  * says in how many milliseconds its loop has work. Kinds that write come last, so that they hold their locks briefly.
  */
-const ANSWERS = {
+const ANSWERS: Readonly<Record<QuestionKind, string>> = {
   /** The queue `name` has a message to take. */
   queue: dueIn(
     `CASE WHEN ${isMarked("'queue ' || q.name")} THEN 0 ELSE @.next_take(q.name) END`,
@@ -90,8 +115,6 @@ const ANSWERS = {
   carried: `RETURN QUERY SELECT asked.places[array_position(asked.a, id)], (NOT "isGone")::int::float8, NULL
     FROM @.carry(asked.b[1], asked.c[1], asked.a);`,
 }
-
-export type QuestionKind = keyof typeof ANSWERS
 
 /** Returns the SQL for the earliest time of each queue that has such rows. It reads one entry of an index for each. */
 function earliest(name: string, time: string, rows: string): string {
