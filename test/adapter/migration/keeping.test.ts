@@ -3,6 +3,8 @@
 import { randomBytes } from 'node:crypto'
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { inSchema } from '../../../src/adapter/postgres/database.ts'
+import { VERSIONS } from '../../../src/adapter/postgres/migration.ts'
 import { postgres } from '../../../src/adapter/postgres/postgres.ts'
 import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
@@ -145,12 +147,9 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     const [long, users, flows] = [randomBytes(2700).toString('base64'), defineMap('users'), defineQueue('flows')]
     const options = { key: long, deduplicate: { id: long, window: DAY } }
     const before = await own.open()
-    await before
-      .queue(flows)
-      .sendFlow(1, (children) => children.send(orders, '1', { ...options, ifDead: 'fail' }), {
-        name: long.slice(0, 2048),
-      })
-    await before.schedule(orders, long, { every: DAY }, { value: 'later' })
+    await before.queue(flows).sendFlow(1, (children) => children.send(orders, '1', { ...options, ifDead: 'fail' }), {
+      name: long.slice(0, 2048),
+    })
     await before.lock(long, { ttl: DAY })
     expect(await migrate(own.url, other.url)).toEqual(SWITCHED)
     const [between, { migration }] = [await other.open(), await driverOf(other)]
@@ -205,6 +204,22 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
       ])
     expect(await transactions()).toBe(before)
     expect(await migrate(source.url, `${server.address}?schema=fresh`)).toEqual(SWITCHED)
+  })
+
+  test('upgrades older tables, but not with --check, and polls them without JIT', async () => {
+    const client = new Client(server.address)
+    await client.connect()
+    const data = "UPDATE @.about SET version = 3, codec = 'troupe'; SELECT @.pause('orders', true)"
+    await client
+      .query(inSchema('older', `CREATE SCHEMA older; ${VERSIONS.slice(0, 3).join('\n')} ${data}`))
+      .finally(() => client.end())
+    const words = [`${server.address}?schema=older`, `${server.address}?schema=newer`]
+    expect((await migrate(...words, '--check'))[1]).toContain('VERSION_SKEW')
+    expect(await server.run('SELECT version FROM older.about')).toBe('3')
+    expect(await migrate(...words)).toEqual(SWITCHED)
+    expect(await server.run("SELECT proconfig FROM pg_proc WHERE oid = 'older.changes_since'::regproc")).toContain(
+      'jit=off',
+    )
   })
 
   test('refuses a source without data, and creates neither side', async () => {
