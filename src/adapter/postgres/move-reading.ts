@@ -19,6 +19,7 @@ import { bytesArray, bytesOf, textOf } from './encoding.ts'
 import { CHILD_COLUMNS, type ChildRow, endOf } from './flows.ts'
 import { END_OF_MAP, keyPages, readKeyPage } from './key-pages.ts'
 import { NEVER } from './schema/flow-outcomes.ts'
+import { CARRIED } from './schema/program-tables.ts'
 
 const PAGE_ROWS = 5000
 const PAGE_BYTES = 2 * 2 ** 20
@@ -67,7 +68,11 @@ const WINDOWS = paged(
   'id',
 )
 const HOLDS = reading(`SELECT name, permits::float8, total::float8 AS "of", value, ms::float8
-  FROM (SELECT *, expires_at + delay - @.clock() AS ms FROM @.holds) h WHERE token IS NOT NULL AND ms > 0 ORDER BY token`)
+  FROM (
+    SELECT *, delay - @.clock() + coalesce(nullif(expires_at, ${CARRIED}), (
+      SELECT max(until) FROM @.programs p, @.last_beat(p.id) until WHERE holder = ANY (p.holders)
+    )) AS ms FROM @.holds
+  ) h WHERE token IS NOT NULL AND ms > 0 ORDER BY token`)
 
 interface KeyRow {
   readonly key: Uint8Array

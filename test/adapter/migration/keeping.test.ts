@@ -6,9 +6,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { inSchema } from '../../../src/adapter/postgres/database.ts'
 import { VERSIONS } from '../../../src/adapter/postgres/migration.ts'
 import { postgres } from '../../../src/adapter/postgres/postgres.ts'
+import { CARRIED } from '../../../src/adapter/postgres/schema/program-tables.ts'
 import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
-import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, defineWorkflow, open, type Troupe } from '../../../src/index.ts'
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
@@ -184,6 +185,18 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     expect(await (await target.open()).queue(orders).stats()).toMatchObject({ waiting: 3 })
   })
 
+  test('gives a lock that is renewed with its program only the rest of its term', async () => {
+    const source = await engineOf('postgres', server)
+    await source.open({ workflows: [defineWorkflow('idle', async () => 1)] })
+    const carried = `SELECT count(*) > 0 FROM ${source.url.replace(/^.*=/, '')}.holds WHERE expires_at = ${CARRIED}`
+    await until(async () => (await server.run(carried)) === 't')
+    const { migration } = await driverOf(source)
+    const longest = async (): Promise<number> =>
+      Math.max(0, ...((await migration?.holds(PATIENT)) ?? []).map(({ ms }) => ms))
+    await until(async () => (await longest()) > 0)
+    expect(await longest()).toBeLessThan(DAY)
+  })
+
   test('writes nothing with --check, although a message is due and a key has expired', async () => {
     const source = await engineOf('postgres', server)
     const troupe = await source.open()
@@ -209,7 +222,8 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
   test('upgrades older tables, but not with --check, and polls them without JIT', async () => {
     const client = new Client(server.address)
     await client.connect()
-    const data = "UPDATE @.about SET version = 3, codec = 'troupe'; SELECT @.pause('orders', true)"
+    const data = `ALTER TABLE @.about REPLICA IDENTITY FULL; UPDATE @.about SET version = 3, codec = 'troupe';
+      INSERT INTO @.queues (name) VALUES ('orders')`
     await client
       .query(inSchema('older', `CREATE SCHEMA older; ${VERSIONS.slice(0, 3).join('\n')} ${data}`))
       .finally(() => client.end())

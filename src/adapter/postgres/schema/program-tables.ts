@@ -7,7 +7,7 @@ import { CONNECTIONS, MEMBERS_LOCK, PRESENCE_MS } from './peer-tables.ts'
 import { PLANS } from './plans.ts'
 
 /** The `expires_at` of a hold that lasts as long as the beats of its program. */
-const CARRIED = 2 ** 52
+export const CARRIED: number = 2 ** 52
 const PROGRAMS_LOCK = "hashtext('@.programs'), 0"
 const lockOf = (program: string): string => `hashtext('@.beats'), hashint8(${program})`
 /** New statistics would add to the WAL each minute, and a truncation would lock the table. */

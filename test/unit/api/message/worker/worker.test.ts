@@ -229,6 +229,7 @@ describe('a worker', () => {
       return {
         id,
         payload,
+        headers: {},
         leaseMs: 30_000,
         ...calls,
         release: async () => void released.push(id),
