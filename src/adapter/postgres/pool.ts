@@ -26,6 +26,8 @@ const STUCK_LOOKS = 100
 const CALM_MS: Millis = 200
 /** The pause after an attempt to connect that was refused, or is still under way. */
 const REDIAL_MS: Millis = 1000
+/** The pause after a refusal while the pool's connections answer. */
+const REFUSED_MS: Millis = 5000
 const SHRINK_MS: Millis = 1500
 /** The pool keeps this many connections for each that was busy on average. */
 const RESERVE = 5
@@ -53,6 +55,7 @@ export class Pool {
   #isInDoubt = false
   #isClosed = false
   #nextDialAt: Millis = 0
+  #refusedUntil: Millis = 0
   #pressure = 0
   #pressedAt: Millis = 0
   #silentLooks = 0
@@ -164,9 +167,15 @@ export class Pool {
     this.#shrinking ??= BACKGROUND_TIME.scheduler.at(now + SHRINK_MS, () => this.#shrink())
     if (this.#waiters.size === 0) return
     this.#looking ??= REAL_TIME.scheduler.at(now + LOOK_MS, () => this.#look())
-    const isPressed = this.#pressure >= GROWTH_LOOKS * Math.min(this.#size, LARGE) || this.#silentLooks >= GROWTH_LOOKS
-    const isEmpty = this.#size + this.#opening + this.#ending.size === 0 && !this.#room.isUsedUp
-    if (!this.#isFull && (isEmpty || (isPressed && now >= this.#nextDialAt))) void this.#grow()
+    if (!this.#isFull && this.#shouldGrow(now)) void this.#grow()
+  }
+
+  #shouldGrow(now: Millis): boolean {
+    if (this.#size + this.#opening + this.#ending.size === 0 && !this.#room.isUsedUp) return true
+    if (now < this.#nextDialAt) return false
+    if (this.#size === 0 || this.#silentLooks >= STUCK_LOOKS) return true
+    if (now < this.#refusedUntil) return false
+    return this.#pressure >= GROWTH_LOOKS * Math.min(this.#size, LARGE) || this.#silentLooks >= GROWTH_LOOKS
   }
 
   #look(): void {
@@ -203,6 +212,7 @@ export class Pool {
     const isAdmitted = client && (await this.#room.admits(client, this.#size, this.#silentLooks >= STUCK_LOOKS))
     if (client && !isAdmitted) await this.#end(client)
     this.#opening--
+    this.#refusedUntil = isAdmitted ? 0 : performance.now() + REFUSED_MS
     if (!client || !isAdmitted) return this.#serve()
     this.#nextDialAt = 0
     this.release(client)
