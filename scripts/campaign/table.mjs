@@ -381,6 +381,12 @@ const OTHER_ENGINES = {
     options: ['postgres'],
     isOnlyCampaign: true,
   },
+  'postgres-differ': {
+    checks: 'random programs of maps, locks and queues get the same answers from PostgreSQL and the memory driver',
+    files: ['test/adapter/postgres-differ.test.ts'],
+    size: { counts: 'seeds', default: 500 },
+    options: ['seed'],
+  },
   'engine-speed': {
     checks: 'compares the speed of each driver with the bare client of its engine',
     files: ['test/adapter/engine-speed.test.ts'],

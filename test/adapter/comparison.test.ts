@@ -6,6 +6,7 @@ import type { FacetDriver } from '../../src/contract/contract.ts'
 import { isFeature } from '../../src/contract/middleware/lacking.ts'
 import { conformance, type FacetCase } from '../../src/testing/conformance/suite.ts'
 import { endAll, root } from '../process/os-process.ts'
+import { DIFFERENCES } from './differences.ts'
 import { ENGINES, type Engine } from './engines.ts'
 
 /** Cases that run at once. Most of them wait. */
@@ -95,5 +96,6 @@ function page(columns: readonly (readonly [Engine, Results])[]): string {
     `| number of promises emulated | ${counts('emulated')} |`,
     ...conformance.map(row),
     '',
+    DIFFERENCES,
   ].join('\n')
 }

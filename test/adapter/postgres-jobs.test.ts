@@ -35,6 +35,32 @@ describe.skipIf(Postgres.programs() === undefined)('jobs in PostgreSQL (these te
     expect(told).toEqual([undefined])
   })
 
+  test('a message that is fetched with one that stops each worker loses only one attempt', async () => {
+    const driver = postgres(server.address, { schema: 'suspects' })
+    await driver.connect?.({ timeout: 120_000 })
+    onTestFinished(() => driver.close())
+    const message = {
+      key: '',
+      payload: Uint8Array.of(1, 1),
+      headers: {},
+      delay: 0,
+      ttl: 3_600_000,
+      priority: 0,
+      deduplication: undefined,
+    }
+    const poison = await driver.queues.send({ name: 'jobs' }, message, {})
+    const other = await driver.queues.send({ name: 'jobs' }, message, {})
+    const deliveries = driver.queues.consume({ name: 'jobs' }, { consumer: 'c', credit: 8, begins: true })
+    let fetched = 0
+    for await (const { id, begin } of deliveries) {
+      if (id === poison.id && begin !== undefined) await new Promise<void>(begin)
+      if (++fetched === 8) break
+      if (fetched % 2 === 0) await server.run('UPDATE suspects.messages SET lease_ends = 0')
+    }
+    expect(await driver.messages.inspect('jobs', poison.id, {})).toMatchObject({ attempts: 3 })
+    expect(await driver.messages.inspect('jobs', other.id, {})).toMatchObject({ attempts: 1 })
+  })
+
   testJobs((run) =>
     run({
       program: async () => {

@@ -1,7 +1,7 @@
 /** Flows, and the results of messages. */
 
 import { checkInteger } from '../../base/argument.ts'
-import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
+import { PARENT_HEADER } from '../../base/binary/headers.ts'
 import { CHILDREN_LIMIT } from '../../base/limit.ts'
 import type {
   CallOptions,
@@ -33,6 +33,11 @@ export const CHILD_COLUMNS =
   'result, ending, dead_queue AS "deadQueue", dead_id AS "deadId", death, last_error AS "lastError"'
 const CHILDREN: Statement = {
   text: `SELECT ${CHILD_COLUMNS} FROM @.children WHERE queue = $1 AND flow = $2 ORDER BY child`,
+  isWrite: false,
+}
+const REMOVED: Statement = {
+  text: `SELECT FROM @.removals WHERE queue = $1 AND NOT is_bound AND id = $2
+    UNION ALL SELECT FROM @.removals WHERE queue = $1 AND is_bound AND id >= $2 AND until > @.clock() LIMIT 1`,
   isWrite: false,
 }
 
@@ -119,18 +124,13 @@ export class PostgresFlows implements Flows {
       options,
       (signal) =>
         notifier.during(topicOf('room', queue), async (wakeup) => {
-          // The database keeps no trace of a removed message. But a request that is done always leaves a result.
-          for (let isRequest = false; ; ) {
+          for (const { number } = readMessageId(id, 1); ; ) {
             const message = await this.#messages.inspect(queue, id, { signal, timeout: Number.POSITIVE_INFINITY })
-            if (message === undefined && isRequest) throw removedMessage(queue, id)
+            if (message === undefined && (await database.run(REMOVED, [queue, number], signal)).length > 0)
+              throw removedMessage(queue, id)
             if (message === undefined || message.state === 'done') return message?.result
             if (message.state === 'dead') throw deadLetter(queue, message)
-            isRequest = message.headers[REQUEST_HEADER] !== undefined
-            await notifier.until(
-              wakeup,
-              [{ kind: 'result', name: queue, numbers: [readMessageId(id, 1).number] }],
-              signal,
-            )
+            await notifier.until(wakeup, [{ kind: 'result', name: queue, numbers: [number] }], signal)
             signal.throwIfAborted()
           }
         }),

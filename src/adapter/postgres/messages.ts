@@ -13,10 +13,12 @@ import type {
   RedriveFilter,
 } from '../../contract/contract.ts'
 import { doneMessage, messageId, readMessageId } from '../../contract/convention/message.ts'
+import { movedBeyondTtl } from '../../contract/errors.ts'
 import type { Statement, Values } from './database.ts'
 import { bytesOf, numbersArray, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
+import { NEVER } from './schema/flow-outcomes.ts'
 import { full } from './sending.ts'
 
 const PAGE = 100
@@ -39,7 +41,13 @@ const RESULT: Statement = {
   isWrite: false,
 }
 const FIND: Statement = { text: 'SELECT @.find($1, $2) AS id', isWrite: false }
-const MOVE: Statement = { text: 'SELECT @.move($1, $2, $3) AS "isThere"', isWrite: false }
+/** Returns no row if the message would expire before it is due. */
+const MOVE: Statement = {
+  text: `SELECT @.move($1, $2, $3) AS "isThere" WHERE NOT EXISTS (
+    SELECT FROM @.messages WHERE queue = $1 AND id = $2 AND state <> 'dead' AND due_at < ${NEVER} AND expires_at <= $3
+  )`,
+  isWrite: false,
+}
 const REMOVE: Statement = { text: 'SELECT @.remove($1, $2) AS count', isWrite: true }
 const REDRIVE: Statement = { text: 'SELECT @.redrive($1, $2, $3, $4) AS count', isWrite: true }
 const FORGET: Statement = { text: 'SELECT @.forget($1, $2, $3, $4) AS count', isWrite: true }
@@ -116,8 +124,9 @@ export class PostgresMessages implements Messages {
       numberOf(id),
       Math.ceil(dueAt),
     ])
+    if (row === undefined) throw movedBeyondTtl(queue, id)
     this.#notify(queue)
-    return row?.isThere === true
+    return row.isThere
   }
 
   async remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
@@ -180,7 +189,7 @@ function inspected({ id, key, headers, death, diedAt, consumer, ...row }: Messag
     lastError: lastError ?? undefined,
     progress: progress ?? undefined,
     result: undefined,
-    // Workers do not tell the database when a handler begins, so an attempt begins with the delivery.
+    // An attempt begins with the delivery, except in the case that suspects.ts describes.
     ...(consumer === null ? {} : { holder: { consumer, attempt: row.attempts + 1, startedAt: takenAt ?? undefined } }),
   }
 }

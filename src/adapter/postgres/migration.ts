@@ -14,6 +14,7 @@ import { EXPIRY_TABLES } from './schema/expiry-tables.ts'
 import { FLOW_OUTCOMES } from './schema/flow-outcomes.ts'
 import { FLOW_TABLES } from './schema/flow-tables.ts'
 import { GUARD_TABLES } from './schema/guard-tables.ts'
+import { JOINT_SENDING } from './schema/joint-sending.ts'
 import { KEPT_RIGHTS, OLD_OBJECTS } from './schema/kept-rights.ts'
 import { KEY_FUNCTIONS } from './schema/key-functions.ts'
 import { LOAD_OPERATIONS } from './schema/load-operations.ts'
@@ -35,6 +36,7 @@ import { QUEUE_ENDINGS } from './schema/queue-endings.ts'
 import { QUEUE_LIMITS } from './schema/queue-limits.ts'
 import { QUEUE_OPERATIONS } from './schema/queue-operations.ts'
 import { QUEUE_ORDER } from './schema/queue-order.ts'
+import { QUEUE_REMOVALS } from './schema/queue-removals.ts'
 import { QUEUE_SENDING } from './schema/queue-sending.ts'
 import { QUEUE_SETTLING } from './schema/queue-settling.ts'
 import { QUEUE_TABLES } from './schema/queue-tables.ts'
@@ -106,6 +108,8 @@ const CHANGES: readonly string[] = [
     QUEUE_SENDING,
     QUEUE_ORDER,
     QUEUE_ENDINGS,
+    QUEUE_REMOVALS,
+    JOINT_SENDING,
     FLOW_OUTCOMES,
     MOVE_FUNCTIONS,
     OWN_TRANSACTIONS,

@@ -30,6 +30,7 @@ import { topicOf } from './notifier.ts'
 import { type Asker, type Question, ROUND_MS } from './poll.ts'
 import { Sending } from './sending.ts'
 import { type Change, type Lease, Settling } from './settling.ts'
+import { deferAttempts } from './suspects.ts'
 
 const MOST_TAKEN = 1000
 /** The pauses of a consumer whose work seems due, but yields no message: a transaction may have locked its row. */
@@ -107,7 +108,7 @@ export class PostgresQueues implements Queues {
 
   consume(queue: NamedQueue, options: ConsumeOptions): AsyncIterable<Delivery> {
     return this.#consumers.consume(queue.name, options, (feed) => {
-      const consumer = new PostgresConsumer(this.#parts, this.#settling, queue, options.consumer)
+      const consumer = new PostgresConsumer(this.#parts, this.#settling, queue, options)
       this.#running.add(consumer)
       this.#parts.poll.add(this.#presence)
       return consumer.run(feed).finally(() => this.#running.delete(consumer))
@@ -129,13 +130,15 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   readonly #settling: Settling
   readonly #queue: NamedQueue
   readonly #name: string
+  readonly #begins: boolean
   readonly #held = new Map<bigint, PostgresMessage>()
 
-  constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, name: string) {
+  constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, { consumer, begins }: ConsumeOptions) {
     this.#parts = parts
     this.#settling = settling
     this.#queue = queue
-    this.#name = name.replaceAll('\0', '')
+    this.#name = consumer.replaceAll('\0', '')
+    this.#begins = begins === true
   }
 
   async run(feed: MessageFeed): Promise<void> {
@@ -207,6 +210,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const answer = await this.#ask(room, token, feed.signal)
     const rows = answer.filter((row) => row.id !== null)
     const outlook = { hasTaken: rows.length > 0, nextMs: answer[0]?.nextMs ?? Number.POSITIVE_INFINITY }
+    const repeated = rows.filter(({ attempt }) => this.#begins && attempt > 1).map(({ id }) => id)
+    const suspects = repeated.length === 0 ? undefined : await deferAttempts(database, queue, repeated, token)
     if (feed.signal.aborted) {
       if (rows.length === 0) return outlook
       await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)
@@ -219,6 +224,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     if (hasLost) await this.#findLost()
     for (const row of rows) {
       const message = messageOf(row, token, database.values, this.#queue.name)
+      message.begin = suspects?.get(row.id)
       this.#held.set(row.id, message)
       message.revoke = feed.deliver(message, this, takenAt)
     }
@@ -296,6 +302,7 @@ function messageOf(row: TakenRow, token: bigint, values: StoredValues, queue: st
     leaseMs: row.leaseMs === null ? Number.POSITIVE_INFINITY : Number(row.leaseMs),
     attemptMs: row.attemptMs === null ? undefined : Number(row.attemptMs),
     lease: { id: row.id, token },
+    begin: undefined,
     revoke: undefined,
   }
 }

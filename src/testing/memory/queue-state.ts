@@ -358,7 +358,8 @@ export class MemoryQueueState implements DeliveryOwner {
       this.consumers.push(...this.consumers.splice(at, 1))
       consumer.push(delivery)
     }
-    this.#dispatchAt(this.#order.opensAt)
+    // In a pause, that time stays as it is after it has passed.
+    if (!this.#isPaused) this.#dispatchAt(this.#order.opensAt)
   }
 
   #dispatchAt(time: Millis): void {

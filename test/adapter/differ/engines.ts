@@ -115,7 +115,7 @@ async function takeFromPostgres(this: Engine, ...wish: Wish): Promise<Delivery[]
   ) {
     const rows = (await attempt.apply(this, call)) as Row[]
     if (!/@\.take\w*\(/.test(call[0].text)) return rows
-    count = rows.length
+    count = rows.filter((row) => 'id' in row && row.id !== null).length
     draining.abort()
     return rows
   }

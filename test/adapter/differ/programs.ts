@@ -4,12 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Engines } from './engines.ts'
 import { LOCK_STEPS, stateOfLocks } from './lock-steps.ts'
 import { entriesOf, MAP_STEPS, watchMap } from './map-steps.ts'
-import { LEASE_MS, QUEUE_STEPS, QUEUES, stateOfQueue } from './queue-steps.ts'
+import { LEASE_MS, QUEUE_STEPS, QUEUES, stateOfQueue, TURN_STEPS } from './queue-steps.ts'
 import { Draw, Side, type Steps } from './side.ts'
 
 export const KINDS = {
   maps: { ...MAP_STEPS, ...LOCK_STEPS },
   locks: LOCK_STEPS,
+  turns: TURN_STEPS,
   queues: { ...QUEUE_STEPS, acquire: [1, LOCK_STEPS.acquire[1]], unlock: [1, LOCK_STEPS.unlock[1]] },
 } satisfies Record<string, Steps>
 

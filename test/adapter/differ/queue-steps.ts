@@ -13,13 +13,27 @@ export const QUEUES = ['q', 'r'] as const
 const NEVER = Number.POSITIVE_INFINITY
 const LONG = noise(4096)
 
-function drawRules(draw: Draw): Partial<QueueRules> {
+/**
+ * No engine promises which of several keys comes next after delays and removals. So a program with several keys takes
+ * all messages that it can get, and compares those of each key. `TURN_STEPS` compares the turns of keys.
+ */
+function keysOf({ seed }: Side): readonly string[] {
+  return new Draw(seed).of<string[]>([''], ['a'], ['', 'a', 'b\0', LONG])
+}
+
+/** PostgreSQL drops at the end of a commit, so in such a program no death sends or fails another message. */
+function dropsOldest({ seed }: Side): boolean {
+  return seed % 3 === 0
+}
+
+function drawRules(side: Side, draw: Draw): Partial<QueueRules> {
+  const shared = keysOf(side).length > 1 ? 0 : 0.25
   return {
     ...draw.maybe(0.4, { order: 'none', keyConcurrency: draw.of(1, 2, NEVER) }),
     ...draw.maybe(0.6, { maxAttempts: draw.of(1, 2, NEVER) }),
-    ...draw.maybe(0.4, { limit: draw.of(1, 3, 6), overflow: draw.of('reject', 'drop-oldest') }),
-    ...draw.maybe(0.2, { concurrency: draw.of(1, 3) }),
-    ...draw.maybe(0.2, { rate: draw.of(1, 3), ratePeriodMs: 4500 }),
+    ...draw.maybe(0.4, { limit: draw.of(1, 3, 6), overflow: dropsOldest(side) ? 'drop-oldest' : 'reject' }),
+    ...draw.maybe(shared, { concurrency: draw.of(1, 3) }),
+    ...draw.maybe(shared, { rate: draw.of(1, 3), ratePeriodMs: 4500 }),
     ...draw.maybe(0.2, { keyRate: draw.of(1, 2), keyRatePeriodMs: 4500 }),
     ...draw.maybe(0.3, { deadKeepMs: draw.of(6250, NEVER) }),
     ...draw.maybe(0.2, { keyWeights: { a: 2, [LONG]: 3 } }),
@@ -28,7 +42,12 @@ function drawRules(draw: Draw): Partial<QueueRules> {
 }
 
 function define(side: Side, name: string, draw: Draw): void {
-  side.rules.set(name, { ...DEFAULT_QUEUE_RULES, single: true, leaseMs: LEASE_MS, ...side.say(drawRules(draw))[0] })
+  side.rules.set(name, {
+    ...DEFAULT_QUEUE_RULES,
+    single: true,
+    leaseMs: LEASE_MS,
+    ...side.say(drawRules(side, draw))[0],
+  })
 }
 
 function nameOf(side: Side, draw: Draw): string {
@@ -45,13 +64,11 @@ function messageOf(side: Side, draw: Draw): OutgoingMessage {
   const modes = draw.of(
     { mode: 'drop' },
     { mode: 'replace' },
-    { mode: 'requeue' },
     { mode: 'debounce' },
-    { mode: 'debounce', maxDelay: 4000 },
+    ...(dropsOldest(side) ? [] : ([{ mode: 'requeue' }, { mode: 'debounce', maxDelay: 4000 }] as const)),
   )
-  const keys = new Draw(side.seed).of<string[]>([''], ['a'], ['a', 'b\0', LONG], ['', 'a', LONG])
   const [options] = side.say({
-    key: draw.of(...keys),
+    key: draw.of(...keysOf(side)),
     payload: draw.value(),
     ...draw.maybe(0.3, { delay: draw.of(1000, 3000, { at: side.engine.now() + draw.of(-5000, 2000) }) }),
     ...draw.maybe(0.2, { ttl: draw.of(3500, 8500) }),
@@ -76,30 +93,47 @@ async function send(side: Side, draw: Draw, queue = queueOf(side, draw)): Promis
 
 async function sendTogether(side: Side, draw: Draw): Promise<unknown> {
   const queue = queueOf(side, draw)
-  return Promise.allSettled(draw.some(5, () => side.driver.queues.send(queue, messageOf(side, draw), {})))
+  return Promise.allSettled(draw.some(5, () => side.driver.queues.send(queue, emitted(side, draw, queue).message, {})))
 }
 
 async function sendFlow(side: Side, draw: Draw): Promise<unknown> {
-  const [queue, [name]] = [queueOf(side, draw), side.say(draw.of('f', 'g', noise(2048)))]
-  const message = { ...messageOf(side, draw), delay: 0, deduplication: undefined }
+  const queue = queueOf(side, draw)
+  // A flow never expires at the same moment as its child, because either may come first.
+  const message = { ...messageOf(side, draw), ttl: draw.of(NEVER, NEVER, 5750), delay: 0, deduplication: undefined }
   const children = draw.some(2, () => ({
     ...emitted(side, draw),
-    ifDead: side.say(draw.of('wait', 'continue', 'fail'))[0],
+    ifDead: side.say(draw.of('wait', 'continue', dropsOldest(side) ? 'wait' : 'fail'))[0],
   }))
+  const mayRepeat = !children.some((child) => overflows(child.queue.rules, 'reject'))
+  const [name] = side.say(mayRepeat ? draw.of('f', 'g', noise(2048)) : `f${draw.below(2 ** 30)}`)
   const sent = await side.driver.flows.sendFlow({ queue, name, message, children }, {})
   side.sent.push({ queue: queue.name, id: sent.id })
   return sent
 }
 
-function emitted(side: Side, draw: Draw): Extract<Effect, { type: 'send' }> {
-  return { type: 'send', queue: queueOf(side, draw), message: messageOf(side, draw) }
+/** Whether a queue can be full. The calls that ask this leave out the differences that docs/reference/engines.md lists. */
+function overflows(rules: QueueRules | undefined, overflow: QueueRules['overflow']): boolean {
+  return rules?.overflow === overflow && rules.limit < DEFAULT_QUEUE_RULES.limit
+}
+
+/** Draws a message that is committed together with others. */
+function emitted(side: Side, draw: Draw, queue = queueOf(side, draw)): Extract<Effect, { type: 'send' }> {
+  const message = {
+    ...messageOf(side, draw),
+    ...(overflows(queue.rules, 'drop-oldest') && { deduplication: undefined }),
+  }
+  return { type: 'send', queue, message }
 }
 
 async function take(side: Side, draw: Draw): Promise<unknown> {
   const queue = queueOf(side, draw)
-  const taken = await side.engine.take(queue, ...side.say(draw.of(1, 1, 2, 20)), side.ending.signal)
+  const [credit] = side.say(keysOf(side).length > 1 ? 60 : draw.of(1, 1, 2, 20))
+  const taken = await side.engine.take(queue, credit, side.ending.signal)
+  taken.sort((one, other) => one.key.length - other.key.length)
   side.deliveries.push(...taken)
   side.consumed.add(queue.name)
+  // Messages whose leases end at the same moment may return in any order.
+  await Promise.all(taken.slice(1).map((each, at) => each.extend(LEASE_MS + 100 + side.sent.length + at, {})))
   side.sent.push(...taken.map(({ id }) => ({ queue: queue.name, id })))
   return taken.map(({ id, key, payload, headers, attempt, sentAt, leaseMs, attemptMs }) => [
     id,
@@ -145,7 +179,10 @@ function settle(side: Side, draw: Draw): unknown {
   if (kind === 'reject') return delivery.reject(draw.of('rejected', 'validation'), value, {})
   if (kind === 'release') return delivery.release({})
   if (kind === 'result') return finish(delivery, [{ type: 'result', value, keep: 7000 }], value)
-  return finish(delivery, kind === 'finish' ? [] : [(kind === 'emit' ? emitted : changeOf)(side, draw)], value)
+  if (kind !== 'emit') return finish(delivery, kind === 'write' ? [changeOf(side, draw)] : [], value)
+  const effect = emitted(side, draw)
+  const isOwn = side.sent.some(({ queue, id }) => id === delivery.id && queue === effect.queue.name)
+  return finish(delivery, isOwn && effect.queue.rules?.limit !== DEFAULT_QUEUE_RULES.limit ? [] : [effect], value)
 }
 
 async function useMessage(side: Side, draw: Draw): Promise<unknown> {
@@ -219,3 +256,28 @@ export const QUEUE_STEPS: Steps = {
   administer: [4, administer],
   look: [3, (side, draw) => stateOfQueue(side, nameOf(side, draw))],
 }
+
+function sharedQueue({ prefix, seed }: Side): NamedQueue {
+  const draw = new Draw(seed)
+  const limits = {
+    order: draw.of('key', 'none'),
+    concurrency: draw.of(3, NEVER),
+    keyWeights: { a: draw.of(1, 2), [LONG]: draw.of(1, 3) },
+  }
+  return { name: `${prefix}q`, rules: { ...DEFAULT_QUEUE_RULES, single: true, leaseMs: LEASE_MS, ...limits } }
+}
+
+function sendPlain(side: Side, draw: Draw): Promise<unknown> {
+  const [key] = side.say(draw.of('', 'a', 'a', 'b', LONG, LONG))
+  const priority = key === 'a' ? side.seed % 2 : 0
+  const message = { key, priority, payload: draw.value(), headers: {}, delay: 0, ttl: NEVER, deduplication: undefined }
+  return side.driver.queues.send(sharedQueue(side), message, {})
+}
+
+async function work(side: Side, draw: Draw): Promise<unknown> {
+  const taken = await side.engine.take(sharedQueue(side), ...side.say(draw.of(1, 1, 2, 4)), side.ending.signal)
+  for (const delivery of taken) await delivery.acknowledge({})
+  return taken.map(({ id }) => id)
+}
+
+export const TURN_STEPS: Steps = { send: [2, sendPlain], work: [1, work] }

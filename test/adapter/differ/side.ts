@@ -94,6 +94,7 @@ export class Side {
     if (value instanceof Error) return 'code' in value ? value.code : value.stack
     if (value instanceof Uint8Array) return this.#bytes(Buffer.from(value))
     if (typeof value === 'string') return this.#text(value)
+    if (typeof value === 'number' && Number.isFinite(value)) return Math.floor(value)
     if (typeof value === 'bigint' || value === Number.POSITIVE_INFINITY) return `${value}`
     if (Array.isArray(value)) return value.map((item) => this.#plain(item))
     if (typeof value !== 'object' || value === null) return value

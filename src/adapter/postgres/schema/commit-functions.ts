@@ -2,14 +2,35 @@
 
 import { PLANS } from './plans.ts'
 
-/** The text of `transact_all`, which later versions keep. It is released, and must not change. */
-export const transactAll = (storedKey: string, afterStoring: string): string => `FUNCTION @.transact_all(
+/** The signature of `transact_all`, which later versions keep. */
+export const TRANSACT_ALL_HEAD: string = `FUNCTION @.transact_all(
   in_sent_at bigint, in_id bigint, fences bytea[], tokens bigint[],
   key_owners bigint[], maps text[], kinds text[], map_keys bytea[], map_values bytea[], conditions bigint[],
   map_ttls bigint[], keeps bigint[],
   message_owners bigint[], targets text[], keys bytea[], payloads bytea[], headers text[], priorities bigint[],
   delays bigint[], dues bigint[], ttls bigint[], ids bytea[], modes text[], windows bigint[]
-) RETURNS TABLE (revision bigint, expected bigint, present bigint) LANGUAGE plpgsql ${PLANS} AS $$
+) RETURNS TABLE (revision bigint, expected bigint, present bigint) LANGUAGE plpgsql ${PLANS}`
+
+export const COMMIT_FUNCTIONS: string = `
+-- Locks deduplication ids, and then the messages that have them, such as the timers of entities. It takes messages in the
+-- order of their numbers, as settlements do, so that neither waits for the other in a circle.
+CREATE FUNCTION @.lock_duplicates(targets text[], ids bytea[]) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  each record;
+BEGIN
+  FOR each IN SELECT g.queue, k.message FROM (
+    SELECT * FROM unnest(targets, ids) u(queue, id) WHERE u.id IS NOT NULL ORDER BY u.queue, u.id
+  ) g, LATERAL (SELECT message FROM @.known WHERE queue = g.queue AND id = g.id FOR UPDATE) k ORDER BY g.queue, k.message
+  LOOP
+    PERFORM FROM @.messages WHERE queue = each.queue AND id = each.message FOR UPDATE;
+  END LOOP;
+END $$;
+
+-- Commits each transaction whose fence and conditions hold. None of them may use a key that an earlier one changes, or
+-- change a key twice. The owners are the numbers of the transactions to which keys and messages belong.
+-- Returns a row for each transaction: its revision, or a condition that has failed, or nothing for an outdated fence.
+-- A full queue fails the whole statement.
+CREATE ${TRANSACT_ALL_HEAD} AS $$
 #variable_conflict use_column
 DECLARE
   is_refused boolean[] := array_fill(false, ARRAY[cardinality(fences)]);
@@ -35,7 +56,7 @@ BEGIN
   SELECT array_agg(coalesce(e.revision, 0) ORDER BY g.at), array_agg(e.expires_at ORDER BY g.at) INTO stored, stored_ends
   FROM unnest(maps, map_keys) WITH ORDINALITY g(map, key, at) LEFT JOIN LATERAL (
     SELECT revision, expires_at FROM @.entries
-    WHERE map = g.map AND key = ${storedKey} AND (expires_at IS NULL OR expires_at > moment) OFFSET 0
+    WHERE map = g.map AND key = g.key AND (expires_at IS NULL OR expires_at > moment) OFFSET 0
   ) e ON true;
   FOR at IN 1 .. cardinality(maps) LOOP
     owner := key_owners[at];
@@ -50,7 +71,7 @@ BEGIN
     done_values := done_values || map_values[at]; revisions := revisions || newest[owner];
     ends := ends || CASE WHEN keeps[at] IS NULL OR stored[at] = 0 THEN moment + map_ttls[at] ELSE stored_ends[at] END;
   END LOOP;
-  IF revisions IS NOT NULL THEN PERFORM @.store(done_maps, done_keys, done_values, revisions, ends, moment); END IF;${afterStoring}
+  IF revisions IS NOT NULL THEN PERFORM @.store(done_maps, done_keys, done_values, revisions, ends, moment); END IF;
   IF cardinality(ids) > 1 THEN PERFORM @.lock_duplicates(targets, ids); END IF;
   FOR at IN 1 .. cardinality(targets) LOOP
     CONTINUE WHEN is_refused[message_owners[at]];
@@ -65,26 +86,5 @@ BEGIN
     RETURN NEXT;
   END LOOP;
   IF done IS NOT NULL THEN PERFORM @.note_outcome(in_sent_at, in_id, done); END IF;
-END $$;`
-
-export const COMMIT_FUNCTIONS: string = `
--- Locks deduplication ids, and then the messages that have them, such as the timers of entities. It takes messages in the
--- order of their numbers, as settlements do, so that neither waits for the other in a circle.
-CREATE FUNCTION @.lock_duplicates(targets text[], ids bytea[]) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  each record;
-BEGIN
-  FOR each IN SELECT g.queue, k.message FROM (
-    SELECT * FROM unnest(targets, ids) u(queue, id) WHERE u.id IS NOT NULL ORDER BY u.queue, u.id
-  ) g, LATERAL (SELECT message FROM @.known WHERE queue = g.queue AND id = g.id FOR UPDATE) k ORDER BY g.queue, k.message
-  LOOP
-    PERFORM FROM @.messages WHERE queue = each.queue AND id = each.message FOR UPDATE;
-  END LOOP;
 END $$;
-
--- Commits each transaction whose fence and conditions hold. None of them may use a key that an earlier one changes, or
--- change a key twice. The owners are the numbers of the transactions to which keys and messages belong.
--- Returns a row for each transaction: its revision, or a condition that has failed, or nothing for an outdated fence.
--- A full queue fails the whole statement.
-CREATE ${transactAll('g.key', '')}
 `

@@ -1,6 +1,7 @@
 /** Contains the SQL by which flows learn how their children have ended. It belongs to version 4 of the tables. */
 
 import { NO_RESULT, WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
+import { sendJointly } from './joint-sending.ts'
 import { PLANS } from './plans.ts'
 
 /** When a flow is due whose children are not done. */
@@ -58,7 +59,7 @@ BEGIN
       AND (result IS NULL OR in_ending <> 'removed' AND NOT @.has_all_children(each.flow_queue, each.flow));
     CONTINUE WHEN NOT FOUND;
     IF @.has_all_children(each.flow_queue, each.flow) THEN
-      UPDATE @.messages SET due_at = @.clock() WHERE queue = each.flow_queue AND due_at >= ${NEVER} AND id = (
+      UPDATE @.messages SET due_at = @.clock() WHERE queue = each.flow_queue AND due_at >= ${NEVER} AND state <> 'dead' AND id = (
         SELECT id FROM @.messages WHERE queue = each.flow_queue AND id = each.flow FOR UPDATE SKIP LOCKED
       );
     END IF;
@@ -88,6 +89,9 @@ CREATE FUNCTION @.send_family(
 DECLARE
   own bigint;
   sent record;
+  entered text[];
+  numbers bigint[];
+  followers bigint[];
   child_state text;
 BEGIN
   PERFORM @.claim_rows(targets, ids, NULL);
@@ -97,31 +101,30 @@ BEGIN
   "isDuplicate" := id IS NOT NULL;
   IF "isDuplicate" THEN RETURN; END IF;
   dues[1] := ${NEVER};
-  FOR n IN 1 .. cardinality(targets) LOOP
-    SELECT s.* INTO sent FROM @.send(targets[n], keys[n:n], payloads[n:n], headers[n:n], priorities[n:n], delays[n:n],
-      dues[n:n], ttls[n:n], ids[n:n], modes[n:n], windows[n:n], NULL, NULL) s;
-    IF sent.id IS NULL THEN RAISE EXCEPTION '%', targets[n] USING ERRCODE = 'TFULL'; END IF;
-    IF n = 1 THEN
-      own := sent.id;
-      -- Only its children decide when the flow is due.
-      DELETE FROM @.visits WHERE queue = targets[1] AND at = ${NEVER} AND id = own;
-      INSERT INTO @.flows VALUES (targets[1], @.short(in_name), own, @.long(in_name))
-        ON CONFLICT (queue, name) DO UPDATE SET message = excluded.message;
-      INSERT INTO @.children SELECT targets[1], own, generate_series(0, cardinality(targets) - 2);
-      CONTINUE;
-    END IF;
-    IF sent."isDuplicate" AND modes[n] <> 'drop' THEN
-      sent.id := coalesce((
-        SELECT max(id + 0) FROM @.messages WHERE queue = targets[n] AND deduplication = @.short(ids[n]) AND state = 'next'
-      ), sent.id);
-    END IF;
-    INSERT INTO @.parents VALUES (targets[n], sent.id, targets[1], own, n - 2, coalesce(if_deads[n], 'wait'));
-    CONTINUE WHEN NOT sent."isDuplicate";
-    SELECT state INTO child_state FROM @.messages WHERE queue = targets[n] AND id = sent.id FOR UPDATE;
+  -- The flow comes after its children among the messages of a key.
+  FOR n IN 2 .. cardinality(targets) LOOP
+    ${sendJointly('n', 'sent')}
+    numbers[n] := sent.id;
+    followers[n] := (SELECT max(id + 0) FROM @.messages
+      WHERE modes[n] <> 'drop' AND queue = targets[n] AND deduplication = @.short(ids[n]) AND state = 'next');
+  END LOOP;
+  ${sendJointly('1', 'sent')}
+  own := sent.id;
+  -- Only its children decide when the flow is due.
+  DELETE FROM @.visits WHERE queue = targets[1] AND at = ${NEVER} AND id = own;
+  INSERT INTO @.flows VALUES (targets[1], @.short(in_name), own, @.long(in_name))
+    ON CONFLICT (queue, name) DO UPDATE SET message = excluded.message;
+  INSERT INTO @.children SELECT targets[1], own, generate_series(0, cardinality(targets) - 2);
+  FOR n IN 2 .. cardinality(targets) LOOP
+    -- A later child with the same deduplication id may have displaced the follower.
+    numbers[n] := coalesce((SELECT id FROM @.messages WHERE queue = targets[n] AND id = followers[n]), numbers[n]);
+    INSERT INTO @.parents VALUES (targets[n], numbers[n], targets[1], own, n - 2, coalesce(if_deads[n], 'wait'));
+    CONTINUE WHEN ids[n] IS NULL;
+    SELECT state INTO child_state FROM @.messages WHERE queue = targets[n] AND id = numbers[n] FOR UPDATE;
     IF NOT FOUND THEN
-      PERFORM @.arrive(targets[n], ARRAY[sent.id], (SELECT value FROM @.results WHERE queue = targets[n] AND id = sent.id));
+      PERFORM @.arrive(targets[n], numbers[n:n], (SELECT value FROM @.results WHERE queue = targets[n] AND id = numbers[n]));
     ELSIF child_state = 'dead' THEN
-      PERFORM @.tell_flows(targets[n], ARRAY[sent.id], 'dead', NULL);
+      PERFORM @.tell_flows(targets[n], numbers[n:n], 'dead', NULL);
     END IF;
   END LOOP;
   id := own;

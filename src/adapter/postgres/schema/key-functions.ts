@@ -1,15 +1,6 @@
 /** Contains the SQL functions that read and write keys, which may be long or guarded. It belongs to version 4. */
 
-import { transactAll } from './commit-functions.ts'
 import { PLANS } from './plans.ts'
-
-const END_GUARDS = `
-  IF EXISTS (SELECT FROM @.guards WHERE map = ANY (maps)) THEN
-    FOR at IN 1 .. cardinality(maps) LOOP
-      CONTINUE WHEN kinds[at] = 'expect' OR is_refused[key_owners[at]];
-      DELETE FROM @.guards WHERE map = maps[at] AND key = @.short(map_keys[at]);
-    END LOOP;
-  END IF;`
 
 /** Drivers of older versions call the same functions, so their deletions end guards too. */
 export const KEY_FUNCTIONS: string = `
@@ -184,6 +175,4 @@ BEGIN
   ));
   PERFORM @.lose_changes(in_map);
 END $$;
-
-CREATE OR REPLACE ${transactAll('@.stored_key(g.map, g.key)', END_GUARDS)}
 `

@@ -57,6 +57,7 @@ END $$;
 
 CREATE TRIGGER shorten_key BEFORE INSERT ON @.entries FOR EACH ROW WHEN (octet_length(NEW.key) > ${SHORT_BYTES})
 EXECUTE FUNCTION @.shorten_key();
+ALTER TABLE @.entries ENABLE ALWAYS TRIGGER shorten_key;
 
 -- The rows of the keys from 'a' until 'b' lie in the index from 'low_bound(a)' until 'high_bound(b)'.
 CREATE FUNCTION @.low_bound(key bytea) RETURNS bytea LANGUAGE sql IMMUTABLE AS

@@ -149,7 +149,7 @@ DECLARE
 BEGIN
   RETURN QUERY WITH RECURSIVE
     ${earliest('held', 'lease_ends', "@.messages WHERE state = 'held' AND")},
-    ${earliest('expiring', 'expires_at', "@.messages WHERE expires_at IS NOT NULL AND state <> 'dead' AND")},
+    ${earliest('expiring', 'expires_at', "@.messages WHERE expires_at IS NOT NULL AND state NOT IN ('dead', 'next') AND")},
     ${earliest('dead', 'died_at', "@.messages WHERE state = 'dead' AND")},
     ${earliest('ids', 'look_at', '@.known WHERE')}
   SELECT DISTINCT name FROM (

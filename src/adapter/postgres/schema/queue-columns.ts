@@ -14,6 +14,10 @@ ALTER TABLE @.known ADD long_id bytea;
 ALTER TABLE @.flows ADD long_name bytea;
 CREATE INDEX flows_message ON @.flows (queue, message);
 
+-- A message that has replaced another one keeps its id, but gets a later place among the messages of its key.
+ALTER TABLE @.messages ADD place bigint;
+DROP INDEX @.messages_behind;
+
 -- The key of a visit gets no turn before 'number'.
 ALTER TABLE @.visits ADD number bigint, REPLICA IDENTITY FULL;
 ALTER TABLE @.visits ALTER number SET DEFAULT nextval('@.numbers');
@@ -37,4 +41,7 @@ UPDATE @.messages SET key = @.short(key), long_key = @.long(key), deduplication 
 UPDATE @.visits SET key = @.short(key) WHERE @.long(key) IS NOT NULL;
 UPDATE @.known SET id = @.short(id), long_id = id WHERE @.long(id) IS NOT NULL;
 UPDATE @.flows SET name = @.short(name), long_name = name WHERE @.long(name) IS NOT NULL;
+
+CREATE INDEX messages_behind ON @.messages (queue, key, coalesce(place, id)) WHERE state = 'behind';
+CREATE INDEX messages_urgent ON @.messages (queue, key, priority DESC, coalesce(place, id)) WHERE state = 'behind' AND priority > 0;
 `

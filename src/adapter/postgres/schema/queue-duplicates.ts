@@ -109,17 +109,26 @@ BEGIN
   UPDATE @.messages SET key = @.short(in_key), long_key = @.long(in_key), payload = in_payload, headers = in_headers,
     priority = in_priority, state = 'delayed', sent_at = CASE WHEN longest IS NULL THEN moment ELSE sent_at END,
     due_at = in_due, expires_at = in_expires, attempts = 0, token = NULL, consumer = NULL, first_error = NULL,
-    last_error = NULL, progress = NULL
+    last_error = NULL, progress = NULL, place = nextval('@.numbers'), turn = id
   WHERE queue = in_queue AND id = live.id;
   INSERT INTO @.visits (queue, at, id) VALUES (in_queue, greatest(in_due, moment), live.id);
   IF live.key IS NOT NULL THEN INSERT INTO @.visits (queue, at, key) VALUES (in_queue, 0, live.key); END IF;
   RETURN live.id;
 END $$;
 
--- The live message with a deduplication id, or its newest dead letter.
-CREATE OR REPLACE FUNCTION @.find(in_queue text, in_id bytea) RETURNS bigint LANGUAGE sql STABLE AS $$
-  SELECT id FROM @.messages WHERE queue = in_queue AND deduplication = @.short(in_id) AND state <> 'next'
-  ORDER BY state = 'dead', id DESC LIMIT 1
+-- The live message with a deduplication id, or the one whose window is open.
+CREATE FUNCTION @.owner_of(in_queue text, same bytea) RETURNS bigint LANGUAGE plpgsql ${PLANS} AS $$
+BEGIN
+  RETURN coalesce(
+    (SELECT max(id + 0) FROM @.messages WHERE queue = in_queue AND deduplication = same AND state NOT IN ('dead', 'next')),
+    (SELECT nullif(message, 0) FROM @.known WHERE queue = in_queue AND id = same AND until > @.clock())
+  );
+END $$;
+
+-- The message that has a deduplication id, or the newest dead letter that had it.
+CREATE OR REPLACE FUNCTION @.find(in_queue text, in_id bytea) RETURNS bigint LANGUAGE sql AS $$
+  SELECT coalesce(@.owner_of(in_queue, @.short(in_id)),
+    (SELECT max(id + 0) FROM @.messages WHERE queue = in_queue AND deduplication = @.short(in_id) AND state = 'dead'))
 $$;
 
 CREATE FUNCTION @.open_window(in_queue text, in_id bytea, in_message bigint, lasts bigint) RETURNS void LANGUAGE plpgsql AS $$
@@ -178,13 +187,20 @@ END $$;
 -- Sends the messages that waited until those with the same deduplication ids had ended. Their windows end.
 CREATE OR REPLACE FUNCTION @.follow(in_queue text, same bytea[]) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
+  moment bigint := @.clock();
   each record;
+  number bigint;
 BEGIN
-  FOR each IN UPDATE @.messages SET state = 'delayed', due_at = greatest(due_at, @.clock())
-    WHERE queue = in_queue AND deduplication = ANY (same) AND state = 'next' RETURNING id, due_at, deduplication
+  FOR each IN SELECT id, greatest(due_at, moment) AS due_at, expires_at, deduplication FROM @.messages
+    WHERE queue = in_queue AND deduplication = ANY (same) AND state = 'next' ORDER BY array_position(same, deduplication) FOR UPDATE
   LOOP
-    INSERT INTO @.visits (queue, at, id) VALUES (in_queue, each.due_at, each.id);
+    number := nextval('@.numbers');
+    UPDATE @.messages SET id = number, turn = number, state = 'delayed', sent_at = moment, due_at = each.due_at
+    WHERE queue = in_queue AND id = each.id;
+    UPDATE @.parents SET message = number WHERE queue = in_queue AND message = each.id;
+    INSERT INTO @.visits (queue, at, id) VALUES (in_queue, each.due_at, number);
     PERFORM @.free_ids(in_queue, ARRAY[each.deduplication], NULL);
+    IF each.expires_at < moment THEN PERFORM @.bury(in_queue, ARRAY[number], 'expired'); END IF;
   END LOOP;
 END $$;
 

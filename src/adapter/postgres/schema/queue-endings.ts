@@ -1,7 +1,11 @@
 /** Contains the SQL by which messages end, and by which operators move them. It belongs to version 4 of the tables. */
 
+import { MAX_ATTEMPTS_HEADER, PARENT_HEADER, RETRY_HEADER } from '../../../base/binary/headers.ts'
 import { NEVER, NO_RESULT_SQL } from './flow-outcomes.ts'
 import { PLANS } from './plans.ts'
+
+/** Matches the last header, if it names a flow. The operators of JSON would fail if any header had the character 0. */
+const OWN_PARENT = String.raw`$re$(,|(?<=[{]))"${PARENT_HEADER}":"([^"\\]|\\.)*"}\Z$re$`
 
 export const QUEUE_ENDINGS: string = `
 -- Acknowledges deliveries. Returns the ids of those that the consumer still had.
@@ -51,20 +55,62 @@ BEGIN
   ELSE RETURN QUERY SELECT @.settle(in_queue, ids, tokens, kinds, delays, errors); END IF;
 END $$;
 
--- Turns messages into dead letters.
+-- Marks an attempt as failed, or postpones the message if the attempt does not count. A message may have its own limit of
+-- attempts, and its own backoff, which also follows a lease that has run out.
+CREATE OR REPLACE FUNCTION @.fail(in_queue text, in_id bigint, error bytea, delay bigint, counted boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+  rules @.queues%ROWTYPE := @.rules(in_queue);
+  moment bigint := @.clock();
+  own record;
+  is_last boolean;
+BEGIN
+  SELECT key, attempts, lease_ends, (@.header(headers, '${MAX_ATTEMPTS_HEADER}', '([0-9]{1,10})'))[1] AS most,
+    @.header(headers, '${RETRY_HEADER}', '([1-9][0-9]{0,12}) ([1-9][0-9]{0,12}(?:[.][0-9]{1,20})?) ([1-9][0-9]{0,12}) [0-9.]+') AS backoff,
+    -- The message of a schedule holds up later ones only if the schedule is ordered.
+    key IS NOT NULL AND NOT EXISTS (
+      SELECT FROM @.schedules s WHERE s.queue = in_queue AND s.id = m.key AND s.overlap <> 'ordered'
+        AND substr(m.deduplication, 1, length(m.key) + 1) = m.key || '@'::bytea
+    ) AS holds_key
+  INTO own FROM @.messages m WHERE queue = in_queue AND id = in_id;
+  IF counted AND delay = 0 AND own.backoff IS NOT NULL AND own.lease_ends <= moment THEN
+    delay := exp(least(ln(own.backoff[3]), ln(own.backoff[1]) + own.attempts * ln(own.backoff[2])));
+  END IF;
+  is_last := counted AND own.attempts + 1 >= coalesce(own.most, rules.attempts);
+  error := nullif(error, '');
+  -- A message without a turn holds up its key whenever the queue has an order.
+  UPDATE @.messages SET attempts = attempts + counted::int, first_error = coalesce(first_error, error),
+    last_error = coalesce(error, last_error), token = NULL, consumer = NULL, turn = CASE WHEN NOT own.holds_key THEN turn END,
+    due_at = CASE WHEN is_last THEN due_at ELSE moment + delay END,
+    state = CASE WHEN own.holds_key AND rules.is_ordered THEN 'retrying' ELSE 'delayed' END
+  WHERE queue = in_queue AND id = in_id;
+  IF is_last THEN
+    PERFORM @.bury(in_queue, ARRAY[in_id], 'attempts');
+  ELSE
+    INSERT INTO @.visits (queue, at, id, key) SELECT in_queue, moment + delay, in_id, NULL
+    UNION ALL SELECT in_queue, 0, NULL, own.key WHERE own.key IS NOT NULL;
+  END IF;
+END $$;
+
+-- Turns live messages, which the caller has locked, into dead letters.
 CREATE OR REPLACE FUNCTION @.bury_quietly(in_queue text, ids bigint[], reason text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   same bytea[];
 BEGIN
+  same := array_remove(ARRAY(SELECT deduplication FROM @.messages WHERE queue = in_queue AND id = ANY (ids)), NULL);
   WITH dead AS (
-    UPDATE @.messages SET state = 'dead', death = reason, died_at = @.clock(), token = NULL, consumer = NULL
-    WHERE queue = in_queue AND id = ANY (ids) AND state <> 'dead' RETURNING key, deduplication
-  ), visited AS (
-    INSERT INTO @.visits (queue, at, key) SELECT DISTINCT in_queue, 0, key FROM dead WHERE key IS NOT NULL
+    UPDATE @.messages SET state = 'dead', death = reason, died_at = @.clock(), token = NULL, consumer = NULL,
+      deduplication = coalesce(deduplication, @.short(long_deduplication))
+    WHERE queue = in_queue AND id = ANY (ids) RETURNING key
   )
-  SELECT array_agg(deduplication) FILTER (WHERE deduplication IS NOT NULL) INTO same FROM dead;
-  IF same IS NOT NULL THEN PERFORM @.follow(in_queue, same); END IF;
+  INSERT INTO @.visits (queue, at, key) SELECT DISTINCT in_queue, 0, key FROM dead WHERE key IS NOT NULL;
   PERFORM @.tell_flows(in_queue, ids, 'dead', NULL);
+  IF cardinality(same) = 0 THEN RETURN; END IF;
+  PERFORM @.follow(in_queue, same);
+  -- The queue has no room for the message that follows a dropped one either.
+  PERFORM @.bury(in_queue, ARRAY(
+    SELECT id FROM @.messages WHERE queue = in_queue AND deduplication = ANY (same) AND state = 'delayed' FOR UPDATE SKIP LOCKED
+  ), reason) WHERE reason = 'overflow';
 END $$;
 
 -- A death notice has the whole key.
@@ -81,14 +127,18 @@ DECLARE
   forgotten bytea[];
 BEGIN
   IF EXISTS (SELECT FROM @.undecided WHERE queue = in_queue) THEN PERFORM @.decide_free(in_queue); END IF;
-  FOR late IN SELECT id, consumer FROM @.messages WHERE queue = in_queue AND state = 'held' AND lease_ends <= moment
+  FOR late IN SELECT id, consumer, taken_at FROM @.messages WHERE queue = in_queue AND state = 'held' AND lease_ends <= moment
     ORDER BY lease_ends LIMIT 1000 FOR UPDATE SKIP LOCKED
   LOOP
+    IF late.taken_at IS NULL THEN
+      PERFORM @.free(in_queue, ARRAY[late.id]);
+      CONTINUE;
+    END IF;
     PERFORM @.fail(in_queue, late.id, convert_to(json_build_object('name', 'WorkerLost', 'message',
       format('the worker ''%s'' did not extend its lease while it worked on this message', late.consumer))::text, 'UTF8'), 0, true);
   END LOOP;
   ids := ARRAY(
-    SELECT id FROM @.messages WHERE queue = in_queue AND expires_at <= moment AND state <> 'dead'
+    SELECT id FROM @.messages WHERE queue = in_queue AND expires_at <= moment AND state NOT IN ('dead', 'next')
     ORDER BY expires_at LIMIT 10000 FOR UPDATE SKIP LOCKED
   );
   IF cardinality(ids) > 0 THEN PERFORM @.bury(in_queue, ids, 'expired'); END IF;
@@ -123,7 +173,7 @@ BEGIN
     DELETE FROM @.messages WHERE queue = in_queue AND deduplication = ANY (gone.followed) AND state = 'next' RETURNING id
   )
   SELECT gone.numbers || array_agg(id) INTO ids FROM followers;
-  PERFORM @.free_ids(in_queue, gone.same, gone.numbers), @.leave(in_queue, ids, NULL);
+  PERFORM @.free_ids(in_queue, gone.same, gone.numbers), @.leave(in_queue, ids, NULL), @.note_removals(in_queue, gone.numbers);
   RETURN gone.count;
 END $$;
 
@@ -132,7 +182,7 @@ CREATE OR REPLACE FUNCTION @.move(in_queue text, in_id bigint, due bigint) RETUR
 DECLARE
   moved record;
 BEGIN
-  UPDATE @.messages SET state = 'delayed', due_at = greatest(due, @.clock()), token = NULL, consumer = NULL
+  UPDATE @.messages SET state = 'delayed', due_at = greatest(due, @.clock()), token = NULL, consumer = NULL, turn = id
   WHERE queue = in_queue AND id = in_id AND state NOT IN ('dead', 'next') AND due_at < ${NEVER} RETURNING key, due_at INTO moved;
   IF NOT FOUND THEN RETURN false; END IF;
   INSERT INTO @.visits (queue, at, id) VALUES (in_queue, moved.due_at, in_id);
@@ -148,25 +198,35 @@ DECLARE
   keys bytea[];
 BEGIN
   PERFORM @.lock_queue(in_queue);
-  WITH revived AS (
-    UPDATE @.messages SET state = CASE WHEN due_at >= ${NEVER} THEN 'delayed' WHEN key IS NULL THEN 'ready' ELSE 'behind' END,
-      due_at = CASE WHEN due_at >= ${NEVER} THEN due_at ELSE @.clock() END,
-      turn = id, attempts = 0, death = NULL, died_at = NULL, expires_at = NULL
-    WHERE queue = in_queue AND id = ANY (ARRAY(
-      SELECT id FROM @.messages WHERE queue = in_queue AND state = 'dead' AND (ids IS NULL OR id = ANY (ids))
-        AND (reason IS NULL OR death = reason) ORDER BY id LIMIT most
-    )) RETURNING id, key, state
+  PERFORM @.visit(in_queue, @.rules(in_queue));
+  WITH chosen AS MATERIALIZED (
+    SELECT id, nextval('@.numbers') AS turn, deduplication IS NULL OR id = coalesce(@.owner_of(in_queue, deduplication), first) AS is_owner,
+      due_at >= ${NEVER} AND NOT @.has_all_children(in_queue, id) AS waits
+    FROM (
+      SELECT *, min(id) OVER (PARTITION BY deduplication) AS first FROM (
+        SELECT id, deduplication, due_at FROM @.messages WHERE queue = in_queue AND state = 'dead' AND (ids IS NULL OR id = ANY (ids))
+          AND (reason IS NULL OR death = reason) ORDER BY id LIMIT most
+      ) oldest ORDER BY id
+    ) sorted
+  ), revived AS (
+    UPDATE @.messages m SET state = CASE WHEN waits THEN 'delayed' WHEN key IS NULL THEN 'ready' ELSE 'behind' END,
+      due_at = CASE WHEN waits THEN due_at ELSE @.clock() END,
+      turn = c.turn, attempts = 0, death = NULL, died_at = NULL, expires_at = NULL,
+      -- If another message has its deduplication id now, it sets the id aside until it dies again.
+      deduplication = CASE WHEN is_owner THEN deduplication END,
+      long_deduplication = coalesce(long_deduplication, CASE WHEN NOT is_owner THEN deduplication END)
+    FROM chosen c WHERE m.ctid = (SELECT ctid FROM @.messages WHERE queue = in_queue AND id = c.id) RETURNING m.id, key, state
   ), visited AS (
-    INSERT INTO @.visits (queue, at, id, key)
-    SELECT DISTINCT in_queue, 0, CASE WHEN state = 'delayed' THEN id END, key FROM revived WHERE state <> 'ready'
+    INSERT INTO @.visits (queue, at, id) SELECT in_queue, 0, id FROM revived WHERE state = 'delayed'
   )
   SELECT count(*), array_agg(DISTINCT key) FILTER (WHERE key IS NOT NULL) INTO back, keys FROM revived;
-  PERFORM @.demote(in_queue, keys), @.forget_room(in_queue);
+  PERFORM @.forget_room(in_queue),
+    @.promote_keys(in_queue, @.rules(in_queue), keys, NULL, NULL, ARRAY(SELECT 0::bigint FROM unnest(keys)));
   RETURN back;
 END $$;
 
 -- Deletes dead letters that have not been sent back since the given times, or moves them to another queue. Returns their
--- number; -1 if the other queue is full.
+-- number; -1 if the other queue has no room for all.
 CREATE OR REPLACE FUNCTION @.forget(in_queue text, ids bigint[], times bigint[], target text) RETURNS bigint
 LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE
@@ -180,12 +240,13 @@ BEGIN
     ORDER BY m.id FOR UPDATE OF m
   );
   FOR letter IN SELECT * FROM @.messages WHERE target IS NOT NULL AND queue = in_queue AND id = ANY (ids) ORDER BY id LOOP
-    PERFORM FROM @.send(target, ARRAY[coalesce(letter.long_key, letter.key)], ARRAY[letter.payload], ARRAY[letter.headers::text],
+    PERFORM FROM @.send(target, ARRAY[coalesce(letter.long_key, letter.key)], ARRAY[letter.payload],
+      ARRAY[regexp_replace(letter.headers::text, ${OWN_PARENT}, '}')],
       ARRAY[letter.priority::bigint], NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL) sent WHERE sent.id IS NOT NULL;
-    IF NOT FOUND THEN RAISE SQLSTATE 'TFULL'; END IF;
+    CONTINUE WHEN FOUND;
+    PERFORM @.remove(in_queue, ids[: array_position(ids, letter.id) - 1]);
+    RETURN -1;
   END LOOP;
   RETURN @.remove(in_queue, ids);
-EXCEPTION WHEN SQLSTATE 'TFULL' THEN
-  RETURN -1;
 END $$;
 `

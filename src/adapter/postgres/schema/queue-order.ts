@@ -6,60 +6,59 @@ import { PLANS } from './plans.ts'
 /** Turns from this number on are provisional: a visit of the message replaces them. */
 export const LAST_TURNS: bigint = 2n ** 62n
 const MOST_TAKEN_BYTES = 16 * 1024 * 1024
+const BEHIND = `SELECT id, priority, coalesce(place, id) AS place FROM @.messages m
+        WHERE queue = in_queue AND m.key = g.key AND state = 'behind'`
+/** Ends a round of picks where, in a queue without order, the next message of a picked key may come first. */
+const END_OF_ROUND = `EXIT WHEN next.priority < least_priority;
+    IF next.key IS NOT NULL AND NOT rules.is_ordered THEN least_priority := next.priority + least(next.turns_left, 1); END IF;`
 const TAKEN =
   'm.id, coalesce(m.long_key, m.key), m.payload, m.headers, attempts + 1, sent_at, rules.lease_ms, rules.attempt_ms'
 
 /** These functions run under the lock of the queue, so they skip every row that an open transaction may hold. */
 export const QUEUE_ORDER: string = `
--- Lets the next message of each key be ready, if none of the key is ready or under way. It gets the given place, or else
--- its own turn, but none before the given number.
-CREATE FUNCTION @.promote_keys(in_queue text, rules @.queues, keys bytea[], places bigint[], lefts int[], numbers bigint[])
-RETURNS boolean LANGUAGE plpgsql AS $$
+-- Lets the first message of each key be ready, unless the key must wait. It gets the given turn, or else its own, but
+-- none before the given number. It displaces a ready message that comes after it.
+CREATE FUNCTION @.promote_keys(in_queue text, rules @.queues, keys bytea[], turns bigint[], lefts int[], numbers bigint[])
+RETURNS void LANGUAGE plpgsql AS $$
 #variable_conflict use_column
 DECLARE
+  most bigint := CASE WHEN rules.is_ordered THEN 1 ELSE rules.key_concurrency END;
   head record;
-  is_any boolean := false;
+  rival record;
 BEGIN
-  FOR head IN SELECT g.*, CASE WHEN rules.is_ordered THEN (
-      SELECT id FROM @.messages m WHERE queue = in_queue AND m.key = g.key AND state = 'behind' ORDER BY id LIMIT 1
-    ) ELSE (
-      SELECT id FROM @.messages m WHERE queue = in_queue AND m.key = g.key AND state = 'behind'
-      ORDER BY priority DESC, id LIMIT 1
-    ) END AS id
-    FROM unnest(keys, places, lefts, numbers) g(key, place, turns, number)
-    WHERE CASE WHEN rules.is_ordered THEN NOT EXISTS (
-      SELECT FROM @.messages m WHERE queue = in_queue AND m.key = g.key AND state IN ('ready', 'held', 'retrying')
-    ) ELSE NOT EXISTS (
-      SELECT FROM @.messages m WHERE queue = in_queue AND m.key = g.key AND state IN ('ready', 'retrying')
-    ) AND (rules.key_concurrency IS NULL OR rules.key_concurrency > (
-      SELECT count(*) FROM @.messages m WHERE queue = in_queue AND m.key = g.key AND state = 'held'
-    )) END
+  FOR head IN SELECT g.*, first.*, busy.ready FROM unnest(keys, turns, lefts, numbers) g(key, turn, turns_left, number), LATERAL (
+      SELECT min(id) FILTER (WHERE state = 'ready') AS ready, min(coalesce(place, id)) FILTER (WHERE state = 'retrying') AS bar
+      FROM @.messages m WHERE queue = in_queue AND m.key = g.key AND state IN ('ready', 'held', 'retrying')
+      HAVING most IS NULL OR count(*) FILTER (WHERE state = 'held') < most
+    ) busy, LATERAL (
+      (${BEHIND} AND priority > 0 AND NOT rules.is_ordered ORDER BY priority DESC, 3 LIMIT 1)
+      UNION ALL (${BEHIND} ORDER BY 3 LIMIT 1) LIMIT 1
+    ) first WHERE busy.bar IS NULL OR rules.is_ordered AND first.place < busy.bar
   LOOP
-    CONTINUE WHEN head.id IS NULL;
+    IF head.ready IS NOT NULL THEN
+      SELECT turn, turns_left INTO rival FROM @.messages WHERE queue = in_queue AND id = head.ready AND state = 'ready' AND CASE
+        WHEN rules.is_ordered OR priority = head.priority THEN coalesce(place, id) > head.place ELSE priority < head.priority
+      END FOR UPDATE SKIP LOCKED;
+      CONTINUE WHEN NOT FOUND;
+      UPDATE @.messages SET state = 'behind' WHERE queue = in_queue AND id = head.ready;
+      head.turn := rival.turn;
+      head.turns_left := rival.turns_left + 1;
+    ELSIF head.id > head.number THEN
+      -- The key had no further message when it was freed, so its turn has ended.
+      head.turn := NULL; head.turns_left := 0;
+    END IF;
     UPDATE @.messages SET state = 'ready', turn = CASE
-      WHEN head.place < ${LAST_TURNS} THEN head.place ELSE greatest(turn, coalesce(head.number, nextval('@.numbers')))
+      WHEN head.turn < ${LAST_TURNS} THEN head.turn ELSE greatest(turn, coalesce(head.number, nextval('@.numbers')))
     END, turns_left = CASE
-      WHEN head.turns > 0 THEN head.turns - 1
+      WHEN head.turns_left > 0 THEN head.turns_left - 1
       WHEN rules.weights::text = '{}' THEN 0
       ELSE coalesce((rules.weights ->> encode(coalesce(long_key, key), 'hex'))::int, 1) - 1
     END WHERE queue = in_queue AND id = (
       SELECT CASE WHEN state = 'behind' THEN id END FROM @.messages WHERE queue = in_queue AND id = head.id FOR UPDATE SKIP LOCKED
     ) AND NOT EXISTS (SELECT FROM @.undecided WHERE queue = in_queue AND message = head.id);
-    is_any := is_any OR FOUND;
     CONTINUE WHEN FOUND;
-    INSERT INTO @.visits (queue, at, key, turn, turns_left) VALUES (in_queue, @.clock() + 100, head.key, head.place, head.turns);
+    INSERT INTO @.visits (queue, at, key, turn, turns_left) VALUES (in_queue, @.clock() + 100, head.key, head.turn, head.turns_left);
   END LOOP;
-  RETURN is_any;
-END $$;
-
--- Lets messages that are ready wait again, if an older one of their key has come back.
-CREATE OR REPLACE FUNCTION @.demote(in_queue text, keys bytea[]) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-  UPDATE @.messages SET state = 'behind' WHERE queue = in_queue AND id = ANY (ARRAY(
-    SELECT id FROM @.messages m WHERE queue = in_queue AND key = ANY (keys) AND state = 'ready' AND EXISTS (
-      SELECT FROM @.messages o WHERE o.queue = in_queue AND o.key = m.key AND o.state = 'behind' AND o.id < m.id
-    ) FOR UPDATE SKIP LOCKED
-  ));
 END $$;
 
 -- Gives the messages that are due their turns, in the given order. Returns the keys whose messages have come back.
@@ -75,7 +74,7 @@ BEGIN
       INSERT INTO @.visits (queue, at, id) SELECT queue, moment + 100, id FROM @.messages WHERE queue = in_queue AND id = each;
     ELSIF own.state IN ('delayed', 'retrying') THEN
       CONTINUE WHEN CASE WHEN own.due_at >= ${NEVER} THEN NOT @.has_all_children(in_queue, each) ELSE own.due_at > moment END;
-      own.state := CASE WHEN own.key IS NULL OR own.state = 'retrying' THEN 'ready' ELSE 'behind' END;
+      own.state := CASE WHEN own.key IS NULL THEN 'ready' ELSE 'behind' END;
       UPDATE @.messages SET state = own.state, turn = nextval('@.numbers'), due_at = least(due_at, moment)
       WHERE queue = in_queue AND id = each;
       IF own.state = 'behind' THEN back := back || own.key; END IF;
@@ -100,11 +99,15 @@ BEGIN
       SELECT ctid FROM @.visits WHERE queue = in_queue AND at <= moment ORDER BY at, id LIMIT 1000
     )) RETURNING v, at, id, key
   )
-  SELECT array_agg(v) FILTER (WHERE key IS NOT NULL), array_agg(id ORDER BY at, id) FILTER (WHERE id IS NOT NULL)
-  INTO due, ids FROM taken;
+  SELECT array_agg(v) FILTER (WHERE key IS NOT NULL),
+    array_agg(id ORDER BY greatest(at, due_at), coalesce(place, id)) FILTER (WHERE id IS NOT NULL)
+  INTO due, ids FROM taken t LEFT JOIN LATERAL (
+    -- The message may have been moved or replaced since its visit was planned.
+    SELECT greatest(nullif(due_at, ${NEVER}), sent_at) AS due_at, place FROM @.messages
+    WHERE t.id IS NOT NULL AND queue = in_queue AND id = t.id OFFSET 0
+  ) m ON true;
   IF ids IS NOT NULL THEN back := @.wake(in_queue, ids, moment); END IF;
   IF due IS NULL AND back IS NULL THEN RETURN; END IF;
-  IF rules.is_ordered AND back IS NOT NULL THEN PERFORM @.demote(in_queue, back); END IF;
   PERFORM @.promote_keys(in_queue, rules, array_agg(key), array_agg(turn), array_agg(turns_left), array_agg(number)) FROM (
     SELECT key, max(turn) AS turn, max(turns_left) AS turns_left, max(number) AS number FROM (
       SELECT key, turn, turns_left, number FROM unnest(due) UNION ALL SELECT unnest(back), NULL, NULL, 0
@@ -119,18 +122,20 @@ DECLARE
   next record;
   bytes bigint := 0;
   highest int;
+  least_priority int;
   lowest bigint;
 BEGIN
   IF rules.key_rate IS NOT NULL THEN RETURN @.pick_by_rate(in_queue, rules, wanted); END IF;
-  FOR next IN SELECT id, octet_length(payload) AS size, priority FROM @.messages WHERE queue = in_queue AND state = 'ready'
-    ORDER BY priority DESC, turn LIMIT wanted FOR UPDATE SKIP LOCKED
+  FOR next IN SELECT id, key, turns_left, octet_length(payload) AS size, priority FROM @.messages
+    WHERE queue = in_queue AND state = 'ready' ORDER BY priority DESC, turn LIMIT wanted FOR UPDATE SKIP LOCKED
   LOOP
+    ${END_OF_ROUND}
     picked := picked || next.id; bytes := bytes + next.size; highest := coalesce(highest, next.priority);
     EXIT WHEN bytes >= ${MOST_TAKEN_BYTES};
   END LOOP;
   IF highest > 0 THEN
-    UPDATE @.queues SET deliveries = deliveries + cardinality(picked) WHERE name = in_queue;
-    IF rules.deliveries % 64 + cardinality(picked) >= 64 THEN
+    UPDATE @.queues SET deliveries = deliveries + cardinality(picked) WHERE name = in_queue RETURNING deliveries INTO rules.deliveries;
+    IF rules.deliveries % 64 < cardinality(picked) THEN
       lowest := (SELECT priority FROM @.messages WHERE queue = in_queue AND state = 'ready' ORDER BY priority LIMIT 1);
       SELECT id INTO lowest FROM @.messages WHERE queue = in_queue AND state = 'ready' AND priority = lowest
       ORDER BY turn LIMIT 1 FOR UPDATE SKIP LOCKED;
@@ -138,6 +143,56 @@ BEGIN
     END IF;
   END IF;
   RETURN picked;
+END $$;
+
+-- The same where each key has a rate. A key that has used it up is visited when it allows the next delivery.
+CREATE OR REPLACE FUNCTION @.pick_by_rate(in_queue text, rules @.queues, wanted bigint) RETURNS bigint[]
+LANGUAGE plpgsql AS $$
+#variable_conflict use_column
+DECLARE
+  moment bigint := @.clock();
+  picked bigint[] := '{}';
+  next record;
+  earlier record;
+  least_priority int;
+BEGIN
+  DELETE FROM @.rates WHERE queue = in_queue AND key <> '' AND filled_at < moment - rules.key_rate_ms;
+  FOR next IN SELECT id, key, priority, turns_left FROM @.messages WHERE queue = in_queue AND state = 'ready'
+    ORDER BY priority DESC, turn FOR UPDATE SKIP LOCKED
+  LOOP
+    EXIT WHEN cardinality(picked) >= wanted;
+    IF next.key IS NOT NULL THEN
+      SELECT * INTO earlier FROM @.recent(in_queue, next.key, rules.key_rate_ms);
+      IF earlier.used >= rules.key_rate THEN
+        UPDATE @.messages SET state = 'retrying' WHERE queue = in_queue AND id = next.id;
+        INSERT INTO @.visits (queue, at, id) VALUES (in_queue, earlier.opens, next.id);
+        CONTINUE;
+      END IF;
+    END IF;
+    ${END_OF_ROUND}
+    IF next.key IS NOT NULL THEN PERFORM @.spend(in_queue, next.key, rules.key_rate_ms, 1); END IF;
+    picked := picked || next.id;
+  END LOOP;
+  RETURN picked;
+END $$;
+
+-- In how many milliseconds 'take' may find something new without a change by anybody; null for never.
+CREATE OR REPLACE FUNCTION @.patience(in_queue text) RETURNS bigint LANGUAGE plpgsql STABLE ${PLANS} AS $$
+#variable_conflict use_column
+DECLARE
+  rules @.queues%ROWTYPE := @.rules(in_queue);
+  opens bigint;
+BEGIN
+  IF rules.is_paused THEN RETURN NULL; END IF;
+  IF rules.tokens < 1 AND EXISTS (SELECT FROM @.messages WHERE queue = in_queue AND state = 'ready') THEN
+    opens := ceil(rules.filled_at + (1 - rules.tokens) * rules.rate_ms / rules.rate);
+  END IF;
+  RETURN least(
+    opens,
+    (SELECT min(at) FROM @.visits WHERE queue = in_queue),
+    (SELECT min(lease_ends) FROM @.messages WHERE queue = in_queue AND state = 'held'),
+    (SELECT min(expires_at) FROM @.messages WHERE queue = in_queue AND expires_at IS NOT NULL AND state NOT IN ('dead', 'next'))
+  ) - @.clock();
 END $$;
 
 -- Gives messages to a consumer. If it asks again with the same token, it gets the same messages.
@@ -151,6 +206,7 @@ DECLARE
   moment bigint;
   picked bigint[];
   taken bigint := 0;
+  bytes bigint := 0;
   last record;
 BEGIN
   -- A lease that a crash forgets does no harm: the message is delivered again.
@@ -180,11 +236,17 @@ BEGIN
       WHERE queue = in_queue AND id = ANY (picked) RETURNING id, key, long_key, payload, headers, attempts, sent_at, priority, turn
     ) SELECT ${TAKEN} FROM m ORDER BY priority DESC, turn;
     EXIT WHEN rules.is_ordered;
-    SELECT sum(octet_length(payload)) AS bytes, array_agg(key ORDER BY turn) FILTER (WHERE key IS NOT NULL) AS keys
-    INTO last FROM @.messages WHERE queue = in_queue AND id = ANY (picked);
-    -- The next message of each key goes to the end of the line.
+    -- The next message of each key goes to the end of the line, unless the key's weight lets it keep its turn.
+    SELECT sum(size) AS bytes, array_agg(key) FILTER (WHERE key IS NOT NULL) AS keys,
+      array_agg(CASE WHEN turns_left > 0 THEN turn END) FILTER (WHERE key IS NOT NULL) AS turns,
+      array_agg(turns_left) FILTER (WHERE key IS NOT NULL) AS lefts
+    INTO last FROM (
+      SELECT key, turn, turns_left, octet_length(payload) AS size FROM @.messages WHERE queue = in_queue AND id = ANY (picked) ORDER BY turn
+    ) sorted;
     EXIT WHEN last.keys IS NULL;
-    EXIT WHEN NOT @.promote_keys(in_queue, rules, last.keys, NULL, NULL, NULL) OR last.bytes >= ${MOST_TAKEN_BYTES};
+    PERFORM @.promote_keys(in_queue, rules, last.keys, last.turns, last.lefts, NULL);
+    bytes := bytes + last.bytes;
+    EXIT WHEN bytes >= ${MOST_TAKEN_BYTES};
   END LOOP;
   IF rules.rate IS NOT NULL THEN
     UPDATE @.queues SET tokens = rules.tokens - taken, filled_at = moment WHERE name = in_queue;

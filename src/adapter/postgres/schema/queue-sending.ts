@@ -1,6 +1,7 @@
 /** Contains the SQL that defines queues and sends messages. It belongs to version 4 of the tables. */
 
 import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../../base/limit.ts'
+import { ADMITTED } from './joint-sending.ts'
 import { PLANS } from './plans.ts'
 import { LAST_TURNS } from './queue-order.ts'
 
@@ -28,6 +29,14 @@ BEGIN
     key_rate_ms = given.key_rate_ms, dead_ms = given.dead_ms, weights = given.weights, is_single = given.is_single,
     is_defined = true, tokens = NULL
   WHERE name = in_queue;
+  IF (given.is_ordered, given.key_concurrency) IS DISTINCT FROM (present.is_ordered, present.key_concurrency) THEN
+    UPDATE @.messages SET state = CASE WHEN state = 'ready' THEN 'behind' WHEN given.is_ordered THEN 'retrying' ELSE 'delayed' END
+    WHERE queue = in_queue AND id = ANY (ARRAY(
+      SELECT id FROM @.messages WHERE queue = in_queue AND key IS NOT NULL
+        AND (state = 'ready' OR state IN ('delayed', 'retrying') AND turn IS NULL) FOR UPDATE SKIP LOCKED
+    ));
+  END IF;
+  IF given.dead_ms IS DISTINCT FROM present.dead_ms THEN PERFORM @.tend(in_queue, given); END IF;
   INSERT INTO @.visits (queue, at, key, number)
     SELECT DISTINCT in_queue, 0, key, 0 FROM @.messages WHERE queue = in_queue AND state = 'behind';
   -- Serializable transactions that all count the messages would conflict.
@@ -86,11 +95,7 @@ BEGIN
       LIMIT greatest(0, -@.room(NEW.queue, rules.most, 0)) FOR UPDATE SKIP LOCKED
     );
     IF cardinality(oldest) = 0 THEN RETURN NULL; END IF;
-    -- The queue has no room for the message that follows a dropped one either.
-    PERFORM @.bury(NEW.queue, oldest || ARRAY(
-      SELECT id FROM @.messages WHERE queue = NEW.queue AND state = 'next'
-        AND deduplication = ANY (ARRAY(SELECT deduplication FROM @.messages WHERE queue = NEW.queue AND id = ANY (oldest)))
-    ), 'overflow');
+    PERFORM @.bury(NEW.queue, oldest, 'overflow');
     PERFORM @.remove(NEW.queue, ARRAY(
       SELECT id FROM @.messages WHERE queue = NEW.queue AND state = 'dead' AND id = ANY (ARRAY(
         SELECT id FROM @.messages WHERE queue = NEW.queue AND state = 'dead' AND death = 'overflow' ORDER BY id DESC OFFSET rules.most
@@ -134,7 +139,9 @@ BEGIN
   ) AS is_late INTO rules FROM @.queues q WHERE q.name IN (in_queue, '') ORDER BY q.name DESC LIMIT 1;
   overflow := rules.overflow;
   is_late := rules.is_late;
-  IF NOT rules.has_room AND overflow <> 'drop-oldest' THEN room := @.room(in_queue, rules.most, wanted); END IF;
+  IF NOT rules.has_room AND overflow <> 'drop-oldest' AND in_token IS DISTINCT FROM ${ADMITTED} THEN
+    room := @.room(in_queue, rules.most, wanted);
+  END IF;
   FOR n IN 1 .. wanted LOOP
     at := n; id := NULL; numbers[n] := NULL;
     dues[n] := greatest(moment, coalesce(dues[n], moment + delays[n]));
@@ -143,6 +150,7 @@ BEGIN
       PERFORM @.decide(in_queue, ids[n]);
       id := @.meet(in_queue, keys[n], payloads[n], headers[n]::json, priorities[n]::smallint, dues[n], moment + ttls[n],
         ids[n], modes[n], windows[n]);
+      is_late := is_late OR id IS NOT NULL AND modes[n] <> 'drop';
     END IF;
     "isDuplicate" := id IS NOT NULL;
     IF id IS NULL AND room > 0 THEN
@@ -153,7 +161,7 @@ BEGIN
       ELSIF ids[n] IS NOT NULL THEN
         PERFORM @.open_window(in_queue, ids[n], numbers[n], windows[n]);
       END IF;
-      has_visits := has_visits OR is_late OR states[n] <> 'ready';
+      has_visits := has_visits OR states[n] <> 'ready';
     END IF;
     RETURN NEXT;
   END LOOP;
@@ -163,14 +171,14 @@ BEGIN
   SELECT in_queue, numbers[n], @.short(keys[n]), @.long(keys[n]), payloads[n], headers[n]::json, priorities[n], states[n],
     moment, dues[n], moment + ttls[n], @.short(ids[n]), @.long(ids[n]), numbers[n] + is_late::int * ${LAST_TURNS}
   FROM generate_series(1, wanted::int) n WHERE numbers[n] IS NOT NULL;
-  IF has_visits THEN
+  IF has_visits OR is_late THEN
     INSERT INTO @.visits (queue, at, id, key, number)
     SELECT in_queue, g.at, g.id, g.key, 0 FROM generate_series(1, wanted::int) n, LATERAL (
       SELECT dues[n], numbers[n], NULL WHERE states[n] = 'delayed' OR is_late
       UNION ALL SELECT 0, NULL, @.short(keys[n]) WHERE states[n] = 'behind'
     ) g(at, id, key) WHERE numbers[n] IS NOT NULL;
   END IF;
-  IF (rules.name = '' OR overflow = 'drop-oldest' AND NOT rules.has_room)
+  IF (rules.name = '' OR overflow = 'drop-oldest' AND NOT rules.has_room AND room < wanted)
     AND current_setting('troupe.sent_to', true) IS DISTINCT FROM '@.' || in_queue
   THEN
     PERFORM set_config('troupe.sent_to', '@.' || in_queue, true);

@@ -11,7 +11,7 @@ import { staleDelivery } from '../../../contract/errors.ts'
 export type HeldMessage = Pick<
   Delivery,
   'id' | 'key' | 'payload' | 'headers' | 'attempt' | 'sentAt' | 'leaseMs' | 'attemptMs'
->
+> & { begin?: Delivery['begin'] | undefined }
 
 /** The outcomes that only some brokers support. */
 interface OptionalOutcomes {
@@ -50,6 +50,7 @@ export interface DeliveryOwner {
 const ACKNOWLEDGE: MessageOutcome = { type: 'acknowledge' }
 
 export class BrokerDelivery implements Delivery, Expiring {
+  declare readonly begin?: NonNullable<Delivery['begin']>
   declare readonly postpone?: NonNullable<Delivery['postpone']>
   declare readonly progress?: NonNullable<Delivery['progress']>
   declare readonly commit?: NonNullable<Delivery['commit']>
@@ -87,6 +88,7 @@ export class BrokerDelivery implements Delivery, Expiring {
     this.#message = message
     this.#settler = settler
     this.#owner = owner
+    if (message.begin !== undefined) this.begin = message.begin
     for (const type of settler.supports) {
       if (type === 'postpone') this.postpone = (delay, error, options) => this.#settle({ type, delay, error }, options)
       else if (type === 'progress') this.progress = (value, options) => this.#use({ type, value }, options)

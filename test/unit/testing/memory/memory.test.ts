@@ -1,6 +1,9 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import { planCron } from '../../../../src/base/calendar/cron.ts'
 import type { Change } from '../../../../src/contract/contract.ts'
+import { DEFAULT_QUEUE_RULES } from '../../../../src/contract/model/rules.ts'
 import { memoryDriver } from '../../../../src/testing/memory/memory.ts'
+import { VirtualTime } from '../../native/client/world.ts'
 
 const value = new Uint8Array([1])
 const WHOLE = { from: '', until: '' }
@@ -39,4 +42,16 @@ test('if a caller changes the bytes of a value after a write to the memory drive
   await maps.set('m', 'a', mine, {})
   mine.fill(9)
   expect((await maps.get('m', 'a', {})).value).toEqual(new Uint8Array([1, 2, 3]))
+})
+
+test('a paused queue sets no timer for its rate, which would fire again and again', async () => {
+  const time = new VirtualTime()
+  const { queues } = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const queue = { name: 'q', rules: { ...DEFAULT_QUEUE_RULES, rate: 1 } }
+  const message = { key: '', payload: value, headers: {}, delay: 0, ttl: 9000, priority: 0, deduplication: undefined }
+  await Promise.all([queues.send(queue, message, {}), queues.send(queue, message, {})])
+  await queues.consume(queue, { consumer: 'c', credit: 2 })[Symbol.asyncIterator]().next()
+  const at = vi.spyOn(time, 'at')
+  await queues.pause('q', true, {})
+  expect(at).not.toHaveBeenCalled()
 })

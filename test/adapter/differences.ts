@@ -1,0 +1,22 @@
+/** The section of docs/reference/engines.md about the behaviour that no promise of the driver contract covers. */
+
+export const DIFFERENCES: string = `## Where PostgreSQL differs
+
+\`npm run campaign -- postgres-differ\` runs random programs of maps, locks and queues on PostgreSQL and on the memory
+driver, and compares their answers. These differences remain:
+
+| case | Troupe's own engine and the memory driver | PostgreSQL |
+| --- | --- | --- |
+| the largest message | 256 MiB | 64 MiB |
+| a message above 1 MiB | \`inspect\` omits its value, and some options are refused | like any other message |
+| a write with the \`fence\` of a released lock | outside the lock's shard, refused only after a newer token | always refused |
+| \`limit\` of a queue | counts each shard | counts the whole queue. Concurrent senders may exceed it, and so may a thousandth of it. |
+| a handler emits to its own full queue | the handled message still needs room | the new message gets its room |
+| a flow is sent again while a child's queue is full | \`FULL\` | a duplicate |
+| \`drop-oldest\`, with several messages in one commit | drops before each message | drops after the last one |
+| the next of several keys, after delays, removals and changes of priority | the key that was ready first in its shard | the key that a worker found ready first |
+| a message that a lost worker had fetched and not begun | fails no attempt | fails one attempt, but not two in a row |
+| \`rate\` and \`startedAt\` of a fetched message | count from the start of its handler | count from the fetch |
+| an expired message or cached key | gone at once | never delivered or read, but counts towards a \`limit\` until a program's next upkeep |
+| a read of a map with a \`limit\` | counts as a use at once | counts up to a second later |
+`
