@@ -2,7 +2,6 @@
 
 import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { orAborted } from '../../call/pause.ts'
 import type { CallOptions } from '../../contract/contract.ts'
 import { BATCH_RULES } from './batches.ts'
 import type { CommitWatch } from './commit-watch.ts'
@@ -38,6 +37,14 @@ export interface OwnParts {
 
 /** Runs a statement. Its rows pass through JSON, so they have numbers instead of bigints, and no bytes. */
 export type Ask = <Row>(statement: Statement, values: Values) => Promise<Row[]>
+
+/** The state of a call. An `AbortSignal` would cost as much as the rest of it. */
+interface Call {
+  givenUp?: { readonly reason: unknown }
+  /** Whether a statement is on its way. Only its answer tells the outcome then. */
+  isAsking: boolean
+  cancelling?: Promise<unknown>
+}
 
 interface Shared<Item> {
   /** Consecutive items with the same target share a statement. Undefined for an item that needs its own. */
@@ -92,7 +99,7 @@ export class OwnTransaction {
     const result = call()
     // Only the id tells a later call that the connection has gone on to another transaction.
     const identified = isTransaction && this.run({ timeout: Number.POSITIVE_INFINITY }, (ask) => this.#identify(ask))
-    if (identified) identified.catch(() => {})
+    if (identified) identified.catch(ignore)
     try {
       const value = await result
       this.#isOver = true
@@ -107,17 +114,22 @@ export class OwnTransaction {
   /** Gives a call the connection, after all earlier calls. */
   run<Result>(options: CallOptions, use: (ask: Ask) => Promise<Result>): Promise<Result> {
     if (this.#isOver) return Promise.reject(ended())
-    const earlier = this.#line.last
-    const call = async (signal: AbortSignal): Promise<Result> => {
-      await orAborted(earlier, signal)
-      return use((statement, values) => this.#ask(statement, values, signal))
+    const call: Call = { isAsking: false }
+    let result: Promise<Result>
+    const begin = (): Promise<Result> => {
+      result = this.#line.last.then(() => use((statement, values) => this.#ask(statement, values, call)))
+      this.#last = result.then(ignore, ignore)
+      this.#line.last = this.#last
+      this.#batch = undefined
+      return result
     }
-    const result = this.#database.calls.run(options, call, LATE)
-    const after = (): Promise<unknown> => earlier
-    this.#last = result.then(after, after)
-    this.#line.last = this.#last
-    this.#batch = undefined
-    return result
+    const giveUp = (reason: unknown): void => {
+      call.givenUp = { reason }
+      if (call.isAsking) call.cancelling = this.#database.query({}, CANCEL, [this.#line.tag]).catch(ignore)
+    }
+    return this.#database.calls
+      .wait(options, begin, LATE, giveUp)
+      .catch((error: unknown) => (call.cancelling === undefined ? Promise.reject(error) : result))
   }
 
   /** Like `run`, for an item of a statement that answers with a row for each. */
@@ -147,7 +159,7 @@ export class OwnTransaction {
   /** Waits a short time for the rules of a queue or topic, which the driver sets outside of the transaction. */
   async awaitRules(defining: Promise<unknown> | undefined, ask: Ask): Promise<void> {
     if (defining === undefined || this.#overdue.has(defining)) return
-    defining.catch(() => {})
+    defining.catch(ignore)
     if (this.#connection.ends === undefined) await this.#identify(ask)
     await this.#database.calls
       .wait(
@@ -172,9 +184,9 @@ export class OwnTransaction {
    * A statement runs only if its transaction has an id already, which proves that the transaction is longer than the
    * statement. Otherwise it gets an id, and runs in a second attempt if that finds the same one.
    */
-  async #ask<Row>({ text }: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
+  async #ask<Row>({ text }: Statement, values: Values, call: Call): Promise<Row[]> {
     for (let expected = this.#id; ; ) {
-      signal.throwIfAborted()
+      if (call.givenUp !== undefined) throw call.givenUp.reason
       if (this.#hasEnded) throw ended()
       const test = expected === undefined ? 'IS NOT NULL' : `= $${values.length + 1}`
       const isSure = expected === undefined && this.#connection.isOpen?.() === true
@@ -182,7 +194,7 @@ export class OwnTransaction {
       const guarded = `${this.#line.tag} SELECT concat('=', CASE WHEN ${condition} THEN (
         SELECT coalesce(json_agg(r), '[]') FROM (${inSchema(this.#database.schema, text)}) r
       ) END, ' ', pg_current_xact_id()) AS answer`
-      const answer = await this.#query(guarded, expected === undefined ? values : [...values, expected], signal)
+      const answer = await this.#query(guarded, expected === undefined ? values : [...values, expected], call)
       const [, rows, id] = /^=(.*) (\d+)$/s.exec(answer) ?? unreadable()
       if (rows) {
         this.#id = id
@@ -193,13 +205,8 @@ export class OwnTransaction {
     }
   }
 
-  /** The signal cancels the statement on the server, whose answer then tells the outcome. */
-  async #query(text: string, values: Values, signal: AbortSignal): Promise<string> {
-    let cancelling: Promise<unknown> | undefined
-    const cancel = (): void => {
-      cancelling = this.#database.query({}, CANCEL, [this.#line.tag]).catch(() => {})
-    }
-    signal.addEventListener('abort', cancel)
+  async #query(text: string, values: Values, call: Call): Promise<string> {
+    call.isAsking = true
     try {
       const rows = await this.#connection.query(text, values)
       return String(Object.values(Object(rows?.[0]))[0])
@@ -207,13 +214,13 @@ export class OwnTransaction {
       const failure = failureOf(error, { mayHaveHappened: true })
       const { code: sqlState } = causeOf(failure)
       if (ENDED_IN_LIBRARY.test(messageOf(error))) throw ended()
-      if (signal.aborted && sqlState === '57014') throw signal.reason
+      if (call.givenUp !== undefined && sqlState === '57014') throw call.givenUp.reason
       const { code, message, details, cause } = failure
       throw new TroupeError(code, message, { cause, details: { ...details, ...(sqlState && { sqlState }) } })
     } finally {
-      signal.removeEventListener('abort', cancel)
+      call.isAsking = false
       // A late cancellation must not hit the next statement.
-      if (cancelling !== undefined) await cancelling
+      if (call.cancelling !== undefined) await call.cancelling
     }
   }
 }
@@ -241,3 +248,5 @@ function unreadable(): never {
     'the transaction must resolve with the unchanged rows of a statement: roll it back',
   )
 }
+
+function ignore(): void {}
