@@ -8,8 +8,10 @@ import { BACKGROUND_TIME } from '../shared/time.ts'
 import type { Database, Statement } from './database.ts'
 import type { PostgresNotifier } from './notifier.ts'
 
-/** The pause between two looks is a quarter of the youngest transaction's age, within these bounds. */
-const LOOK = { leastMs: 10, mostMs: 500, share: 0.25 } as const
+/** The pause between two looks is a quarter of the youngest transaction's age, at most `mostMs`. */
+const LOOK = { mostMs: 500, share: 0.25 } as const
+/** The least pause grows with the commits that a look has found, so that a busy program looks less often. */
+const REST = { eachMs: 5, mostMs: 30 } as const
 /** The time for a commit before the first look. */
 const FIRST_MS: Millis = 3
 const ENDED: Statement = {
@@ -27,7 +29,7 @@ export class CommitWatch {
   #timer: Timer | undefined
   /** The time of the next look, or of the one that is under way. */
   #lookAt: Millis = Number.POSITIVE_INFINITY
-  #lookedAt: Millis = 0
+  #restsUntil: Millis = 0
 
   constructor(database: Database, notifier: PostgresNotifier) {
     this.#database = database
@@ -43,7 +45,7 @@ export class CommitWatch {
   }
 
   #plan(wanted: Millis): void {
-    const at = Math.max(wanted, this.#lookedAt + LOOK.leastMs)
+    const at = Math.max(wanted, this.#restsUntil)
     if (at >= this.#lookAt) return
     this.#timer?.cancel()
     this.#lookAt = at
@@ -54,7 +56,7 @@ export class CommitWatch {
     const ids = [...this.#open.keys()]
     // Workers also look by themselves. So give up after a failure, such as an id that a new primary does not know.
     const ended = await this.#database
-      .query<{ id: string; status: string | null }>({}, ENDED, [ids])
+      .attempt<{ id: string; status: string | null }>(ENDED, [ids], this.#database.calls.closing)
       .catch(() => ids.map((id) => ({ id, status: null })))
     const topics = new Set<string>()
     for (const { id, status } of ended) {
@@ -63,7 +65,7 @@ export class CommitWatch {
     }
     for (const topic of topics) this.#notifier.notify(topic)
     const now = clock.now()
-    this.#lookedAt = now
+    this.#restsUntil = now + Math.min(REST.mostMs, REST.eachMs * Math.max(1, ended.length))
     this.#lookAt = Number.POSITIVE_INFINITY
     for (const { usedAt } of this.#open.values()) this.#plan(now + Math.min(LOOK.mostMs, (now - usedAt) * LOOK.share))
   }
