@@ -21,7 +21,6 @@ export default {
       project: [
         'src/**/*.ts!',
         'test/**/*.ts',
-        '!test/libraries/**',
         'bench/**/*.{ts,mjs}',
         'examples/**/*.{ts,mjs}',
         'scripts/**/*.mjs',

@@ -1,4 +1,4 @@
-/** Describes the libraries of `test/libraries`, which only the long tests install. */
+/** Describes the libraries of `tools/libraries`, which only the long tests install. */
 
 import type { AnyPostgresTransaction } from '../../src/adapter/postgres/libraries.ts'
 

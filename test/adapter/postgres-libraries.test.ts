@@ -10,10 +10,10 @@ import { endAll, OsProcess, root } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { LIBRARY_NAMES, type Libraries, type Library } from './database-library.ts'
 
-const FOLDER = join(root, 'test/libraries')
+const FOLDER = join(root, 'tools/libraries')
 const PATIENT = { timeout: 120_000 }
 const ODD = `a "b" \\ ',{}? $1 é`
-const SETTINGS = ["search_path = ''", 'bytea_output = escape', 'standard_conforming_strings = off']
+const SETTINGS = ["search_path = ''", 'bytea_output = escape', 'array_nulls = off', 'standard_conforming_strings = off']
 
 let server: Postgres
 let libraries: Libraries

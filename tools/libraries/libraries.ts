@@ -10,7 +10,7 @@ import { Pool } from 'pg'
 import postgres from 'postgres'
 import postgres3 from 'postgres-3'
 import { DataSource } from 'typeorm'
-import type { Libraries } from '../adapter/database-library.ts'
+import type { Libraries } from '../../test/adapter/database-library.ts'
 
 const poolOf = (connectionString: string): Pool =>
   new Pool({ connectionString, types: { getTypeParser: (type: number) => (type === 25 ? String : () => 'parsed') } })
