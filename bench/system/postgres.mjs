@@ -16,6 +16,11 @@ const CONNECTIONS = 16
 const value = Buffer.alloc(VALUE_BYTES)
 const initdb = find('initdb', existsSync(DEBIAN) ? readdirSync(DEBIAN).map((each) => join(DEBIAN, each, 'bin')) : [])
 
+/** @param {string} program one that comes with the server */
+export function programOf(program) {
+  return join(dirname(String(initdb)), program)
+}
+
 export function missing() {
   return initdb ? undefined : 'PostgreSQL is not installed (Debian: apt-get install postgresql)'
 }
@@ -39,7 +44,7 @@ export async function serveAs(site, system, settings = []) {
     chownSync(data, NOBODY, NOBODY)
   }
   await site.run(...withoutRoot(String(initdb), '-D', data, '-U', 'bench', '-A', 'trust', '-N'))
-  const server = [join(dirname(String(initdb)), 'postgres'), '-D', data, '-h', '127.0.0.1', '-p', `${port}`, '-k', '']
+  const server = [programOf('postgres'), '-D', data, '-h', '127.0.0.1', '-p', `${port}`, '-k', '']
   site.start(`${system}-n0`, ...withoutRoot(...server, ...settings))
   return `postgres://bench@127.0.0.1:${port}/postgres`
 }

@@ -1,5 +1,6 @@
 /** Prints what an idle program costs its PostgreSQL, with direct connections and behind PgBouncer. */
 
+import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -7,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { find } from '../../harness/built.mjs'
 import { Conversation } from '../../harness/conversation.mjs'
 import { freePorts } from '../../harness/site.mjs'
-import { connectionTo, serveAs, withoutRoot } from '../../system/postgres.mjs'
+import { connectionTo, programOf, serveAs, withoutRoot } from '../../system/postgres.mjs'
 
 const PROGRAM = fileURLToPath(new URL('./idle-program.mjs', import.meta.url))
 const PGBOUNCER = find('pgbouncer')
@@ -16,7 +17,8 @@ const DAY_SECONDS = 86_400
 const CHECKPOINTS_A_DAY = DAY_SECONDS / 300
 /** The program settles for one period, and is measured for two. A period takes so many times `--seconds`. */
 const PERIOD = 6
-const COUNTERS = `SELECT extract(epoch FROM now())::float8 AS at, (pg_current_wal_insert_lsn() - '0/0')::float8 AS wal,
+const COUNTERS = `SELECT extract(epoch FROM now())::float8 AS at, pg_current_wal_insert_lsn() AS lsn,
+  (pg_current_wal_insert_lsn() - '0/0')::float8 AS wal,
   (SELECT sum(calls)::float8 FROM pg_stat_statements WHERE userid = 'app'::regrole) AS statements`
 
 /** @typedef {import('../../harness/site.mjs').Site} Site */
@@ -53,22 +55,40 @@ async function measure(site, way, periodMs) {
   const pooler = way === 'direct' ? undefined : await connectionTo(`postgres://bench@127.0.0.1:${entrance}/pgbouncer`)
   const program = site.fork(PROGRAM, [`postgres://app@127.0.0.1:${entrance}/postgres`])
   await new Conversation('the idle program', program).heard()
+  // Autovacuum would otherwise tidy the catalogues of the new server during the measurement.
+  const vacuum = (/** @type {string[]} */ ...words) =>
+    site.run(programOf('vacuumdb'), ['--all', '-h', '127.0.0.1', '-p', port, '-U', 'bench', ...words])
   await sleep(periodMs)
-  for (const statement of ['VACUUM ANALYZE', 'CHECKPOINT']) await admin.query(statement)
+  await vacuum('--analyze')
+  await vacuum()
+  await admin.query('CHECKPOINT')
   const countAfter = async (/** @type {number} */ ms) => (await sleep(ms).then(() => admin.query(COUNTERS))).rows[0]
-  const [first, middle, last] = [await countAfter(0), await countAfter(periodMs), await countAfter(periodMs)]
+  const [first, last] = [await countAfter(0), await countAfter(2 * periodMs)]
   const clients = await (pooler?.query('SHOW CLIENTS') ?? admin.query('SELECT usename AS user FROM pg_stat_activity'))
   program.kill('SIGKILL')
+  await admin.query('CHECKPOINT')
   await Promise.all([admin.end(), pooler?.end()])
-  // After a checkpoint, the first change of a page writes all of it to the WAL.
-  const steady = last.wal - middle.wal
-  const wholePages = Math.max(0, middle.wal - first.wal - steady)
+  const wholePages = bytesOfPages(site.folder(`idle-${way}`), first.lsn, last.lsn)
+  const steady = last.wal - first.wal - wholePages
   return {
     idle: way,
     statementsPerSecond: Number(((last.statements - first.statements) / (last.at - first.at)).toFixed(1)),
-    walMbPerDay: Math.round(((steady * DAY_SECONDS) / (last.at - middle.at) + wholePages * CHECKPOINTS_A_DAY) / 1e6),
+    walMbPerDay: Math.round(((steady * DAY_SECONDS) / (last.at - first.at) + wholePages * CHECKPOINTS_A_DAY) / 1e6),
     connections: clients.rows.filter(({ user }) => user === 'app').length,
   }
+}
+
+/**
+ * Counts the bytes of whole pages in the WAL. Only the first change of a page after a checkpoint writes all of it.
+ * @param {string} data the server's folder
+ * @param {string} from
+ * @param {string} to
+ */
+function bytesOfPages(data, from, to) {
+  const table = execFileSync(programOf('pg_waldump'), ['--stats', '-p', data, '-s', from, '-e', to], {
+    encoding: 'utf8',
+  })
+  return Number(/^Total.*?\]\s+(\d+)/m.exec(table)?.[1])
 }
 
 /**
