@@ -241,3 +241,22 @@ test('a call fails at once, and says why, if only a lower version has its handle
     message: expect.stringContaining('in version 2 or higher'),
   })
 })
+
+test('a program that asks for its locks late gets its shards after a short pause, however many it has missed', async () => {
+  let delay = 0
+  const { open, pass, sleep, driver }: EntityWorld = openWorld(({ locks }) => ({
+    locks: replacing(locks, {
+      acquire: (...given: Parameters<typeof locks.acquire>) => sleep(delay).then(() => locks.acquire(...given)),
+    }),
+  }))
+  const counter = defineEntity('counter', { state: () => 0, handlers: { add: (self) => ++self.state } })
+  open(counter)
+  await pass(100)
+  delay = 500
+  open(counter)
+  await pass(100)
+  delay = 0
+  await pass(1600)
+  const owners = (await driver.locks.locks({})).map(({ holders }) => `${holders[0]?.value}`)
+  expect(new Set(owners).size).toBe(2)
+})
