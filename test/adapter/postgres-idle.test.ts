@@ -30,27 +30,25 @@ async function count(): Promise<Record<'at' | 'wal' | 'connections' | 'statement
   return { at: performance.now(), wal, connections, statements: log.match(/LOG: {2}(statement|execute)/g)?.length ?? 0 }
 }
 
-async function expectCalm(programs: number, statements: number): Promise<void> {
-  const measure = async () => {
-    const first = await count()
-    await sleep(WINDOW_MS)
-    const last = await count()
-    const seconds = (programs * (last.at - first.at)) / 1000
-    const cost = {
-      statements: (last.statements - first.statements - 1) / seconds,
-      walMbPerDay: ((last.wal - first.wal) / seconds) * 0.0864,
-      connections: last.connections / programs,
-      shards: Number(await server.run('SELECT count(token) FROM troupe.holds WHERE expires_at > troupe.clock()')),
-    }
-    if (IS_CAMPAIGN) console.log(JSON.stringify({ programs, ...cost }))
-    return cost
+type Cost = Record<'statements' | 'walMbPerDay' | 'connections' | 'shards', number>
+
+async function measure(programs: number): Promise<Cost> {
+  const first = await count()
+  await sleep(WINDOW_MS)
+  const last = await count()
+  const seconds = (programs * (last.at - first.at)) / 1000
+  const cost = {
+    statements: (last.statements - first.statements - 1) / seconds,
+    walMbPerDay: ((last.wal - first.wal) / seconds) * 0.0864,
+    connections: last.connections / programs,
+    shards: Number(await server.run('SELECT count(token) FROM troupe.holds WHERE expires_at > troupe.clock()')),
   }
-  await expect
-    .poll(measure)
-    .toSatisfy(
-      (cost) =>
-        cost.statements <= statements && cost.walMbPerDay <= 100 && cost.connections <= 3 && cost.shards === 160,
-    )
+  if (IS_CAMPAIGN) console.log(JSON.stringify({ programs, ...cost }))
+  return cost
+}
+
+function isLow({ statements, walMbPerDay, connections, shards }: Cost, mostStatements: number): boolean {
+  return statements <= mostStatements && walMbPerDay <= 100 && connections <= 3 && shards === 160
 }
 
 describe.skipIf(Postgres.programs() === undefined)('idle programs on PostgreSQL (skipped without it)', () => {
@@ -66,11 +64,11 @@ describe.skipIf(Postgres.programs() === undefined)('idle programs on PostgreSQL 
   test('each makes at most 3 statements a second and 100 MB of WAL a day, on 3 connections', async () => {
     const programs = Math.max(2, Math.ceil(PROGRAMS * 0.4))
     await start(server.address, programs)
-    await expectCalm(programs, 3)
+    await expect.poll(() => measure(programs)).toSatisfy((cost: Cost) => isLow(cost, 3))
   })
 
   test.skipIf(!Pgbouncer.isHere)('behind a pooler, each makes at most 10 statements a second', async () => {
     await start((await Pgbouncer.before(server, server.port, Math.min(PROGRAMS, 20))).address, PROGRAMS)
-    await expectCalm(PROGRAMS, 10)
+    await expect.poll(() => measure(PROGRAMS)).toSatisfy((cost: Cost) => isLow(cost, 10))
   })
 })
