@@ -51,7 +51,8 @@ export async function commit(
     queue,
     id,
     token,
-    arrived?.value ?? null,
+    // A flow also waits for a message that has replaced its child, or of which its child is a duplicate.
+    (arrived ?? result)?.value ?? null,
     result?.value ?? null,
     result === undefined ? null : (wholeOf(result.keep) ?? FOR_EVER_MS),
     ...effectValues(prepared),

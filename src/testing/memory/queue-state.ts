@@ -197,6 +197,8 @@ export class MemoryQueueState implements DeliveryOwner {
   }
 
   acknowledge(message: MemoryMessage): void {
+    // A message that the handler emitted may have replaced this one, and must stay.
+    if ((this.live.get(message.number) ?? message) !== message) return
     this.flows.tellDone(message.parents, message.result)
     // A message that the handler emitted may have pushed this one out of the full queue.
     this.dead.delete(message.number)

@@ -98,8 +98,14 @@ async function sendTogether(side: Side, draw: Draw): Promise<unknown> {
 
 async function sendFlow(side: Side, draw: Draw): Promise<unknown> {
   const queue = queueOf(side, draw)
-  // A flow never expires at the same moment as its child, because either may come first.
-  const message = { ...messageOf(side, draw), ttl: draw.of(NEVER, NEVER, 5750), delay: 0, deduplication: undefined }
+  // Its `ttl` and priority keep a flow from a tie with other messages, in which either may come first.
+  const message = {
+    ...messageOf(side, draw),
+    ttl: draw.of(NEVER, NEVER, 5750),
+    priority: 5,
+    delay: 0,
+    deduplication: undefined,
+  }
   const children = draw.some(2, () => ({
     ...emitted(side, draw),
     ifDead: side.say(draw.of('wait', 'continue', dropsOldest(side) ? 'wait' : 'fail'))[0],
@@ -150,7 +156,10 @@ async function take(side: Side, draw: Draw): Promise<unknown> {
 /** Ends a message as a worker does. */
 function finish(delivery: Delivery, effects: readonly Effect[], value: Uint8Array): unknown {
   const parent = delivery.headers[PARENT_HEADER]
-  if (parent !== undefined) return delivery.commit?.([...effects, { type: 'arrive', parent, value }], {})
+  if (parent !== undefined) {
+    const others = effects.filter(({ type }) => type !== 'result')
+    return delivery.commit?.([...others, { type: 'result', value, keep: 7000 }, { type: 'arrive', parent, value }], {})
+  }
   return effects.length === 0 ? delivery.acknowledge({}) : delivery.commit?.(effects, {})
 }
 
@@ -182,7 +191,7 @@ function settle(side: Side, draw: Draw): unknown {
   if (kind !== 'emit') return finish(delivery, kind === 'write' ? [changeOf(side, draw)] : [], value)
   const effect = emitted(side, draw)
   const isOwn = side.sent.some(({ queue, id }) => id === delivery.id && queue === effect.queue.name)
-  return finish(delivery, isOwn && effect.queue.rules?.limit !== DEFAULT_QUEUE_RULES.limit ? [] : [effect], value)
+  return finish(delivery, isOwn ? [] : [effect], value)
 }
 
 async function useMessage(side: Side, draw: Draw): Promise<unknown> {
@@ -204,7 +213,8 @@ async function forget(side: Side, draw: Draw): Promise<unknown> {
   const name = nameOf(side, draw)
   const letters = await all(messages.peek(name, 'dead', { limit: draw.of(1, 3) }))
   if (letters.length === 0) return undefined
-  return messages.forget?.(name, letters, draw.below(2) === 0 ? {} : { to: queueOf(side, draw) })
+  const to = queueOf(side, draw)
+  return messages.forget?.(name, letters, to.name === name ? {} : { to })
 }
 
 function redrive(side: Side, draw: Draw): Promise<unknown> {

@@ -55,3 +55,17 @@ test('a paused queue sets no timer for its rate, which would fire again and agai
   await queues.pause('q', true, {})
   expect(at).not.toHaveBeenCalled()
 })
+
+test('a handler that replaces its own message does not acknowledge the new one', async () => {
+  const time = new VirtualTime()
+  const { queues } = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const deduplication = { id: 'd', mode: 'debounce', window: 0 } as const
+  const message = { key: '', payload: value, headers: {}, delay: 0, ttl: 9000, priority: 0, deduplication }
+  await queues.send({ name: 'q' }, message, {})
+  const { value: delivery } = await queues
+    .consume({ name: 'q' }, { consumer: 'c', credit: 1 })
+    [Symbol.asyncIterator]()
+    .next()
+  await delivery.commit([{ type: 'send', queue: { name: 'q' }, message: { ...message, delay: 1000 } }], {})
+  expect(await queues.stats('q', {})).toMatchObject({ delayed: 1, leased: 0 })
+})
