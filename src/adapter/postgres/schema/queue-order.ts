@@ -103,7 +103,7 @@ BEGIN
     array_agg(id ORDER BY greatest(at, due_at), coalesce(place, id)) FILTER (WHERE id IS NOT NULL)
   INTO due, ids FROM taken t LEFT JOIN LATERAL (
     -- The message may have been moved or replaced since its visit was planned.
-    SELECT greatest(nullif(due_at, ${NEVER}), sent_at) AS due_at, place FROM @.messages
+    SELECT greatest(nullif(due_at, ${NEVER}), CASE WHEN place IS NOT NULL THEN sent_at END) AS due_at, place FROM @.messages
     WHERE t.id IS NOT NULL AND queue = in_queue AND id = t.id OFFSET 0
   ) m ON true;
   IF ids IS NOT NULL THEN back := @.wake(in_queue, ids, moment); END IF;
