@@ -27,6 +27,7 @@ const PAUSE_MS: Millis = 100
 export interface StatementRules<Item, Answer>
   extends Pick<BatchRules<Item, Answer>, 'concurrency' | 'bytesOf' | 'uniqueOf'> {
   readonly isWrite: boolean
+  readonly flush?: 'turn'
   /**
    * Sends items in one statement. The answers have the same order; an error in the place of an answer rejects that call
    * alone.
@@ -47,8 +48,8 @@ export class PostgresBatches<Item, Answer> extends Batcher<Item, Answer> {
   constructor(calls: Calls, rules: StatementRules<Item, Answer>) {
     const backlog = rules.isWrite ? new Backlog('PostgreSQL') : undefined
     super(BACKGROUND_TIME, {
-      ...rules,
       ...BATCH_RULES,
+      ...rules,
       send: (batch) => sendCalls(rules, batch.name, batch.openCalls(), calls.closing),
       admit: (bytes) => {
         calls.throwIfClosed()

@@ -34,6 +34,8 @@ export interface Statement {
   readonly text: string
   /** Whether the statement changes something that a second run would change again. */
   readonly isWrite: boolean
+  /** Whether direct connections keep the statement's plan. Set it for frequent statements that only call functions. */
+  readonly isPrepared?: boolean
   /** Whether a failover may undo the statement, as with unlogged tables, so that it need not wait for a standby. */
   readonly isUnlogged?: boolean
   /** Whether the statement gets the next free connection, because leases depend on it. */
@@ -82,7 +84,7 @@ export class Database {
   readonly receipt: Receipt
   readonly #servers: Servers
   readonly #pool: Pool
-  readonly #texts = new Map<string, string>()
+  readonly #texts = new Map<string, { readonly name: string; readonly text: string }>()
   /** For each statement that is under way, the function that gives it up. */
   readonly #running = new Set<() => void>()
   #isConfirming = false
@@ -151,8 +153,8 @@ export class Database {
 
   /** Makes each further statement wait until the synchronous standby has all that the statement has seen. */
   confirmFromNowOn(): void {
+    if (!this.#isConfirming) this.#texts.clear()
     this.#isConfirming = true
-    this.#texts.clear()
   }
 
   async close(): Promise<void> {
@@ -173,13 +175,18 @@ export class Database {
     this.troubles.failed(isLoss(error) ? CONNECTING : work, failureOf(error, { mayHaveHappened: false }))
   }
 
-  #queryOf({ text, isUnlogged = false }: Statement, values: Values): object {
+  #queryOf(
+    { text, isUnlogged = false, isPrepared = false }: Statement,
+    values: Values,
+    { backend }: OwnClient,
+  ): object {
     let full = this.#texts.get(text)
     if (full === undefined) {
-      full = inSchema(this.schema, this.#isConfirming && !isUnlogged ? confirmed(text) : text)
+      const name = `troupe ${this.#isConfirming} ${this.#texts.size}`
+      full = { name, text: inSchema(this.schema, this.#isConfirming && !isUnlogged ? confirmed(text) : text) }
       this.#texts.set(text, full)
     }
-    return { text: full, values, types: TYPES }
+    return { name: isPrepared && backend !== undefined ? full.name : undefined, text: full.text, values, types: TYPES }
   }
 
   /**
@@ -188,7 +195,7 @@ export class Database {
    */
   #ask<Row>(client: OwnClient, statement: Statement, values: Values, signal: AbortSignal): Promise<Row[]> {
     return new Promise((resolve, reject) => {
-      const answer = client.query(this.#queryOf(statement, values) as { text: string })
+      const answer = client.query(this.#queryOf(statement, values, client) as { text: string })
       const giveBack = (how: 'release' | 'discard' | 'abandon'): void => {
         if (!this.#running.delete(giveUp)) return
         timer.cancel()

@@ -1,6 +1,7 @@
 /** Provides queues in PostgreSQL: each message is a row, which a consumer has under a lease. */
 
 import { performance } from 'node:perf_hooks'
+import { setImmediate } from 'node:timers/promises'
 import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
 import { parseHeaders } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
@@ -48,7 +49,16 @@ const TAKE: Statement = {
   text: `SELECT taken.*, (SELECT @.next_take($1)) AS "nextMs" FROM (SELECT) one
     LEFT JOIN @.take($1, $2, $3, $4, $5) taken ON true WHERE @.check_marks('queue ' || $1, 'open')`,
   isWrite: false,
+  isPrepared: true,
 }
+/** A cheaper statement for a consumer that works through a backlog. */
+const TAKE_MORE: Statement = {
+  text: 'SELECT *, 0 AS "nextMs" FROM @.take_more($1, $2, $3, $4)',
+  isWrite: false,
+  isPrepared: true,
+}
+/** For how long after a whole `TAKE` that statement suffices. */
+const MORE_MS: Millis = 50
 const GIVE_BACK: Statement = { text: 'SELECT @.give_back($1, $2)', isWrite: false }
 const ATTEND: Statement = { text: 'SELECT @.attend($1, $2, $3, $4, $5) AS id', isWrite: false }
 const LEAVE: Statement = { text: 'DELETE FROM @.consumers WHERE id = $1', isWrite: false }
@@ -132,6 +142,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   readonly #name: string
   readonly #begins: boolean
   readonly #held = new Map<bigint, PostgresMessage>()
+  #triedMoreAt: Millis = 0
+  #hasBacklogUntil: Millis = 0
 
   constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, { consumer, begins }: ConsumeOptions) {
     this.#parts = parts
@@ -180,14 +192,17 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { notifier, defined } = this.#parts
     const { signal } = feed
     for (let futile = 0; !signal.aborted; ) {
-      const room = await feed.whenRoom()
+      await feed.whenRoom()
       // Stop here if the consumer has ended: its end makes room, too.
       if (signal.aborted) return
       try {
         await defined.define(this.#queue)
+        // The other settlements of the same statement make room too.
+        await setImmediate()
+        if (feed.room === 0 || signal.aborted) continue
         // The statement finds the changes of all earlier notifications.
         wakeup.clear()
-        const { hasTaken, nextMs } = await this.#take(Math.min(room, MOST_TAKEN), feed)
+        const { hasTaken, nextMs } = await this.#take(Math.min(feed.room, MOST_TAKEN), feed)
         if (!hasTaken && nextMs <= SOON_MS) {
           if (await wakeup.rest(signal, Math.max(nextMs, pauseLength(FUTILE, futile++)))) futile = 0
           continue
@@ -219,8 +234,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
       return outlook
     }
     // In an ordered queue, a second message of a key means that the first one was taken from the consumer.
-    const keys = new Set(Array.from(this.#held.values(), ({ key }) => key))
-    const hasLost = rules?.order !== 'none' && rows.some(({ key }) => key !== null && keys.has(textOf(key)))
+    const keys = new Set(rules?.order === 'none' ? [] : rows.flatMap(({ key }) => (key === null ? [] : textOf(key))))
+    const hasLost = keys.size > 0 && [...this.#held.values()].some(({ key }) => keys.has(key))
     if (hasLost) await this.#findLost()
     for (const row of rows) {
       const message = messageOf(row, token, database.values, this.#queue.name)
@@ -239,8 +254,21 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { database } = this.#parts
     for (let isAgain = false; ; isAgain = true) {
       try {
-        const values = [this.#queue.name, room, token, this.#name, isAgain]
-        return await database.attempt<TakeRow>(TAKE, values, database.calls.closing)
+        const values = [this.#queue.name, room, token, this.#name]
+        if (!isAgain && performance.now() < this.#hasBacklogUntil) {
+          const more = await database.attempt<TakeRow>(TAKE_MORE, values, database.calls.closing)
+          if (more.length < room) this.#hasBacklogUntil = 0
+          if (more.length > 0) return more
+        }
+        const rows = await database.attempt<TakeRow>(TAKE, [...values, isAgain], database.calls.closing)
+        const isPlain =
+          rows.length === room && rows.every((row) => row.id !== null && row.key === null && row.nextMs === 0)
+        // After a futile attempt, the next one waits for the next period.
+        if (isPlain && performance.now() > this.#triedMoreAt + MORE_MS) {
+          this.#triedMoreAt = performance.now()
+          this.#hasBacklogUntil = this.#triedMoreAt + MORE_MS
+        }
+        return rows
       } catch (error) {
         if (signal.aborted || !isRetryable(error)) throw error
         await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)

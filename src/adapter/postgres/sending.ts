@@ -24,6 +24,7 @@ const LAST_ATTEMPT_MS = 1000
 
 const SEND: Statement = {
   text: 'SELECT * FROM @.send($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13)',
+  isPrepared: true,
   isWrite: true,
 }
 const SEND_IF_FREE: Statement = {

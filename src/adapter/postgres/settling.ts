@@ -14,7 +14,12 @@ import type { PostgresParts } from './parts.ts'
 
 const CONCURRENT_STATEMENTS = 2
 const ACKNOWLEDGE: Statement = { text: 'SELECT @.acknowledge($1, $2, $3) AS id', isWrite: true }
-const SETTLE: Statement = { text: 'SELECT @.settle_free($1, $2, $3, $4, $5, $6) AS id', isWrite: true }
+const ACKNOWLEDGE_FREE: Statement = {
+  text: 'SELECT @.acknowledge_free($1, $2, $3) AS ids',
+  isWrite: true,
+  isPrepared: true,
+}
+const SETTLE: Statement = { text: 'SELECT @.settle_free($1, $2, $3, $4, $5, $6) AS ids', isWrite: true }
 
 /** A delivery: the number of its message, and the token under which the consumer has it. */
 export interface Lease {
@@ -41,15 +46,20 @@ export class Settling {
     const { database } = parts
     this.#parts = parts
     // A statement answers with the ids of messages, so it can have only one delivery of each.
-    const shared = { concurrency: CONCURRENT_STATEMENTS, isWrite: true, uniqueOf: ({ id }: Lease) => `${id}` }
+    const shared = {
+      concurrency: CONCURRENT_STATEMENTS,
+      flush: 'turn' as const,
+      isWrite: true,
+      uniqueOf: ({ id }: Lease) => `${id}`,
+    }
     this.#done = new PostgresBatches<Lease, boolean>(database.calls, {
       ...shared,
-      send: (queue, leases) => this.#settle(queue, leases, () => [null, null, null]),
+      send: (queue, leases) => this.#settle(ACKNOWLEDGE_FREE, queue, leases, () => []),
       bytesOf: () => 0,
     })
     this.#changes = new PostgresBatches<Change, boolean>(database.calls, {
       ...shared,
-      send: (queue, changes) => this.#settle(queue, changes, changeValues),
+      send: (queue, changes) => this.#settle(SETTLE, queue, changes, changeValues),
       bytesOf: ({ error }) => error?.length ?? 0,
     })
   }
@@ -84,6 +94,7 @@ export class Settling {
   }
 
   async #settle<Item extends Lease>(
+    statement: Statement,
     queue: string,
     leases: readonly Item[],
     more: (sorted: readonly Item[]) => Values,
@@ -93,9 +104,8 @@ export class Settling {
     const sorted = leases.toSorted((one, other) => (one.id < other.id ? -1 : 1))
     const [ids, tokens] = [sorted.map(({ id }) => id), sorted.map(({ token }) => token)]
     const values = [queue, numbersArray(ids), numbersArray(tokens), ...more(sorted)]
-    const settled = new Set(
-      (await this.#parts.database.attempt<{ id: bigint }>(SETTLE, values, closing)).map(({ id }) => id),
-    )
+    const [answer] = await this.#parts.database.attempt<{ ids: string }>(statement, values, closing)
+    const settled = new Set(answer?.ids.match(/-?\d+/g)?.map(BigInt))
     this.#parts.notifier.notify(topicOf('queue', queue))
     this.#parts.notifier.notify(topicOf('room', queue))
     return leases.map(({ id }) => !settled.has(-id) && (settled.has(id) || staleDelivery(`0.${id}`)))

@@ -14,6 +14,7 @@ import { keyColumns } from './writes.ts'
 export const TRANSACT_ALL: Statement = {
   text: `SELECT * FROM @.transact_all(${Array.from({ length: 24 }, (_, at) => `$${at + 1}`).join(', ')})
     WHERE ${claimsIds(14, passesLine(25, 6))}`,
+  isPrepared: true,
   isWrite: true,
 }
 

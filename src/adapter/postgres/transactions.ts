@@ -50,6 +50,7 @@ import { fenceValues, type PostgresWrites } from './writes.ts'
 
 const TRANSACT: Statement = {
   text: `SELECT @.transact(${parametersAfter(4)}) AS revision WHERE ${effectsPassLine(4)}`,
+  isPrepared: true,
   isWrite: true,
 }
 /** About the bytes of an effect without its key and value. */

@@ -2,11 +2,13 @@
 
 import { NO_RESULT, WAITING_FOR_CHILDREN } from '../../../contract/convention/flow.ts'
 import { sendJointly } from './joint-sending.ts'
-import { PLANS } from './plans.ts'
+import { among, PLANS } from './plans.ts'
 
 /** When a flow is due whose children are not done. */
 export const NEVER: number = Math.floor(WAITING_FOR_CHILDREN / 1000)
 export const NO_RESULT_SQL: string = `decode('${Buffer.from(NO_RESULT).toString('hex')}', 'hex')`
+
+const OF_CHILDREN = among('ids', '@.parents WHERE queue = in_queue AND message = item')
 
 export const FLOW_OUTCOMES: string = `
 CREATE FUNCTION @.has_all_children(in_queue text, in_flow bigint) RETURNS boolean LANGUAGE plpgsql AS $$
@@ -42,7 +44,7 @@ BEGIN
     LEFT JOIN LATERAL (
       SELECT * FROM @.messages WHERE in_ending = 'dead' AND queue = in_queue AND id = p.message OFFSET 0
     ) m ON true
-    WHERE p.queue = in_queue AND p.message = ANY (ids) ORDER BY flow_queue, flow, child
+    WHERE p.${OF_CHILDREN} ORDER BY flow_queue, flow, child
   LOOP
     CONTINUE WHEN each.if_dead = 'wait' AND each.death <> 'expired';
     IF each.if_dead = 'fail' AND in_ending = 'dead' THEN
@@ -65,7 +67,7 @@ BEGIN
     END IF;
     INSERT INTO @.visits (queue, at, id) VALUES (each.flow_queue, @.clock(), each.flow);
   END LOOP;
-  IF FOUND AND in_ending <> 'dead' THEN DELETE FROM @.parents WHERE queue = in_queue AND message = ANY (ids); END IF;
+  IF FOUND AND in_ending <> 'dead' THEN DELETE FROM @.parents WHERE ${OF_CHILDREN}; END IF;
 END $$;
 
 CREATE OR REPLACE FUNCTION @.arrive(in_queue text, ids bigint[], in_result bytea) RETURNS void LANGUAGE plpgsql AS
@@ -75,8 +77,8 @@ $$ BEGIN PERFORM @.tell_flows(in_queue, ids, 'done', in_result); END $$;
 CREATE OR REPLACE FUNCTION @.leave(in_queue text, ids bigint[], in_result bytea) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM @.tell_flows(in_queue, ids, 'removed', in_result);
-  DELETE FROM @.children WHERE queue = in_queue AND flow = ANY (ids);
-  IF FOUND THEN DELETE FROM @.flows WHERE queue = in_queue AND message = ANY (ids); END IF;
+  DELETE FROM @.children WHERE ${among('ids', '@.children WHERE queue = in_queue AND flow = item')};
+  IF FOUND THEN DELETE FROM @.flows WHERE ${among('ids', '@.flows WHERE queue = in_queue AND message = item')}; END IF;
 END $$;
 
 -- Sends a flow and its children, or none of them. The first item of each array is the flow's own message.

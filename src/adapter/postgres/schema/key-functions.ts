@@ -1,6 +1,8 @@
 /** Contains the SQL functions that read and write keys, which may be long or guarded. It belongs to version 4. */
 
-import { PLANS } from './plans.ts'
+import { among, PLANS } from './plans.ts'
+
+const withKeys = (table: string, keys: string): string => among(keys, `${table} WHERE map = in_map AND key = item`)
 
 /** Drivers of older versions call the same functions, so their deletions end guards too. */
 export const KEY_FUNCTIONS: string = `
@@ -65,17 +67,13 @@ BEGIN
     ON CONFLICT (map, key) DO UPDATE
     SET value = excluded.value, revision = excluded.revision, lease = excluded.lease, expires_at = NULL
   ), deleted AS (
-    DELETE FROM @.entries WHERE map = in_map AND key = ANY (ARRAY(
-      SELECT @.stored_key(in_map, key) FROM written WHERE revision IS NOT NULL AND value IS NULL
-    ))
+    DELETE FROM @.entries WHERE ${withKeys('@.entries', 'ARRAY(SELECT @.stored_key(in_map, key) FROM written WHERE revision IS NOT NULL AND value IS NULL)')}
   ), noted AS (
     INSERT INTO @.changes SELECT in_map, revision, key, value, moment FROM written WHERE revision IS NOT NULL
   )
   SELECT at, revision, present FROM written;
   IF NOT EXISTS (SELECT FROM @.guards WHERE map = in_map) THEN RETURN; END IF;
-  DELETE FROM @.guards WHERE map = in_map AND key = ANY (ARRAY(
-    SELECT @.short(g.key) FROM unnest(in_keys, in_conditions) g(key, condition) WHERE coalesce(g.condition, 0) = 0
-  ));
+  DELETE FROM @.guards WHERE ${withKeys('@.guards', 'ARRAY(SELECT @.short(g.key) FROM unnest(in_keys, in_conditions) g(key, condition) WHERE coalesce(g.condition, 0) = 0)')};
 END $$;
 
 -- Does not count the keys that had expired.
@@ -103,7 +101,7 @@ DECLARE
   moment bigint := @.clock();
   gone bigint;
 BEGIN
-  WITH deleted AS (DELETE FROM @.entries WHERE map = in_map AND key = ANY (in_keys) RETURNING coalesce(long_key, key) AS key)
+  WITH deleted AS (DELETE FROM @.entries WHERE ${withKeys('@.entries', 'in_keys')} RETURNING coalesce(long_key, key) AS key)
   INSERT INTO @.changes SELECT in_map, nextval('@.numbers'), key, NULL, moment, true FROM deleted;
   GET DIAGNOSTICS gone = ROW_COUNT;
   RETURN gone;
@@ -137,11 +135,11 @@ DECLARE
 BEGIN
   IF in_keys IS NULL THEN RETURN; END IF;
   in_keys := in_keys || ARRAY(SELECT @.short(key) FROM unnest(in_keys) key WHERE @.short(key) <> key);
-  WITH deleted AS (DELETE FROM @.uses WHERE map = in_map AND key = ANY (in_keys) RETURNING bytes)
+  WITH deleted AS (DELETE FROM @.uses WHERE ${withKeys('@.uses', 'in_keys')} RETURNING bytes)
   SELECT count(*) AS keys, coalesce(sum(bytes), 0) AS bytes INTO former FROM deleted;
   WITH added AS (
     INSERT INTO @.uses SELECT map, key, octet_length(coalesce(long_key, key)) + octet_length(value), revision FROM @.entries
-    WHERE map = in_map AND key = ANY (in_keys) RETURNING bytes
+    WHERE ${withKeys('@.entries', 'in_keys')} RETURNING bytes
   )
   UPDATE @.caches c SET keys = c.keys - former.keys + (SELECT count(*) FROM added),
     bytes = c.bytes - former.bytes + (SELECT coalesce(sum(a.bytes), 0) FROM added a)
@@ -170,9 +168,7 @@ BEGIN
   FROM unnest(keys, in_values, ttls) g(key, value, ttl) WHERE value IS NOT NULL
   ON CONFLICT (map, key) DO UPDATE
   SET value = excluded.value, revision = excluded.revision, lease = NULL, expires_at = excluded.expires_at;
-  DELETE FROM @.entries WHERE map = in_map AND key = ANY (ARRAY(
-    SELECT @.stored_key(in_map, key) FROM unnest(keys, in_values) g(key, value) WHERE value IS NULL
-  ));
+  DELETE FROM @.entries WHERE ${withKeys('@.entries', 'ARRAY(SELECT @.stored_key(in_map, key) FROM unnest(keys, in_values) g(key, value) WHERE value IS NULL)')};
   PERFORM @.lose_changes(in_map);
 END $$;
 `

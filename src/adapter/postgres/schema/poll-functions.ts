@@ -151,7 +151,7 @@ BEGIN
     ${earliest('held', 'lease_ends', "@.messages WHERE state = 'held' AND")},
     ${earliest('expiring', 'expires_at', "@.messages WHERE expires_at IS NOT NULL AND state NOT IN ('dead', 'next') AND")},
     ${earliest('dead', 'died_at', "@.messages WHERE state = 'dead' AND")},
-    ${earliest('ids', 'look_at', '@.known WHERE')}
+    ${earliest('ids', 'look_at', '@.known WHERE look_at >= 0 AND')}
   SELECT DISTINCT name FROM (
     TABLE held UNION ALL TABLE expiring UNION ALL TABLE ids UNION ALL SELECT name, at + (@.rules(name)).dead_ms FROM dead
     UNION ALL SELECT queue, 0 FROM @.undecided

@@ -11,6 +11,9 @@ CREATE FUNCTION @.long(key bytea) RETURNS bytea LANGUAGE sql IMMUTABLE AS
 $$ SELECT CASE WHEN octet_length(key) > ${SHORT_BYTES} THEN key END $$;
 ALTER TABLE @.messages ADD long_key bytea, ADD long_deduplication bytea;
 ALTER TABLE @.known ADD long_id bytea;
+-- The condition keeps the lookup of an id from using this index.
+DROP INDEX @.known_look;
+CREATE INDEX known_look ON @.known (queue, look_at) WHERE look_at >= 0;
 ALTER TABLE @.flows ADD long_name bytea;
 CREATE INDEX flows_message ON @.flows (queue, message);
 

@@ -1,6 +1,6 @@
 /** Contains the SQL that locks deduplication ids and applies their modes. It belongs to version 4 of the tables. */
 
-import { PLANS } from './plans.ts'
+import { among, PLANS, withSame } from './plans.ts'
 
 /** How long a statement of the driver waits for a row before it lets the other calls of its batch go ahead. */
 const BRIEF = '100ms'
@@ -27,11 +27,11 @@ DECLARE
   each record;
 BEGIN
   PERFORM set_config('lock_timeout', timeout, true);
-  FOR each IN SELECT * FROM unnest(queues, ids, numbers) g(queue, id, number) ORDER BY g.id, g.queue, g.number LOOP
+  FOR each IN SELECT *, @.short(g.id) AS same FROM unnest(queues, ids, numbers) g(queue, id, number) ORDER BY g.id, g.queue, g.number LOOP
     IF each.id IS NOT NULL THEN
-      INSERT INTO @.known VALUES (each.queue, @.short(each.id), 0, 0, @.clock(), @.long(each.id))
+      INSERT INTO @.known VALUES (each.queue, each.same, 0, 0, @.clock(), @.long(each.id))
         ON CONFLICT (queue, id) DO UPDATE SET message = 0 WHERE false;
-      PERFORM FROM @.messages WHERE queue = each.queue AND deduplication = @.short(each.id)
+      PERFORM FROM @.messages WHERE queue = each.queue AND deduplication = each.same
         AND state NOT IN ('dead', 'next') FOR UPDATE;
     ELSIF each.number IS NOT NULL THEN
       PERFORM FROM @.messages WHERE queue = each.queue AND id = each.number FOR UPDATE;
@@ -96,7 +96,7 @@ BEGIN
   END IF;
   IF mode = 'drop' THEN RETURN live.id; END IF;
   WITH dropped AS (DELETE FROM @.messages WHERE queue = in_queue AND deduplication = same AND state = 'next' RETURNING id)
-  UPDATE @.parents SET message = live.id WHERE queue = in_queue AND message = ANY (ARRAY(SELECT id FROM dropped));
+  UPDATE @.parents SET message = live.id WHERE ${among('ARRAY(TABLE dropped)', '@.parents WHERE queue = in_queue AND message = item')};
   IF mode = 'requeue' OR live.sent_at + longest <= moment THEN
     INSERT INTO @.messages (queue, id, key, long_key, payload, headers, priority, state, sent_at, due_at, expires_at,
       deduplication, long_deduplication)
@@ -192,7 +192,7 @@ DECLARE
   number bigint;
 BEGIN
   FOR each IN SELECT id, greatest(due_at, moment) AS due_at, expires_at, deduplication FROM @.messages
-    WHERE queue = in_queue AND deduplication = ANY (same) AND state = 'next' ORDER BY array_position(same, deduplication) FOR UPDATE
+    WHERE ${withSame('same')} AND state = 'next' ORDER BY array_position(same, deduplication) FOR UPDATE
   LOOP
     number := nextval('@.numbers');
     UPDATE @.messages SET id = number, turn = number, state = 'delayed', sent_at = moment, due_at = each.due_at
@@ -207,9 +207,9 @@ END $$;
 -- Ends the windows of ids, or only those that belong to these messages. A sender that holds an id has come first.
 CREATE FUNCTION @.free_ids(in_queue text, same bytea[], messages bigint[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  DELETE FROM @.known WHERE queue = in_queue AND id = ANY (ARRAY(
-    SELECT k.id FROM unnest(same, messages) g(id, message), LATERAL (
-      SELECT id FROM @.known WHERE queue = in_queue AND id = g.id AND message = coalesce(g.message, message)
+  DELETE FROM @.known WHERE ctid = ANY (ARRAY(
+    SELECT k.ctid FROM unnest(same, messages) g(id, message), LATERAL (
+      SELECT ctid FROM @.known WHERE queue = in_queue AND id = g.id AND message = coalesce(g.message, message)
       FOR UPDATE SKIP LOCKED
     ) k
   ));

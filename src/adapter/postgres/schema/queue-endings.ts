@@ -1,58 +1,91 @@
 /** Contains the SQL by which messages end, and by which operators move them. It belongs to version 4 of the tables. */
 
+import { required } from '../../../base/assert.ts'
 import { MAX_ATTEMPTS_HEADER, PARENT_HEADER, RETRY_HEADER } from '../../../base/binary/headers.ts'
+import { DEATH_NOTICES } from './death-notices.ts'
 import { NEVER, NO_RESULT_SQL } from './flow-outcomes.ts'
-import { PLANS } from './plans.ts'
+import { PLANS, withIds, withSame } from './plans.ts'
+import { QUEUE_SETTLING } from './queue-settling.ts'
 
 /** Matches the last header, if it names a flow. The operators of JSON would fail if any header had the character 0. */
 const OWN_PARENT = String.raw`$re$(,|(?<=[{]))"${PARENT_HEADER}":"([^"\\]|\\.)*"}\Z$re$`
 
+const OLD_LOOKUP = 'queue = in_queue AND id = ANY (ids)'
+
+/** Returns the SQL that defines a released function again, with some of its words replaced. */
+function amended(name: string, changes: Readonly<Record<string, string>>): string {
+  const found = new RegExp(`FUNCTION @\\.${name}\\(.*?\nEND \\$\\$;`, 's').exec(DEATH_NOTICES + QUEUE_SETTLING)
+  const released = `CREATE OR REPLACE ${required(found?.[0], `the function ${name}`)}`
+  return Object.entries(changes).reduce((text, [old, next]) => text.replaceAll(old, next), released)
+}
+
 export const QUEUE_ENDINGS: string = `
--- Acknowledges deliveries. Returns the ids of those that the consumer still had.
-CREATE OR REPLACE FUNCTION @.acknowledge(in_queue text, ids bigint[], tokens bigint[]) RETURNS SETOF bigint
+-- Returns the ids of the live ones among the messages.
+CREATE FUNCTION @.lock_messages(in_queue text, ids bigint[]) RETURNS bigint[] LANGUAGE plpgsql ${PLANS} AS $$
+BEGIN
+  RETURN array_remove(ARRAY(SELECT (
+    SELECT CASE WHEN state <> 'dead' THEN id END FROM @.messages WHERE queue = in_queue AND id = item FOR UPDATE
+  ) FROM (SELECT unnest(ids) AS item ORDER BY 1) sorted), NULL);
+END $$;
+
+-- Acknowledges deliveries. Returns the ids of those that the consumer still had, negative where another transaction
+-- holds the message. Open transactions of senders hold only messages with a deduplication id.
+CREATE FUNCTION @.acknowledge_free(in_queue text, ids bigint[], tokens bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE
   gone record;
-  done bigint[];
+  done bigint[] := '{}';
   same bytea[];
   freed @.visits[];
 BEGIN
   -- Only messages that are held have a token.
-  FOR gone IN DELETE FROM @.messages WHERE queue = in_queue AND id = ANY (ids) AND token = tokens[array_position(ids, id)]
-    RETURNING id, key, deduplication, CASE WHEN turns_left > 0 THEN turn END AS turn, turns_left
+  FOR gone IN DELETE FROM @.messages WHERE token = ANY (tokens) AND ctid = ANY (ARRAY(
+    SELECT (SELECT CASE
+      WHEN deduplication IS NULL THEN ctid ELSE (SELECT ctid FROM @.messages WHERE ctid = m.ctid FOR UPDATE SKIP LOCKED)
+    END FROM @.messages m WHERE queue = in_queue AND id = g.id AND token = g.token) FROM unnest(ids, tokens) g(id, token)
+  )) RETURNING id, key, deduplication, turn, turns_left
   LOOP
     done := done || gone.id;
+    CONTINUE WHEN gone.key IS NULL AND gone.deduplication IS NULL;
     IF gone.deduplication IS NOT NULL THEN same := same || gone.deduplication; END IF;
     IF gone.key IS NOT NULL THEN
-      freed := freed || (in_queue, 0, NULL, gone.key, gone.turn, gone.turns_left, nextval('@.numbers'))::@.visits;
+      freed := freed || (in_queue, 0, gone.id, gone.key, gone.turn, gone.turns_left, NULL)::@.visits;
     END IF;
-    RETURN NEXT gone.id;
   END LOOP;
-  IF freed IS NOT NULL THEN INSERT INTO @.visits SELECT * FROM unnest(freed); END IF;
+  IF freed IS NOT NULL THEN
+    INSERT INTO @.visits (queue, at, key, turn, turns_left)
+    SELECT queue, at, key, CASE WHEN turns_left > 0 THEN turn END, turns_left FROM unnest(freed) ORDER BY id;
+  END IF;
   IF same IS NOT NULL THEN PERFORM @.follow(in_queue, same); END IF;
-  IF EXISTS (SELECT FROM @.parents WHERE queue = in_queue AND message = ANY (done))
-    OR EXISTS (SELECT FROM @.children WHERE queue = in_queue AND flow = ANY (done))
+  -- The ids are sorted.
+  IF EXISTS (SELECT FROM @.parents WHERE queue = in_queue AND message BETWEEN ids[1] AND ids[cardinality(ids)])
+    OR EXISTS (SELECT FROM @.children WHERE queue = in_queue AND flow BETWEEN ids[1] AND ids[cardinality(ids)])
   THEN
     PERFORM @.arrive(in_queue, done, ${NO_RESULT_SQL}), @.leave(in_queue, done, NULL);
   END IF;
+  IF cardinality(done) = cardinality(ids) THEN RETURN done; END IF;
+  RETURN done || ARRAY(SELECT -id FROM @.messages WHERE ${withIds('ids')} AND token = tokens[array_position(ids, id)]);
 END $$;
 
--- Like 'settle', or without kinds like 'acknowledge'. Returns the negative id for a message that an open transaction holds.
--- Senders hold only messages with a deduplication id.
-CREATE FUNCTION @.settle_free(in_queue text, ids bigint[], tokens bigint[], kinds text[], delays bigint[], errors bytea[])
-RETURNS SETOF bigint LANGUAGE plpgsql ${PLANS} AS $$
-DECLARE
-  busy bigint;
+CREATE OR REPLACE FUNCTION @.acknowledge(in_queue text, ids bigint[], tokens bigint[]) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 BEGIN
-  FOR busy IN SELECT id FROM @.messages m WHERE queue = in_queue AND id = ANY (ids) AND CASE
-    WHEN kinds IS NOT NULL OR deduplication IS NOT NULL
-    THEN (SELECT id FROM @.messages WHERE queue = in_queue AND id = m.id FOR UPDATE SKIP LOCKED) IS NULL
-  END LOOP
-    tokens[array_position(ids, busy)] := NULL;
-    RETURN NEXT -busy;
+  PERFORM @.lock_messages(in_queue, ids);
+  RETURN QUERY SELECT unnest(@.acknowledge_free(in_queue, ids, tokens));
+END $$;
+
+-- Like 'settle', with the answer of 'acknowledge_free'.
+CREATE FUNCTION @.settle_free(in_queue text, ids bigint[], tokens bigint[], kinds text[], delays bigint[], errors bytea[])
+RETURNS bigint[] LANGUAGE plpgsql ${PLANS} AS $$
+DECLARE
+  busy bigint[] := '{}';
+BEGIN
+  FOR n IN 1 .. cardinality(ids) LOOP
+    PERFORM FROM @.messages WHERE queue = in_queue AND id = ids[n] FOR UPDATE SKIP LOCKED;
+    CONTINUE WHEN FOUND;
+    busy := busy || ARRAY(SELECT -id FROM @.messages WHERE queue = in_queue AND id = ids[n] AND token = tokens[n]);
+    tokens[n] := NULL;
   END LOOP;
-  IF kinds IS NULL THEN RETURN QUERY SELECT @.acknowledge(in_queue, ids, tokens);
-  ELSE RETURN QUERY SELECT @.settle(in_queue, ids, tokens, kinds, delays, errors); END IF;
+  RETURN busy || ARRAY(SELECT @.settle(in_queue, ids, tokens, kinds, delays, errors));
 END $$;
 
 -- Marks an attempt as failed, or postpones the message if the attempt does not count. A message may have its own limit of
@@ -97,11 +130,11 @@ CREATE OR REPLACE FUNCTION @.bury_quietly(in_queue text, ids bigint[], reason te
 DECLARE
   same bytea[];
 BEGIN
-  same := array_remove(ARRAY(SELECT deduplication FROM @.messages WHERE queue = in_queue AND id = ANY (ids)), NULL);
+  same := array_remove(ARRAY(SELECT deduplication FROM @.messages WHERE ${withIds('ids')}), NULL);
   WITH dead AS (
     UPDATE @.messages SET state = 'dead', death = reason, died_at = @.clock(), token = NULL, consumer = NULL,
       deduplication = coalesce(deduplication, @.short(long_deduplication))
-    WHERE queue = in_queue AND id = ANY (ids) RETURNING key
+    WHERE ${withIds('ids')} RETURNING key
   )
   INSERT INTO @.visits (queue, at, key) SELECT DISTINCT in_queue, 0, key FROM dead WHERE key IS NOT NULL;
   PERFORM @.tell_flows(in_queue, ids, 'dead', NULL);
@@ -109,14 +142,19 @@ BEGIN
   PERFORM @.follow(in_queue, same);
   -- The queue has no room for the message that follows a dropped one either.
   PERFORM @.bury(in_queue, ARRAY(
-    SELECT id FROM @.messages WHERE queue = in_queue AND deduplication = ANY (same) AND state = 'delayed' FOR UPDATE SKIP LOCKED
+    SELECT id FROM @.messages WHERE ${withSame('same')} AND state = 'delayed' FOR UPDATE SKIP LOCKED
   ), reason) WHERE reason = 'overflow';
 END $$;
 
--- A death notice has the whole key.
-DO $$ BEGIN
-  EXECUTE replace(pg_get_functiondef('@.bury'::regproc), 'array_agg(key)', 'array_agg(coalesce(long_key, key))');
-END $$;
+-- These older functions look each message up by its id, and a death notice has the whole key.
+${amended('bury', {
+  [`ARRAY(SELECT id FROM @.messages WHERE ${OLD_LOOKUP} AND state <> 'dead' FOR UPDATE)`]:
+    '@.lock_messages(in_queue, ids)',
+  [OLD_LOOKUP]: withIds('ids'),
+  'array_agg(key)': 'array_agg(coalesce(long_key, key))',
+})}
+${amended('free', { [OLD_LOOKUP]: withIds('ids') })}
+${amended('settle', { " AND state = 'held'": '' })}
 
 -- Ends leases, messages, dead letters and windows whose time is over. The lock of the queue must be held.
 CREATE OR REPLACE FUNCTION @.tend_alone(in_queue text, rules @.queues) RETURNS void LANGUAGE plpgsql AS $$
@@ -124,7 +162,7 @@ DECLARE
   moment bigint := @.clock();
   late record;
   ids bigint[];
-  forgotten bytea[];
+  forgotten tid[];
 BEGIN
   IF EXISTS (SELECT FROM @.undecided WHERE queue = in_queue) THEN PERFORM @.decide_free(in_queue); END IF;
   FOR late IN SELECT id, consumer, taken_at FROM @.messages WHERE queue = in_queue AND state = 'held' AND lease_ends <= moment
@@ -148,11 +186,11 @@ BEGIN
   );
   IF cardinality(ids) > 0 THEN PERFORM @.remove(in_queue, ids); END IF;
   forgotten := ARRAY(
-    SELECT id FROM @.known WHERE queue = in_queue AND look_at <= moment ORDER BY look_at LIMIT 1000 FOR UPDATE SKIP LOCKED
+    SELECT ctid FROM @.known WHERE queue = in_queue AND look_at BETWEEN 0 AND moment ORDER BY look_at LIMIT 1000 FOR UPDATE SKIP LOCKED
   );
   IF cardinality(forgotten) = 0 THEN RETURN; END IF;
-  DELETE FROM @.known WHERE queue = in_queue AND id = ANY (forgotten) AND until <= moment;
-  UPDATE @.known SET look_at = until WHERE queue = in_queue AND id = ANY (forgotten);
+  DELETE FROM @.known WHERE ctid = ANY (forgotten) AND until <= moment;
+  UPDATE @.known SET look_at = until WHERE ctid = ANY (forgotten);
 END $$;
 
 -- Deletes messages, whatever their state is. Returns their number. Like 'move', it may wait for an open transaction, so
@@ -161,8 +199,9 @@ CREATE OR REPLACE FUNCTION @.remove(in_queue text, ids bigint[]) RETURNS bigint 
 DECLARE
   gone record;
 BEGIN
+  PERFORM @.lock_messages(in_queue, ids);
   WITH removed AS (
-    DELETE FROM @.messages WHERE queue = in_queue AND id = ANY (ids) RETURNING id, key, deduplication, state
+    DELETE FROM @.messages WHERE ${withIds('ids')} RETURNING id, key, deduplication, state
   ), visited AS (
     INSERT INTO @.visits (queue, at, key) SELECT DISTINCT in_queue, 0, key FROM removed WHERE key IS NOT NULL
   )
@@ -170,7 +209,7 @@ BEGIN
     array_agg(deduplication) FILTER (WHERE deduplication IS NOT NULL AND state <> 'dead') AS followed
   INTO gone FROM removed;
   WITH followers AS (
-    DELETE FROM @.messages WHERE queue = in_queue AND deduplication = ANY (gone.followed) AND state = 'next' RETURNING id
+    DELETE FROM @.messages WHERE ${withSame('gone.followed')} AND state = 'next' RETURNING id
   )
   SELECT gone.numbers || array_agg(id) INTO ids FROM followers;
   PERFORM @.free_ids(in_queue, gone.same, gone.numbers), @.leave(in_queue, ids, NULL), @.note_removals(in_queue, gone.numbers);
@@ -239,7 +278,7 @@ BEGIN
       AND (target IS NULL OR NOT EXISTS (SELECT FROM @.children c WHERE c.queue = in_queue AND c.flow = m.id))
     ORDER BY m.id FOR UPDATE OF m
   );
-  FOR letter IN SELECT * FROM @.messages WHERE target IS NOT NULL AND queue = in_queue AND id = ANY (ids) ORDER BY id LOOP
+  FOR letter IN SELECT * FROM @.messages WHERE target IS NOT NULL AND ${withIds('ids')} ORDER BY id LOOP
     PERFORM FROM @.send(target, ARRAY[coalesce(letter.long_key, letter.key)], ARRAY[letter.payload],
       ARRAY[regexp_replace(letter.headers::text, ${OWN_PARENT}, '}')],
       ARRAY[letter.priority::bigint], NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL) sent WHERE sent.id IS NOT NULL;

@@ -1,7 +1,7 @@
 /** Contains the SQL that gives messages their turns, and delivers them. It belongs to version 4 of the tables. */
 
 import { NEVER } from './flow-outcomes.ts'
-import { PLANS } from './plans.ts'
+import { PLANS, withIds } from './plans.ts'
 
 /** Turns from this number on are provisional: a visit of the message replaces them. */
 export const LAST_TURNS: bigint = 2n ** 62n
@@ -11,6 +11,9 @@ const BEHIND = `SELECT id, priority, coalesce(place, id) AS place FROM @.message
 /** Ends a round of picks where, in a queue without order, the next message of a picked key may come first. */
 const END_OF_ROUND = `EXIT WHEN next.priority < least_priority;
     IF next.key IS NOT NULL AND NOT rules.is_ordered THEN least_priority := next.priority + least(next.turns_left, 1); END IF;`
+const HOLD = `UPDATE @.messages SET state = 'held', token = in_token, consumer = in_consumer, taken_at = moment,
+      lease_ends = moment + rules.lease_ms`
+const HELD = 'id, key, long_key, payload, headers, attempts, sent_at, priority, turn'
 const TAKEN =
   'm.id, coalesce(m.long_key, m.key), m.payload, m.headers, attempts + 1, sent_at, rules.lease_ms, rules.attempt_ms'
 
@@ -36,7 +39,8 @@ BEGIN
     ) first WHERE busy.bar IS NULL OR rules.is_ordered AND first.place < busy.bar
   LOOP
     IF head.ready IS NOT NULL THEN
-      SELECT turn, turns_left INTO rival FROM @.messages WHERE queue = in_queue AND id = head.ready AND state = 'ready' AND CASE
+      SELECT turn, turns_left INTO rival FROM @.messages WHERE queue = in_queue AND id = head.ready AND CASE
+        WHEN state <> 'ready' THEN false
         WHEN rules.is_ordered OR priority = head.priority THEN coalesce(place, id) > head.place ELSE priority < head.priority
       END FOR UPDATE SKIP LOCKED;
       CONTINUE WHEN NOT FOUND;
@@ -230,18 +234,15 @@ BEGIN
     picked := @.pick(in_queue, rules, wanted - taken);
     EXIT WHEN cardinality(picked) = 0;
     taken := taken + cardinality(picked);
-    RETURN QUERY WITH m AS (
-      UPDATE @.messages SET state = 'held', token = in_token, consumer = in_consumer, taken_at = moment,
-        lease_ends = moment + rules.lease_ms
-      WHERE queue = in_queue AND id = ANY (picked) RETURNING id, key, long_key, payload, headers, attempts, sent_at, priority, turn
-    ) SELECT ${TAKEN} FROM m ORDER BY priority DESC, turn;
+    RETURN QUERY WITH m AS (${HOLD} WHERE ${withIds('picked')} RETURNING ${HELD})
+    SELECT ${TAKEN} FROM m ORDER BY priority DESC, turn;
     EXIT WHEN rules.is_ordered;
     -- The next message of each key goes to the end of the line, unless the key's weight lets it keep its turn.
     SELECT sum(size) AS bytes, array_agg(key) FILTER (WHERE key IS NOT NULL) AS keys,
       array_agg(CASE WHEN turns_left > 0 THEN turn END) FILTER (WHERE key IS NOT NULL) AS turns,
       array_agg(turns_left) FILTER (WHERE key IS NOT NULL) AS lefts
     INTO last FROM (
-      SELECT key, turn, turns_left, octet_length(payload) AS size FROM @.messages WHERE queue = in_queue AND id = ANY (picked) ORDER BY turn
+      SELECT key, turn, turns_left, octet_length(payload) AS size FROM @.messages WHERE ${withIds('picked')} ORDER BY turn
     ) sorted;
     EXIT WHEN last.keys IS NULL;
     PERFORM @.promote_keys(in_queue, rules, last.keys, last.turns, last.lefts, NULL);
@@ -251,5 +252,32 @@ BEGIN
   IF rules.rate IS NOT NULL THEN
     UPDATE @.queues SET tokens = rules.tokens - taken, filled_at = moment WHERE name = in_queue;
   END IF;
+END $$;
+
+-- Takes more messages for a consumer that has just called 'take', which has tended the queue. Returns none unless the
+-- next ones need no decision: small messages without a key or a priority, in a queue without limits.
+CREATE FUNCTION @.take_more(in_queue text, wanted bigint, in_token bigint, in_consumer text) RETURNS TABLE (
+  id bigint, key bytea, payload bytea, headers json, attempt int, "sentAt" bigint, "leaseMs" bigint, "attemptMs" bigint
+) LANGUAGE plpgsql ${PLANS} AS $$
+#variable_conflict use_column
+DECLARE
+  moment bigint := @.clock();
+  rules record;
+  next record;
+  places tid[];
+BEGIN
+  PERFORM set_config('synchronous_commit', 'off', true), pg_advisory_xact_lock(hashtext('@.messages'), hashtext(in_queue));
+  SELECT lease_ms, attempt_ms INTO rules FROM @.queues WHERE name = in_queue AND NOT is_paused
+    AND concurrency IS NULL AND rate IS NULL AND key_rate IS NULL
+    AND NOT EXISTS (SELECT FROM @.visits WHERE queue = in_queue AND at <= moment);
+  IF NOT FOUND THEN RETURN; END IF;
+  FOR next IN SELECT ctid, key IS NOT NULL OR priority > 0 OR expires_at <= moment
+    OR octet_length(payload) * wanted > ${MOST_TAKEN_BYTES} AS is_special
+    FROM @.messages WHERE queue = in_queue AND state = 'ready' ORDER BY priority DESC, turn LIMIT wanted FOR UPDATE SKIP LOCKED
+  LOOP
+    EXIT WHEN next.is_special;
+    places := places || next.ctid;
+  END LOOP;
+  RETURN QUERY WITH m AS (${HOLD} WHERE ctid = ANY (places) RETURNING ${HELD}) SELECT ${TAKEN} FROM m ORDER BY turn;
 END $$;
 `

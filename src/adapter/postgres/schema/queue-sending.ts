@@ -2,7 +2,7 @@
 
 import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../../base/limit.ts'
 import { ADMITTED } from './joint-sending.ts'
-import { PLANS } from './plans.ts'
+import { among, PLANS } from './plans.ts'
 import { LAST_TURNS } from './queue-order.ts'
 
 /** The largest payload of a message. PostgreSQL returns bytes as text of twice their length, which V8 limits. */
@@ -78,7 +78,7 @@ END $$;
 -- A row lets its transaction list a new queue, or drop the oldest messages of a full one, only when it commits.
 CREATE UNLOGGED TABLE @.sent_to (queue text COLLATE "C" NOT NULL);
 
-CREATE FUNCTION @.after_sending() RETURNS trigger LANGUAGE plpgsql ${PLANS} AS $$
+CREATE FUNCTION @.after_sending() RETURNS trigger LANGUAGE plpgsql ${PLANS} SET lock_timeout = '100ms' AS $$
 DECLARE
   rules @.queues%ROWTYPE := @.rules(NEW.queue);
   oldest bigint[];
@@ -86,9 +86,7 @@ BEGIN
   DELETE FROM @.sent_to WHERE ctid = NEW.ctid;
   PERFORM set_config('troupe.sent_to', '', true);
   BEGIN
-    IF rules.name = '' AND pg_try_advisory_xact_lock(hashtext('@.queues'), hashtext(NEW.queue)) THEN
-      INSERT INTO @.queues (name) VALUES (NEW.queue) ON CONFLICT DO NOTHING;
-    END IF;
+    IF rules.name = '' THEN INSERT INTO @.queues (name) VALUES (NEW.queue) ON CONFLICT DO NOTHING; END IF;
     IF rules.overflow <> 'drop-oldest' OR rules.most IS NULL THEN RETURN NULL; END IF;
     oldest := ARRAY(
       SELECT id FROM @.messages WHERE queue = NEW.queue AND state NOT IN ('dead', 'next') ORDER BY id
@@ -96,13 +94,14 @@ BEGIN
     );
     IF cardinality(oldest) = 0 THEN RETURN NULL; END IF;
     PERFORM @.bury(NEW.queue, oldest, 'overflow');
+    oldest := ARRAY(
+      SELECT id FROM @.messages WHERE queue = NEW.queue AND state = 'dead' AND death = 'overflow' ORDER BY id DESC OFFSET rules.most
+    );
     PERFORM @.remove(NEW.queue, ARRAY(
-      SELECT id FROM @.messages WHERE queue = NEW.queue AND state = 'dead' AND id = ANY (ARRAY(
-        SELECT id FROM @.messages WHERE queue = NEW.queue AND state = 'dead' AND death = 'overflow' ORDER BY id DESC OFFSET rules.most
-      )) FOR UPDATE SKIP LOCKED
+      SELECT id FROM @.messages WHERE ${among('oldest', '@.messages WHERE queue = NEW.queue AND id = item')} FOR UPDATE SKIP LOCKED
     ));
-  EXCEPTION WHEN serialization_failure THEN
-    -- Another transaction has done this work since the snapshot, or the next one does it.
+  EXCEPTION WHEN serialization_failure OR lock_not_available THEN
+    -- Another transaction that commits does this work, or the next one does it.
   END;
   RETURN NULL;
 END $$;
@@ -182,6 +181,7 @@ BEGIN
     AND current_setting('troupe.sent_to', true) IS DISTINCT FROM '@.' || in_queue
   THEN
     PERFORM set_config('troupe.sent_to', '@.' || in_queue, true);
+    SET CONSTRAINTS @.after_sending DEFERRED;
     INSERT INTO @.sent_to VALUES (in_queue);
   END IF;
 END $$;

@@ -43,6 +43,8 @@ const ROOM_MS: Millis = 10_000
 export class HandlerRun implements HandlerContext {
   readonly delivered: Delivery
   isCommitted = false
+  /** The acknowledgement, if the next handler does not wait for it. */
+  trailing: Promise<void> | undefined
   /** Whether the handler runs in a sampled trace. */
   isSampled = false
   /** The error of the last commit if a queue was full. */
@@ -207,6 +209,14 @@ export class HandlerRun implements HandlerContext {
     if (this.#overrun !== undefined) return Promise.reject(overrunError(this.delivered.id, this.#overrun))
     this.#committing ??= this.#settle()
     return this.#committing
+  }
+
+  /**
+   * Whether the next handler need not wait for this commit. It changes nothing, and a crash would cost the message an
+   * attempt in any case, because the engine does not learn when handlers begin.
+   */
+  get mayTrail(): boolean {
+    return this.#effects?.isEmpty !== false && this.delivered.begin === undefined && this.delivered.attempt === 1
   }
 
   #settle(): Promise<void> {

@@ -314,9 +314,16 @@ export class QueueWorker<Value, Input> implements Worker {
     const isLinked = this.#options.trace === 'link'
     const trace = tracer?.isOn === true ? new HandlerTrace(tracer, this.#definition.name, runs, isLinked) : undefined
     const handled = trace === undefined ? this.#handleAll(runs) : trace.run(() => this.#handleAll(runs))
-    void handled.then(() => {
+    const finish = (): void => {
       trace?.end()
       this.#finish(runs)
+    }
+    void handled.then(() => {
+      const trailing = runs[0]?.trailing
+      this.#busy -= 1
+      if (trailing === undefined) return finish()
+      void trailing.then(finish)
+      this.#start()
     })
   }
 
@@ -330,7 +337,6 @@ export class QueueWorker<Value, Input> implements Worker {
 
   #finish(runs: readonly HandlerRun[]): void {
     for (const run of runs) this.#running.remove(run.running)
-    this.#busy -= 1
     this.#finished += runs.length
     if (this.#running.size === 0) this.#idle?.()
     this.#start()
@@ -384,8 +390,11 @@ export class QueueWorker<Value, Input> implements Worker {
       return
     }
     this.#measure(began, false)
+    if (run.isCommitted) return
     try {
-      if (!run.isCommitted) await run.commit()
+      if (this.#prefetch > 0 && run.mayTrail)
+        run.trailing = run.commit().catch((error: unknown) => this.#refused(run, error))
+      else await run.commit()
     } catch (error) {
       await this.#refused(run, error)
     }
