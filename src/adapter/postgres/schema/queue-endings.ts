@@ -70,7 +70,8 @@ END $$;
 CREATE OR REPLACE FUNCTION @.acknowledge(in_queue text, ids bigint[], tokens bigint[]) RETURNS SETOF bigint LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM @.lock_messages(in_queue, ids);
-  RETURN QUERY SELECT unnest(@.acknowledge_free(in_queue, ids, tokens));
+  RETURN QUERY SELECT unnest(@.acknowledge_free(in_queue, array_agg(id ORDER BY id), array_agg(token ORDER BY id)))
+  FROM unnest(ids, tokens) g(id, token);
 END $$;
 
 -- Like 'settle', with the answer of 'acknowledge_free'.
