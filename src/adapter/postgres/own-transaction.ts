@@ -35,8 +35,13 @@ export interface OwnParts {
   readonly overdue: WeakSet<Promise<unknown>>
 }
 
+/** An expression of SQL that returns rows as a text of JSON. The server plans it faster than a statement. */
+export interface RowsAsJson {
+  readonly json: string
+}
+
 /** Runs a statement. Its rows pass through JSON, so they have numbers instead of bigints, and no bytes. */
-export type Ask = <Row>(statement: Statement, values: Values) => Promise<Row[]>
+export type Ask = <Row>(statement: Statement | RowsAsJson, values: Values) => Promise<Row[]>
 
 /** The state of a call. An `AbortSignal` would cost as much as the rest of it. */
 interface Call {
@@ -184,16 +189,16 @@ export class OwnTransaction {
    * A statement runs only if its transaction has an id already, which proves that the transaction is longer than the
    * statement. Otherwise it gets an id, and runs in a second attempt if that finds the same one.
    */
-  async #ask<Row>({ text }: Statement, values: Values, call: Call): Promise<Row[]> {
+  async #ask<Row>(asked: Statement | RowsAsJson, values: Values, call: Call): Promise<Row[]> {
+    const json = 'json' in asked ? asked.json : `(SELECT coalesce(json_agg(r), '[]') FROM (${asked.text}) r)`
     for (let expected = this.#id; ; ) {
       if (call.givenUp !== undefined) throw call.givenUp.reason
       if (this.#hasEnded) throw ended()
       const test = expected === undefined ? 'IS NOT NULL' : `= $${values.length + 1}`
       const isSure = expected === undefined && this.#connection.isOpen?.() === true
       const condition = isSure ? 'true' : `pg_current_xact_id_if_assigned()::text ${test}`
-      const guarded = `${this.#line.tag} SELECT concat('=', CASE WHEN ${condition} THEN (
-        SELECT coalesce(json_agg(r), '[]') FROM (${inSchema(this.#database.schema, text)}) r
-      ) END, ' ', pg_current_xact_id()) AS answer`
+      const guarded = `${this.#line.tag} SELECT concat('=', CASE WHEN ${condition} THEN ${inSchema(this.#database.schema, json)}
+        END, ' ', pg_current_xact_id()) AS answer`
       const answer = await this.#query(guarded, expected === undefined ? values : [...values, expected], call)
       const [, rows, id] = /^=(.*) (\d+)$/s.exec(answer) ?? unreadable()
       if (rows) {

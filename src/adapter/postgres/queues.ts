@@ -1,7 +1,6 @@
 /** Provides queues in PostgreSQL: each message is a row, which a consumer has under a lease. */
 
 import { performance } from 'node:perf_hooks'
-import { setImmediate } from 'node:timers/promises'
 import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
 import { parseHeaders } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
@@ -27,13 +26,13 @@ import { Wakeup } from '../shared/wakeup.ts'
 import { type CommitParts, commit } from './committing.ts'
 import type { Statement } from './database.ts'
 import { newId, numbersArray, type StoredValues, textOf } from './encoding.ts'
+import { Intake } from './intake.ts'
 import { topicOf } from './notifier.ts'
 import { type Asker, type Question, ROUND_MS } from './poll.ts'
 import { Sending } from './sending.ts'
 import { type Change, type Lease, Settling } from './settling.ts'
 import { deferAttempts } from './suspects.ts'
 
-const MOST_TAKEN = 1000
 /** The pauses of a consumer whose work seems due, but yields no message: a transaction may have locked its row. */
 const FUTILE: Pauses = { firstMs: 1, longestMs: 1000 }
 /** `take` puts off a locked row by this time. */
@@ -57,8 +56,6 @@ const TAKE_MORE: Statement = {
   isWrite: false,
   isPrepared: true,
 }
-/** For how long after a whole `TAKE` that statement suffices. */
-const MORE_MS: Millis = 50
 const GIVE_BACK: Statement = { text: 'SELECT @.give_back($1, $2)', isWrite: false }
 const ATTEND: Statement = { text: 'SELECT @.attend($1, $2, $3, $4, $5) AS id', isWrite: false }
 const LEAVE: Statement = { text: 'DELETE FROM @.consumers WHERE id = $1', isWrite: false }
@@ -142,15 +139,15 @@ class PostgresConsumer implements Settler<PostgresMessage> {
   readonly #name: string
   readonly #begins: boolean
   readonly #held = new Map<bigint, PostgresMessage>()
-  #triedMoreAt: Millis = 0
-  #hasBacklogUntil: Millis = 0
+  readonly #intake: Intake
 
-  constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, { consumer, begins }: ConsumeOptions) {
+  constructor(parts: CommitParts, settling: Settling, queue: NamedQueue, options: ConsumeOptions) {
     this.#parts = parts
     this.#settling = settling
     this.#queue = queue
-    this.#name = consumer.replaceAll('\0', '')
-    this.#begins = begins === true
+    this.#name = options.consumer.replaceAll('\0', '')
+    this.#begins = options.begins === true
+    this.#intake = new Intake(options)
   }
 
   async run(feed: MessageFeed): Promise<void> {
@@ -174,6 +171,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     // Until a settlement has failed, the consumer does not regard the message as its own.
     const isEnd = outcome.type !== 'extend' && outcome.type !== 'progress'
     if (isEnd) this.#held.delete(lease.id)
+    if (outcome.type === 'acknowledge') this.#intake.countAcknowledgement(1)
+    else if (isEnd) this.#intake.endBacklog()
     try {
       if (outcome.type === 'acknowledge') await this.#settling.acknowledge(queue, lease, options)
       else if (outcome.type === 'commit') await commit(this.#parts, { queue, ...lease }, outcome.effects, options)
@@ -181,6 +180,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     } catch (error) {
       if (isEnd) this.#held.set(lease.id, message)
       throw error
+    } finally {
+      if (outcome.type === 'acknowledge') this.#intake.countAcknowledgement(-1)
     }
   }
 
@@ -192,17 +193,15 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { notifier, defined } = this.#parts
     const { signal } = feed
     for (let futile = 0; !signal.aborted; ) {
-      await feed.whenRoom()
+      const room = await this.#intake.wanted(feed)
       // Stop here if the consumer has ended: its end makes room, too.
       if (signal.aborted) return
+      if (room === 0) continue
       try {
         await defined.define(this.#queue)
-        // The other settlements of the same statement make room too.
-        await setImmediate()
-        if (feed.room === 0 || signal.aborted) continue
         // The statement finds the changes of all earlier notifications.
         wakeup.clear()
-        const { hasTaken, nextMs } = await this.#take(Math.min(feed.room, MOST_TAKEN), feed)
+        const { hasTaken, nextMs } = await this.#take(room, feed)
         if (!hasTaken && nextMs <= SOON_MS) {
           if (await wakeup.rest(signal, Math.max(nextMs, pauseLength(FUTILE, futile++)))) futile = 0
           continue
@@ -222,12 +221,13 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { name: queue, rules } = this.#queue
     const token = newId()
     const takenAt = performance.now()
+    const isAhead = room > feed.room
     const answer = await this.#ask(room, token, feed.signal)
     const rows = answer.filter((row) => row.id !== null)
     const outlook = { hasTaken: rows.length > 0, nextMs: answer[0]?.nextMs ?? Number.POSITIVE_INFINITY }
     const repeated = rows.filter(({ attempt }) => this.#begins && attempt > 1).map(({ id }) => id)
     const suspects = repeated.length === 0 ? undefined : await deferAttempts(database, queue, repeated, token)
-    if (feed.signal.aborted) {
+    if ((isAhead && !(await this.#intake.fits(rows.length, feed))) || feed.signal.aborted) {
       if (rows.length === 0) return outlook
       await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)
       notifier.notify(topicOf('queue', queue))
@@ -255,19 +255,15 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     for (let isAgain = false; ; isAgain = true) {
       try {
         const values = [this.#queue.name, room, token, this.#name]
-        if (!isAgain && performance.now() < this.#hasBacklogUntil) {
+        if (!isAgain && this.#intake.hasBacklog) {
           const more = await database.attempt<TakeRow>(TAKE_MORE, values, database.calls.closing)
-          if (more.length < room) this.#hasBacklogUntil = 0
-          if (more.length > 0) return more
+          if (more.length < room) this.#intake.endBacklog()
+          return more.length > 0 ? more : [{ id: null, nextMs: 0 }]
         }
         const rows = await database.attempt<TakeRow>(TAKE, [...values, isAgain], database.calls.closing)
         const isPlain =
           rows.length === room && rows.every((row) => row.id !== null && row.key === null && row.nextMs === 0)
-        // After a futile attempt, the next one waits for the next period.
-        if (isPlain && performance.now() > this.#triedMoreAt + MORE_MS) {
-          this.#triedMoreAt = performance.now()
-          this.#hasBacklogUntil = this.#triedMoreAt + MORE_MS
-        }
+        if (isPlain) this.#intake.noteBacklog()
         return rows
       } catch (error) {
         if (signal.aborted || !isRetryable(error)) throw error

@@ -15,7 +15,7 @@ import { bytesArray, bytesOf, numbersArray, type StoredValues } from './encoding
 import { busyRows } from './failure.ts'
 import { HeldSends, type HoldableSend } from './held-sends.ts'
 import { topicOf } from './notifier.ts'
-import type { OwnTransaction } from './own-transaction.ts'
+import type { OwnTransaction, RowsAsJson } from './own-transaction.ts'
 import type { PostgresParts } from './parts.ts'
 import { PAYLOAD_LIMIT_BYTES } from './schema/queue-sending.ts'
 
@@ -27,6 +27,7 @@ const SEND: Statement = {
   isPrepared: true,
   isWrite: true,
 }
+const SEND_PLAIN: RowsAsJson = { json: '@.send_plain($1, $2, $3)' }
 const SEND_IF_FREE: Statement = {
   text: `${SEND.text} WHERE (SELECT @.claim_rows(array_fill($1::text, ARRAY[cardinality($2)]), $9, NULL))`,
   isWrite: true,
@@ -93,7 +94,9 @@ export class Sending {
     const target = fence === undefined && message.deduplication === undefined ? queue : undefined
     const answer = await own.share({ target, item, bytes: message.payload.length }, call, async (items, ask) => {
       await own.awaitRules(this.#parts.defined.define(queue), ask)
-      const answers = await ask<Answer>(SEND, valuesOf(queue.name, items))
+      const answers = await (items.length === 1 && target !== undefined && hasNoOptions(message)
+        ? ask<Answer>(SEND_PLAIN, [queue.name, message.payload, JSON.stringify(message.headers)])
+        : ask<Answer>(SEND, valuesOf(queue.name, items)))
       own.notify([topicOf('queue', queue.name), ...(mayRevoke(answers) ? [topicOf('consumers', queue.name)] : [])])
       return answers
     })
@@ -136,6 +139,10 @@ export class Sending {
     if (mayRevoke(answers)) this.#parts.notifier.notify(topicOf('consumers', queue))
     return answers
   }
+}
+
+function hasNoOptions({ key, priority, delay, ttl }: OutgoingMessage): boolean {
+  return key === '' && priority === 0 && delay === 0 && ttl === Number.POSITIVE_INFINITY
 }
 
 function mayRevoke(answers: readonly Answer[]): boolean {

@@ -266,7 +266,7 @@ DECLARE
   next record;
   places tid[];
 BEGIN
-  PERFORM set_config('synchronous_commit', 'off', true), pg_advisory_xact_lock(hashtext('@.messages'), hashtext(in_queue));
+  PERFORM set_config('synchronous_commit', 'off', true), pg_advisory_xact_lock_shared(hashtext('@.messages'), hashtext(in_queue));
   SELECT lease_ms, attempt_ms INTO rules FROM @.queues WHERE name = in_queue AND NOT is_paused
     AND concurrency IS NULL AND rate IS NULL AND key_rate IS NULL
     AND NOT EXISTS (SELECT FROM @.visits WHERE queue = in_queue AND at <= moment);

@@ -186,6 +186,26 @@ BEGIN
   END IF;
 END $$;
 
+-- Like 'send' for one message without options, with its rows as JSON. Usually one insert does all the work.
+CREATE FUNCTION @.send_plain(in_queue text, in_payload bytea, in_headers text) RETURNS text
+LANGUAGE plpgsql SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+  moment bigint := @.clock();
+  own bigint := nextval('@.numbers');
+BEGIN
+  IF current_setting('transaction_isolation') <> 'serializable' THEN
+    INSERT INTO @.messages (queue, id, turn, payload, headers, priority, state, sent_at, due_at)
+    SELECT in_queue, own, own, in_payload, in_headers::json, 0, 'ready', moment, moment FROM @.queues q
+    WHERE name = in_queue
+      AND (most IS NULL OR EXISTS (SELECT FROM @.rooms r WHERE queue = in_queue AND r.most = q.most AND until >= own OFFSET 0))
+      AND NOT EXISTS (SELECT FROM @.visits WHERE queue = in_queue AND at BETWEEN 1 AND moment);
+    IF FOUND THEN RETURN '[{"isDuplicate":false,"id":' || own::text || '}]'; END IF;
+  END IF;
+  RETURN (SELECT json_agg(sent) FROM @.send(
+    in_queue, ARRAY[NULL::bytea], ARRAY[in_payload], ARRAY[in_headers], '{0}', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
+  ) sent);
+END $$;
+
 -- For programs without Troupe: sends a message whose value is JSON. Returns its id, or null if the queue is full.
 -- It does not notify, because the commits of transactions that notify take turns.
 CREATE OR REPLACE FUNCTION @.send_json(

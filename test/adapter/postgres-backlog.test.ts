@@ -1,0 +1,79 @@
+/** A worker on PostgreSQL keeps its promises and its cost while many messages wait. */
+
+import { Client } from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { defineQueue, open, type Troupe } from '../../src/index.ts'
+import { postgres } from '../../src/postgres.ts'
+import { endAll } from '../process/os-process.ts'
+import { Postgres } from '../process/postgres.ts'
+
+const PATIENT = { timeout: 120_000 }
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
+
+describe.skipIf(Postgres.programs() === undefined)('a backlog in PostgreSQL (skipped without it)', () => {
+  let server: Postgres
+  let troupe: Troupe
+  beforeAll(async () => {
+    server = await Postgres.start('autovacuum=off')
+    const driver = postgres(server.address)
+    await driver.connect?.(PATIENT)
+    troupe = await open({ driver })
+  })
+  afterAll(async () => {
+    await troupe?.close()
+    await server?.end()
+    await endAll()
+  })
+
+  test('plans that were made for empty tables do not read the whole queue', async () => {
+    const client = await new Client(server.address).connect()
+    onTestFinished(() => client.end())
+    const send = (count: number) =>
+      client.query(`SELECT FROM generate_series(1, ${count}) n, troupe.send('burst', ARRAY[n::text::bytea], '{x}', '{"{}"}', '{0}',
+        NULL, NULL, NULL, ARRAY[(n + random())::text::bytea], '{drop}', '{600000}', NULL, NULL)`)
+    const work = async () => {
+      await send(3)
+      const { rows } = await client.query("SELECT id FROM troupe.take('burst', 3, 1, 'worker', false)")
+      const [done, dead, back] = rows.map(({ id }) => id)
+      await client.query(`SELECT troupe.acknowledge('burst', '{${done}}', '{1}');
+        SELECT troupe.settle_free('burst', '{${dead},${back}}', '{1,1}', '{rejected,release}', '{0,0}', NULL);
+        SELECT troupe.remove('burst', '{${dead}}')`)
+    }
+    const fetched = async () =>
+      (await client.query('SELECT sum(seq_tup_read + idx_tup_fetch)::int AS rows FROM pg_stat_xact_user_tables'))
+        .rows[0].rows
+    await client.query('VACUUM ANALYZE')
+    await work()
+    await send(800)
+    await work()
+    await client.query('BEGIN')
+    const before = await fetched()
+    await work()
+    expect((await fetched()) - before).toBeLessThan(400)
+  })
+
+  test('a worker keeps the order, and an urgent message comes next', async () => {
+    const jobs = troupe.queue(defineQueue<number>('ordered'))
+    await jobs.sendAll(upTo(100), PATIENT)
+    const handled: number[] = []
+    jobs.work(async ({ value }) => {
+      if (handled.push(value) === 50) await jobs.send(-1, { priority: 9, ...PATIENT })
+    })
+    await expect.poll(() => handled).toEqual(upTo(100).toSpliced(50, 0, -1))
+  })
+
+  test('a worker whose acknowledgement waits leaves the next messages to others', async () => {
+    const jobs = troupe.queue(defineQueue<number>('stuck', { lease: 3_600_000 }))
+    await jobs.sendAll(upTo(20), PATIENT)
+    const client = await new Client(server.address).connect()
+    onTestFinished(() => client.end())
+    const handled: number[] = []
+    jobs.work(async ({ value }) => {
+      if (value === 2) await client.query("BEGIN; SELECT FROM troupe.messages WHERE state = 'held' FOR UPDATE")
+      handled.push(value)
+    })
+    await expect.poll(() => handled).toEqual([0, 1, 2])
+    jobs.work(({ value }) => void handled.push(value))
+    await expect.poll(() => handled.toSorted((one, other) => one - other)).toEqual(upTo(20))
+  })
+})
