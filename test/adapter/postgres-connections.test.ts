@@ -74,6 +74,16 @@ describe.skipIf(Postgres.programs() === undefined)('the connections to PostgreSQ
     await expect.poll(() => count()).toBe(0)
   })
 
+  test('a connection that has ended keeps no process alive, although the server is silent', async () => {
+    const sockets = () => process.getActiveResourcesInfo().filter((kind) => kind === 'TCPSocketWrap').length
+    const before = sockets()
+    const client = await connect(1).dial()
+    await server.suspend()
+    ends.push(() => server.resume())
+    void client.end()
+    await expect.poll(sockets).toBeLessThanOrEqual(before)
+  })
+
   test('a statement gets more time with each repetition', async () => {
     const long = { text: 'SELECT pg_sleep(0.3)', isWrite: false, answerMs: 100 }
     expect(await connect(1).query(PATIENT, long, [])).toHaveLength(1)
@@ -100,6 +110,18 @@ describe.skipIf(Postgres.programs() === undefined)('the connections to PostgreSQ
     expect(await burst(database, 10, SHORT)).toBeLessThan(10)
     await until(async () => (await burst(database, 20)) >= 3)
     await expect.poll(() => burst(database, 2, SHORT).then(() => count()), { interval: 500 }).toBe(1)
+  })
+
+  test.each([
+    ['the pool', 3, 50],
+    ['its share of the server', 10, 4],
+  ])('renewals go on while blocked statements fill %s', async (_, connections, most) => {
+    await admin.query(`CREATE ROLE blocked_${most} LOGIN CONNECTION LIMIT ${most}`)
+    const database = connect(connections, server.address.replace('test@', `blocked_${most}@`))
+    const { closing } = database.calls
+    for (let left = 20; left > 0; left--) database.attempt({ ...ENDLESS, answerMs: 1e6 }, [], closing).catch(() => {})
+    for (let left = 10; left > 0; left--) await database.attempt({ ...SHORT, isUrgent: true }, [], closing)
+    expect(await count()).toBeLessThanOrEqual(connections)
   })
 
   test.each([1, 4])(

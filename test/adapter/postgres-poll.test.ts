@@ -138,6 +138,47 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     expect(await sql('SELECT expires_at FROM @.holds')).toBe(end)
   })
 
+  test("after the server's clock has stepped back, the next renewal ends on time", async () => {
+    await carry(1500)
+    await sql(`SELECT @.acquire(n, 'lock', 1, 1, '', 10000, 0, true) FROM generate_series(2, 3) n;
+      SELECT @.join_room(8, 'room', ''), @.sight(8, NULL); ALTER FUNCTION @.clock RENAME TO own_clock;
+      CREATE FUNCTION @.clock() RETURNS bigint LANGUAGE sql AS 'SELECT @.own_clock() - 3600000';
+      SELECT @.poll(false, '{carried,lease,place,member}', '{"","","",""}', '{1,2,3,8}', '{7}', '{1500}')`)
+    const later = '@.clock() + 20000'
+    await sql(`SELECT @.end_programs(${later})`)
+    expect.soft(await sql(`SELECT holder FROM @.holds WHERE expires_at > ${later}`)).toBe('')
+    expect(await sql(`SELECT @.lost_members(0, ${later})`)).toBe('8')
+  })
+
+  test('renewals leave a poll whose other questions stay slow', async () => {
+    await sql(
+      `CREATE OR REPLACE FUNCTION @.newest(in_map text) RETURNS bigint LANGUAGE sql AS 'SELECT 1 FROM pg_sleep(0.05)'`,
+    )
+    await using troupe = await open({ driver })
+    troupe
+      .map(defineMap('map'))
+      .watch()
+      [Symbol.asyncIterator]()
+      .next()
+      .catch(() => {})
+    await driver.locks.acquire('a', { ...LOCK, ttl: 3000 })
+    using query = vi.spyOn(Client.prototype, 'query')
+    await expect.poll(() => query.mock.calls.map(([first]) => Object(first).values?.[0])).toContainEqual(['lease'])
+  })
+
+  test("the renewal of an application's lock finds its row without an index, and no other row at a wrong address", async () => {
+    const client = await session("SELECT @.acquire(1, 'lock', 1, 1, '', 60000, 0, false); BEGIN")
+    const scans = async () =>
+      (await client.query(named("SELECT pg_stat_get_xact_numscans('@.holds_pkey'::regclass)"))).rows
+    const text = named("SELECT * FROM @.poll(true, '{lease}', $1, $2, '{}', '{}')")
+    const renew = async (holder: number, address: string) => (await client.query(text, [[address], [holder]])).rows[0]
+    const { note } = await renew(1, '(999,1)')
+    expect(await renew(2, note)).toMatchObject({ answer: 0 })
+    const before = await scans()
+    expect(await renew(1, note)).toMatchObject({ answer: Number.POSITIVE_INFINITY })
+    expect(await scans()).toEqual(before)
+  })
+
   test('after the renewals of ten minutes under an open snapshot, a renewal reads less than twice as many pages', async () => {
     await carry(1500)
     const client = await session("SELECT @.join_room(8, 'room', '')")

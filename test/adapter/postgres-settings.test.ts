@@ -119,6 +119,17 @@ describe.skipIf(Postgres.programs() === undefined)('a shared PostgreSQL database
     },
   )
 
+  test.skipIf(!Pgbouncer.isHere)('behind a pooler, a setting that changes after `open` is reported', async () => {
+    const troupe = await connect(await pooler())
+    const endSessions = `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE client_port > 0 AND pid <> pg_backend_pid()`
+    await setAll('synchronous_commit=off').then(() => sql(endSessions))
+    const told = expect.stringContaining('SET synchronous_commit = on')
+    await expect.poll(async () => (await troupe.health()).reasons, { interval: 500, timeout: 120_000 }).toEqual([told])
+    expect(troupe.logged).toContainEqual(told)
+    await sql('ALTER ROLE test RESET ALL').then(() => sql(endSessions))
+    await until(async () => (await troupe.health()).isWritable)
+  })
+
   test('messages and records commit in a transaction that has settings of its own', async () => {
     const troupe = await connect()
     const settings = `${HARMLESS}; array_nulls=off; search_path=shadows, pg_catalog; session_replication_role=replica`
@@ -167,7 +178,7 @@ describe.skipIf(Postgres.programs() === undefined)('a shared PostgreSQL database
     const [troupe, tool] = [await connect(), driverOf()]
     await tool.connect?.({ prepares: false, maintains: false })
     await troupe.queue(jobs).send('job')
-    await sql(`CREATE FUNCTION @.audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full USING MESSAGE = 'no audit'; END $$;
+    await sql(`CREATE FUNCTION @.audit() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no audit'; END $$;
       CREATE TRIGGER audit BEFORE UPDATE ON @.messages FOR EACH ROW EXECUTE FUNCTION @.audit()`)
     const seen: unknown[] = []
     for (const queue of [jobs, defineQueue('empty')]) troupe.queue(queue).work(({ value }) => void seen.push(value))

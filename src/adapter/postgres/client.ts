@@ -101,6 +101,7 @@ function prepare(PgClient: typeof Client, { address, password }: Login, route: R
 
 function adapt(make: (route: Route) => Prepared, route: Route, address: Address, binding: ChannelBinding): OwnClient {
   const { client, socket, connect } = make(route)
+  const end = client.end.bind(client)
   const own = Object.assign(client, {
     backend: undefined,
     isBroken: false as boolean,
@@ -120,6 +121,11 @@ function adapt(make: (route: Route) => Prepared, route: Route, address: Address,
     async ask<Row>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
       const query = { text, values: [...values], query_timeout: address.connectMs }
       return [await client.query(query)].flat().at(-1)?.rows ?? []
+    },
+    end(): Promise<void> {
+      // A silent server never closes its side, and must not keep the process alive.
+      socket.unref()
+      return end()
     },
     cancelStatement: () => cancel(client, make({ host: route.host, ip: socket.remoteAddress })),
     keepProcessAlive: (isKept: boolean): void => void (isKept ? socket.ref() : socket.unref()),

@@ -38,7 +38,7 @@ export interface Statement {
   readonly isPrepared?: boolean
   /** Whether a failover may undo the statement, as with unlogged tables, so that it need not wait for a standby. */
   readonly isUnlogged?: boolean
-  /** Whether the statement gets the next free connection, because leases depend on it. */
+  /** Whether the statement gets the next free connection or the spare one, because leases depend on it. */
   readonly isUrgent?: boolean
   /** How long the statement may take until it is cancelled; default 10 s. */
   readonly answerMs?: Millis

@@ -19,7 +19,7 @@ const CARRY: Statement = {
 const VOUCH: Statement = { text: 'SELECT @.vouch($1) AS id', isWrite: false, isUnlogged: true }
 const PING: Statement = { text: 'SELECT', isWrite: false }
 const LOOK_MS: Millis = 50
-/** The pool closes a connection that is idle for 10 s, and a blocked program could not give the password for a new one. */
+/** A lost connection must be replaced early, because a blocked program could not give the password for a new one. */
 const PING_MS: Millis = 5000
 const ANSWER_MS: Millis = 3000
 /** The part of the ttl after which a renewal is late. The program itself has sent one by then. */

@@ -50,6 +50,7 @@ const KINDS: readonly Kind[] = [
   { states: ['53100'], code: 'OVERLOADED', hint: 'free some space on the disk of the server' },
   { states: ['53', '57P03'], code: 'OVERLOADED', hint: 'raise `max_connections`, or wait until the server is ready' },
   { states: ['55000'], code: 'UNREACHABLE', hint: 'let the database accept connections' },
+  { states: ['P0001'], code: 'INTERNAL', hint: "look for triggers that others have added to Troupe's tables" },
   { states: ['54000'], code: 'TOO_LARGE', hint: 'choose a shorter key or a smaller value' },
   { states: ['08', '57P'], code: 'UNREACHABLE', hint: 'check the server', isUnclear: true },
 ]

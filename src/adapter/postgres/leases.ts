@@ -55,6 +55,8 @@ class Kept {
   renewedAt: Millis
   /** Until when this thread's own renewals last. */
   endsAt: Millis
+  /** Where the last poll has left the row; empty if that is unknown. */
+  address = ''
   #isEnded = false
 
   constructor(ttl: Millis, { sentAt, term }: Grant, shared: SharedRenewals | undefined) {
@@ -245,9 +247,12 @@ export class PostgresLeases implements Leases {
     const paces = new Set(all.flatMap(([, { pace, renewedAt, ttl }]) => (sentAt >= renewedAt + ttl * DUE ? pace : [])))
     const due = all.filter(([, { pace }]) => paces.has(pace))
     return {
-      questions: due.map(([holder]) => ({ kind: 'lease', numbers: [holder] })),
+      questions: due.map(([holder, { address }]) => ({ kind: 'lease', name: address, numbers: [holder] })),
       isDurable: due.length > 0,
-      answered: (answers) => this.#note(due, answers, sentAt),
+      answered: (answers, notes) => {
+        for (const [at, [, kept]] of due.entries()) kept.address = notes[at] ?? ''
+        this.#note(due, answers, sentAt)
+      },
     }
   }
 

@@ -8,7 +8,7 @@ import { BACKGROUND_TIME, REAL_TIME } from '../shared/time.ts'
 import { Wakeup } from '../shared/wakeup.ts'
 import type { Database, Statement } from './database.ts'
 import { newId, numbersArray } from './encoding.ts'
-import type { QuestionKind } from './schema/poll-functions.ts'
+import { type QuestionKind, RENEWING } from './schema/poll-functions.ts'
 
 /** The longest time between two polls. */
 export const ROUND_MS: Millis = 1000
@@ -16,6 +16,9 @@ export const ROUND_MS: Millis = 1000
 const GAP_MS: Millis = 50
 /** The part of its interval after which an asker joins a poll. */
 const EARLY = 0.7
+/** If a poll of each round searches for so long, as under an old snapshot, renewals soon get a statement of their own. */
+const SLOW_MS: Millis = 10
+const SLOW_ROUNDS = 4
 const ANSWER_MS: Millis = 5000
 const pollOf = (isDurable: boolean): Statement => ({
   text: `SELECT * FROM @.poll(${isDurable}, $1, $2, $3, $4, $5) WHERE answer IS NOT NULL`,
@@ -65,6 +68,16 @@ export class PostgresPoll {
   /** When the earliest work that the last poll has foreseen is due. */
   #dueAt: Millis = Number.POSITIVE_INFINITY
   #isRunning = false
+  #slowSince: Millis = 0
+  #slowAt: Millis = 0
+  readonly #effort: Inquiry = {
+    questions: [{ kind: 'effort' }],
+    answered: ([ms = 0]) => {
+      const now = REAL_TIME.clock.now()
+      if (now - ms - this.#slowAt > ROUND_MS / EARLY) this.#slowSince = now
+      if (ms > SLOW_MS) this.#slowAt = now
+    },
+  }
 
   constructor(database: Database) {
     this.#database = database
@@ -110,9 +123,17 @@ export class PostgresPoll {
       this.#dueAt = Number.POSITIVE_INFINITY
       const askers = [...this.#askers].filter(([{ everyMs }, last]) => sentAt - last > everyMs() * EARLY)
       for (const [asker] of askers) this.#askers.set(asker, sentAt)
-      await this.ask(askers.map(([asker]) => asker.inquire(sentAt)))
+      await this.#askAll(askers.map(([asker]) => asker.inquire(sentAt)))
     }
     this.#isRunning = false
+  }
+
+  async #askAll(all: readonly Inquiry[]): Promise<void> {
+    const searches = all.filter((inquiry) => inquiry.questions.length > 0 && !renews(inquiry))
+    if (searches.length === 0) return this.ask(all)
+    if (this.#slowAt - this.#slowSince < SLOW_ROUNDS * ROUND_MS) return this.ask([...all, this.#effort])
+    await this.ask(all.filter(renews))
+    await this.ask([...searches, this.#effort])
   }
 
   /** Makes a poll with these inquiries alone. */
@@ -137,4 +158,8 @@ export class PostgresPoll {
       else inquiry.answered(answers.splice(0, inquiry.questions.length), notes.splice(0, inquiry.questions.length))
     }
   }
+}
+
+function renews({ questions }: Inquiry): boolean {
+  return questions.some(({ kind }) => RENEWING.has(kind))
 }

@@ -22,6 +22,8 @@ const GROWTH_LOOKS = 10
 const LARGE = 5
 /** After so many looks without an answer, the pool may take some of the room that it leaves to the application. */
 const STUCK_LOOKS = 100
+/** After so many looks without an answer, a pool that cannot grow opens its spare connection. */
+const SPARE_LOOKS = 20
 /** A time without waiting statements that ends the pressure. */
 const CALM_MS: Millis = 200
 /** The pause after an attempt to connect that was refused, or is still under way. */
@@ -38,6 +40,7 @@ const END_MS: Millis = 750
 
 interface Waiter {
   readonly since: Millis
+  readonly isUrgent: boolean
   readonly resolve: (client: OwnClient) => void
   readonly reject: (error: unknown) => void
 }
@@ -51,6 +54,9 @@ export class Pool {
   readonly #lent = new Map<OwnClient, Millis>()
   #waiters = new Set<Waiter>()
   readonly #ending = new Set<Promise<void>>()
+  /** The connection for urgent statements alone, so that a locked table costs no lease. While idle, it is the first. */
+  #spare: OwnClient | undefined
+  #nextSpareAt: Millis = 0
   #opening = 0
   #isInDoubt = false
   #isClosed = false
@@ -74,7 +80,7 @@ export class Pool {
     return new Promise((resolve, reject) => {
       signal.throwIfAborted()
       if (this.#isClosed) throw closed()
-      const client = this.#takeIdle()
+      const client = this.#takeIdle(isUrgent)
       if (client !== undefined) return resolve(client)
       const leaving =
         <Value>(settle: (value: Value) => void) =>
@@ -83,7 +89,7 @@ export class Pool {
           leave()
           settle(value)
         }
-      const waiter: Waiter = { since: performance.now(), resolve: leaving(resolve), reject: leaving(reject) }
+      const waiter: Waiter = { since: performance.now(), isUrgent, resolve: leaving(resolve), reject: leaving(reject) }
       const leave = onAbort(signal, () => waiter.reject(signal.reason))
       if (isUrgent) this.#waiters = new Set([waiter, ...this.#waiters])
       else this.#waiters.add(waiter)
@@ -93,7 +99,7 @@ export class Pool {
 
   release(client: OwnClient): void {
     this.#takeBack(client)
-    this.#silentLooks = 0
+    if (client !== this.#spare) this.#silentLooks = 0
     this.#add(client)
   }
 
@@ -127,18 +133,25 @@ export class Pool {
     return this.#idle.length + this.#lent.size
   }
 
-  get #isFull(): boolean {
-    return this.#size + this.#opening + this.#ending.size >= this.#most
+  /** How many more connections the pool may open. */
+  get #free(): number {
+    return this.#most - this.#size - this.#opening - this.#ending.size
   }
 
   #add(client: OwnClient): void {
     if (this.#isClosed) this.#countUntil(this.#end(client))
+    else if (client === this.#spare) this.#idle.unshift(client)
     else this.#idle.push(client)
     this.#serve()
   }
 
-  #takeIdle(): OwnClient | undefined {
-    for (let client = this.#idle.pop(); client !== undefined; client = this.#idle.pop()) {
+  #takeIdle(isUrgent: boolean): OwnClient | undefined {
+    for (let client = this.#idle.at(-1); client !== undefined; client = this.#idle.at(-1)) {
+      if (client === this.#spare && !isUrgent) {
+        if (this.#lent.size + this.#ending.size > 0) break
+        this.#spare = undefined
+      }
+      this.#idle.pop()
       if (client.isBroken || this.#servers.isOutdated(client)) this.#countUntil(this.#end(client))
       else {
         client.keepProcessAlive(true)
@@ -158,20 +171,28 @@ export class Pool {
   #serve(): void {
     if (this.#isClosed) return
     for (const waiter of this.#waiters) {
-      const client = this.#takeIdle()
+      const client = this.#takeIdle(waiter.isUrgent)
       if (client === undefined) break
       waiter.resolve(client)
     }
-    if (this.#isInDoubt && !this.#isFull) void this.#findPrimary()
+    if (this.#isInDoubt && this.#free > 0) void this.#findPrimary()
     const now = performance.now()
     this.#shrinking ??= BACKGROUND_TIME.scheduler.at(now + SHRINK_MS, () => this.#shrink())
     if (this.#waiters.size === 0) return
     this.#looking ??= REAL_TIME.scheduler.at(now + LOOK_MS, () => this.#look())
-    if (!this.#isFull && this.#shouldGrow(now)) void this.#grow()
+    const reserved = this.#most > 2 && this.#spare === undefined ? 1 : 0
+    if (this.#free > reserved && this.#shouldGrow(now)) void this.#grow(false)
+    else if (reserved > 0 && this.#needsSpare(now)) void this.#grow(true)
+  }
+
+  #needsSpare(now: Millis): boolean {
+    if (this.#silentLooks < SPARE_LOOKS || this.#opening > 0 || now < this.#nextSpareAt) return false
+    const [first] = this.#waiters
+    return first?.isUrgent === true && this.#free > 0
   }
 
   #shouldGrow(now: Millis): boolean {
-    if (this.#size + this.#opening + this.#ending.size === 0 && !this.#room.isUsedUp) return true
+    if (this.#free === this.#most && !this.#room.isUsedUp) return true
     if (now < this.#nextDialAt) return false
     if (this.#size === 0 || this.#silentLooks >= STUCK_LOOKS) return true
     if (now < this.#refusedUntil) return false
@@ -202,19 +223,22 @@ export class Pool {
     this.#serve()
   }
 
-  async #grow(): Promise<void> {
+  async #grow(isSpare: boolean): Promise<void> {
     this.#opening++
     this.#nextDialAt = performance.now() + REDIAL_MS
+    if (isSpare) this.#nextSpareAt = this.#nextDialAt
     const client = await this.#servers.dial().catch((error: unknown) => {
       // While the pool has connections, statements go on with these.
       if (this.#size === 0) for (const waiter of this.#waiters) waiter.reject(error)
     })
-    const isAdmitted = client && (await this.#room.admits(client, this.#size, this.#silentLooks >= STUCK_LOOKS))
+    const isStuck = this.#silentLooks >= STUCK_LOOKS
+    const isAdmitted = client && (await this.#room.admits(client, this.#size, { isStuck, isSpare }))
     if (client && !isAdmitted) await this.#end(client)
     this.#opening--
     this.#refusedUntil = isAdmitted ? 0 : performance.now() + REFUSED_MS
     if (!client || !isAdmitted) return this.#serve()
-    this.#nextDialAt = 0
+    if (isSpare) this.#spare = client
+    else this.#nextDialAt = 0
     this.release(client)
   }
 
@@ -257,6 +281,7 @@ export class Pool {
   }
 
   async #end(client: OwnClient): Promise<void> {
+    if (client === this.#spare) this.#spare = undefined
     if (await endsWithin(END_MS, client.end())) return
     this.#room.noteLost(client)
     client.connection.stream.destroy()

@@ -3,7 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { type Pauses, pauseLength, withJitter } from '../../base/backoff.ts'
 import { parseHeaders } from '../../base/binary/headers.ts'
-import { TroupeError } from '../../base/error.ts'
+import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { pauseUnlessAborted } from '../../call/pause.ts'
 import { isRetryable } from '../../call/retry.ts'
@@ -26,6 +26,7 @@ import { Wakeup } from '../shared/wakeup.ts'
 import { type CommitParts, commit } from './committing.ts'
 import type { Statement } from './database.ts'
 import { newId, numbersArray, type StoredValues, textOf } from './encoding.ts'
+import { causeOf } from './failure.ts'
 import { Intake } from './intake.ts'
 import { topicOf } from './notifier.ts'
 import { type Asker, type Question, ROUND_MS } from './poll.ts'
@@ -209,7 +210,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
         futile = 0
         if (nextMs > 0) await notifier.until(wakeup, [{ kind: 'queue', name: this.#queue.name }], signal, nextMs)
       } catch (error) {
-        if (!isRetryable(error)) throw error
+        if (!mayPass(error)) throw error
         await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)
       }
     }
@@ -266,7 +267,7 @@ class PostgresConsumer implements Settler<PostgresMessage> {
         if (isPlain) this.#intake.noteBacklog()
         return rows
       } catch (error) {
-        if (signal.aborted || !isRetryable(error)) throw error
+        if (signal.aborted || !mayPass(error)) throw error
         await pauseUnlessAborted(REAL_TIME, withJitter(PAUSE_MS, REAL_TIME.random), signal)
       }
     }
@@ -311,6 +312,11 @@ class PostgresConsumer implements Settler<PostgresMessage> {
       message.revoke?.(new TroupeError('LEASE_LOST', reason))
     }
   }
+}
+
+/** Somebody may repair what the server complains about, such as a trigger. `Troubles` reports it meanwhile. */
+function mayPass(error: unknown): boolean {
+  return isRetryable(error) || (isTroupeError(error, 'INTERNAL') && causeOf(error).code !== undefined)
 }
 
 function messageOf(row: TakenRow, token: bigint, values: StoredValues, queue: string): PostgresMessage {

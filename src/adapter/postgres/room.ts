@@ -17,6 +17,13 @@ const LIMITS = `SELECT most, most - used::int AS free FROM (
   ) limits (most, used) WHERE most > 0`
 const END_LOST = `SELECT ${BACKEND} AS backend, pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${BACKEND} = ANY ($1)`
 
+interface Need {
+  /** Whether none of the pool's connections answers. */
+  readonly isStuck: boolean
+  /** Whether leases depend on the new one. */
+  readonly isSpare: boolean
+}
+
 export class Room {
   readonly #most: number
   /** The server's processes that may have outlived their connections. */
@@ -37,13 +44,12 @@ export class Room {
    * Asks on a new connection whether it may stay. A pooler has limits of its own.
    *
    * @param size how many others the pool has
-   * @param isStuck whether none of them answers
    */
-  async admits(client: OwnClient, size: number, isStuck: boolean): Promise<boolean> {
+  async admits(client: OwnClient, size: number, { isStuck, isSpare }: Need): Promise<boolean> {
     if (client.backend === undefined) return true
     this.isUsedUp = size + (await this.#endLost(client)) >= this.#most
     if (this.isUsedUp) return false
-    if (size === 0 || (size === 1 && isStuck)) return true
+    if (size === 0 || isSpare || (size === 1 && isStuck)) return true
     // A user who may not ask still gets connections.
     const limits = await client.ask<{ most: number; free: number }>(LIMITS).catch(() => [])
     return limits.every(({ most, free }) => free >= Math.min(LEFT * (size + 1), most / (isStuck ? 5 : 2)))

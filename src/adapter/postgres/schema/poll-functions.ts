@@ -3,6 +3,7 @@
 import { IDLE_MS } from './cache-tables.ts'
 import { OUTCOME_MS } from './map-operations.ts'
 import { PLANS } from './plans.ts'
+import { RENEWED_END } from './program-tables.ts'
 
 /** The answers to a renewal. Any other one says that the row was locked. */
 export const RENEWAL: Readonly<Record<'done' | 'gone', number>> = { done: Number.POSITIVE_INFINITY, gone: 0 }
@@ -28,6 +29,7 @@ export type QuestionKind =
   | 'untendedQueues'
   | 'standby'
   | 'listeners'
+  | 'effort'
   | 'consumer'
   | 'member'
   | 'group'
@@ -35,6 +37,8 @@ export type QuestionKind =
   | 'lease'
   | 'carried'
 
+/** The server holds its locks until it has sent its answer, and a suspended program accepts only a short one. */
+const MOST_ADDRESSES = 500
 const ASKED = 'unnest(asked.places, asked.names, asked.a, asked.b, asked.c) q(place, name, a, b, c)'
 const dueIn = (ms: string, condition = 'true'): string =>
   `RETURN QUERY SELECT q.place, (${ms})::float8, NULL FROM ${ASKED} WHERE ${condition};`
@@ -97,6 +101,8 @@ const ANSWERS: Readonly<Record<QuestionKind, string>> = {
     has(`pg_stat_activity WHERE datname = current_database() AND application_name <> q.name
       AND starts_with(application_name, 'troupe.' || '@.')`),
   ),
+  /** The answer is the time that the kinds above have taken. Those below are renewals. */
+  effort: dueIn('@.clock() - moment'),
   /** Renews the consumer `a` of the program `b`. It has work if its row is gone. */
   consumer: `PERFORM @.sight(asked.b[1], asked.a); ${dueIf(`NOT ${has('@.consumers WHERE id = q.a')}`)}`,
   /** Renews the member `a`, which listens on the connection `name`. It has work if a row of the members is outdated. */
@@ -106,15 +112,25 @@ const ANSWERS: Readonly<Record<QuestionKind, string>> = {
   group: `RETURN QUERY SELECT q.place, 0::float8, @.renew_in_group(q.name::json, q.a, q.b) FROM ${ASKED};`,
   /** Renews the place of the holder `a` in its line. It has work if it may get the lock. */
   place: dueIf('q.a NOT IN (SELECT @.keep_places(asked.a))'),
-  /** Renews the hold or lease `a`: see `RENEWAL`. */
-  lease: dueIn(
-    `${has('@.holds WHERE holder = q.a')}::int`,
-    `q.a NOT IN (SELECT @.renew(ARRAY(SELECT holder FROM @.holds WHERE holder = ANY (asked.a) FOR NO KEY UPDATE SKIP LOCKED)))`,
-  ),
+  /**
+   * Renews the hold or lease `a`: see `RENEWAL`. The note is the address of its row, for the next `name`: a search by the
+   * key would meet each version that an open snapshot keeps.
+   */
+  lease: `RETURN QUERY WITH renewed AS (
+      UPDATE @.holds SET expires_at = ${RENEWED_END} WHERE ctid = ANY (ARRAY(SELECT coalesce(
+        (SELECT ctid FROM @.holds WHERE ctid = nullif(q.name, '')::tid AND holder + 0 = q.a FOR NO KEY UPDATE SKIP LOCKED),
+        (SELECT ctid FROM @.holds WHERE holder = q.a FOR NO KEY UPDATE SKIP LOCKED)
+      ) FROM ${ASKED})) RETURNING holder, ctid::text AS address
+    )
+    SELECT q.place, ${has('@.holds WHERE holder = q.a')}::int::float8, NULL FROM ${ASKED} WHERE q.a NOT IN (SELECT holder FROM renewed)
+    UNION ALL (SELECT asked.places[array_position(asked.a, holder)], 'Infinity'::float8, address FROM renewed LIMIT ${MOST_ADDRESSES});`,
   /** Lets the program `b` carry the hold `a` for the term `c`: see `RENEWAL`. */
   carried: `RETURN QUERY SELECT asked.places[array_position(asked.a, id)], (NOT "isGone")::int::float8, NULL
     FROM @.carry(asked.b[1], asked.c[1], asked.a);`,
 }
+
+const KINDS = Object.keys(ANSWERS)
+export const RENEWING: ReadonlySet<string> = new Set(KINDS.slice(KINDS.indexOf('effort') + 1))
 
 /** Returns the SQL for the earliest time of each queue that has such rows. It reads one entry of an index for each. */
 function earliest(name: string, time: string, rows: string): string {
@@ -196,7 +212,7 @@ BEGIN
   FOR asked IN
     SELECT kind, array_agg(place::int) AS places, array_agg(name) AS names, array_agg(a) AS a, array_agg(b) AS b, array_agg(c) AS c
     FROM unnest(kinds, names, all_a, all_b, all_c) WITH ORDINALITY q(kind, name, a, b, c, place)
-    GROUP BY kind ORDER BY array_position('{${Object.keys(ANSWERS).join()}}', kind)
+    GROUP BY kind ORDER BY array_position('{${KINDS.join()}}', kind)
   LOOP
     BEGIN
       CASE asked.kind

@@ -10,6 +10,10 @@ import { PLANS } from './plans.ts'
 export const CARRIED: number = 2 ** 52
 const PROGRAMS_LOCK = "hashtext('@.programs'), 0"
 const lockOf = (program: string): string => `hashtext('@.beats'), hashint8(${program})`
+/** No term beyond a `ttl` is longer. An end that is further away shows that the clock has stepped back. */
+const LONGEST_MS = 15_000
+/** The `expires_at` of a hold after a renewal of its own row. */
+export const RENEWED_END: string = `greatest(least(expires_at, @.clock() + ${LONGEST_MS}), @.clock() + ttl)`
 /** New statistics would add to the WAL each minute, and a truncation would lock the table. */
 const RENEWED = 'autovacuum_analyze_threshold = 2000000000, vacuum_truncate = false'
 
@@ -20,7 +24,7 @@ const RENEWED = 'autovacuum_analyze_threshold = 2000000000, vacuum_truncate = fa
 export const PROGRAM_TABLES: string = `
 -- The holds that each program carries, and until when.
 CREATE TABLE @.programs (id bigint PRIMARY KEY, holders bigint[] NOT NULL);
-CREATE TABLE @.beats (program bigint, until bigint, PRIMARY KEY (program, until)) WITH (${RENEWED});
+CREATE TABLE @.beats (program bigint, until bigint, at bigint NOT NULL, PRIMARY KEY (program, until)) WITH (${RENEWED});
 
 -- When a member, or a program with these consumers, was last there.
 CREATE UNLOGGED TABLE @.sightings (id bigint, at bigint, consumers bigint[], PRIMARY KEY (id, at)) WITH (${RENEWED});
@@ -45,6 +49,7 @@ END $$;
 CREATE FUNCTION @.carry(in_program bigint, term bigint, in_holders bigint[])
 RETURNS TABLE (id bigint, "isGone" boolean) LANGUAGE plpgsql ${PLANS} SET lock_timeout = '1s' AS $$
 DECLARE
+  moment bigint;
   former bigint;
   ends bigint;
   known bigint[];
@@ -66,10 +71,12 @@ BEGIN
     RETURN QUERY SELECT given, h.name IS NULL FROM unnest(in_holders) given LEFT JOIN @.holds h ON h.holder = given
       WHERE h.expires_at IS DISTINCT FROM ${CARRIED};
   END IF;
-  -- Never shorten an earlier term, on which the holder may rely.
-  ends := greatest(ends, former + 1, @.clock() + term);
-  UPDATE @.beats SET until = ends WHERE program = in_program AND until = former;
-  IF NOT FOUND THEN INSERT INTO @.beats VALUES (in_program, ends); END IF;
+  moment := @.clock();
+  ends := greatest(ends, moment + term);
+  -- Never shorten an earlier term, on which the holder may rely. It moves with a clock that has stepped back.
+  UPDATE @.beats SET until = greatest(ends, former + 1 - greatest(at - moment, 0)), at = moment
+  WHERE program = in_program AND until = former;
+  IF NOT FOUND THEN INSERT INTO @.beats VALUES (in_program, ends, moment); END IF;
 END $$;
 
 -- Puts down the holds of the programs whose term ends before a time. Returns whether it has removed a program.
@@ -104,7 +111,15 @@ END $$;
 CREATE TRIGGER end_all_programs BEFORE UPDATE ON @.marks FOR EACH ROW
 WHEN (NEW.subject = 'engine' AND OLD.state = 'open' AND NEW.state <> 'open') EXECUTE FUNCTION @.end_all_programs();
 
+-- A renewal that leaves its page must check its key against all versions that an open snapshot keeps.
+ALTER TABLE @.holds SET (fillfactor = 10);
 CREATE INDEX holds_leases ON @.holds (holder) WHERE name IS NULL;
+
+CREATE OR REPLACE FUNCTION @.renew(holders bigint[]) RETURNS SETOF bigint LANGUAGE sql AS $$
+  UPDATE @.holds SET expires_at = ${RENEWED_END}
+  WHERE holder = ANY (ARRAY(SELECT holder FROM @.holds WHERE holder = ANY (holders) ORDER BY holder FOR NO KEY UPDATE))
+  RETURNING holder
+$$;
 
 -- A lease whose row is locked stays until a later round.
 CREATE OR REPLACE FUNCTION @.end_leases() RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
@@ -123,7 +138,8 @@ DECLARE
   moment bigint := @.clock();
 BEGIN
   UPDATE @.holds SET expires_at = moment + ttl WHERE holder = ANY (ARRAY(
-    SELECT holder FROM @.holds WHERE holder = ANY (holders) AND name IS NOT NULL AND expires_at - moment < ttl * 3 / 4
+    SELECT holder FROM @.holds WHERE holder = ANY (holders) AND name IS NOT NULL AND expires_at < ${CARRIED}
+      AND expires_at - moment NOT BETWEEN ttl * 3 / 4 AND ttl + ${LONGEST_MS}
     FOR NO KEY UPDATE SKIP LOCKED
   ));
   RETURN QUERY SELECT w.holder FROM @.holds w WHERE w.holder = ANY (holders) AND (
@@ -145,7 +161,7 @@ END $$;
 
 CREATE FUNCTION @.sight(in_id bigint, in_consumers bigint[]) RETURNS void LANGUAGE plpgsql ${PLANS} AS $$
 BEGIN
-  UPDATE @.sightings SET at = greatest(at + 1, @.clock()), consumers = in_consumers
+  UPDATE @.sightings SET at = @.clock(), consumers = in_consumers
   WHERE id = in_id AND at = (SELECT * FROM @.last_sighting(in_id));
   IF NOT FOUND THEN INSERT INTO @.sightings VALUES (in_id, @.clock(), in_consumers) ON CONFLICT DO NOTHING; END IF;
 END $$;
@@ -153,7 +169,8 @@ END $$;
 -- The other members that are silent, or whose connection has closed, and those that have left long ago.
 CREATE FUNCTION @.lost_members(own bigint, moment bigint) RETURNS SETOF bigint LANGUAGE sql STABLE AS $$
   SELECT id FROM @.members WHERE id <> own AND (
-    expires_at < moment AND (room IS NULL OR NOT EXISTS (SELECT FROM @.last_sighting(id) at WHERE at + ${PRESENCE_MS} >= moment))
+    (expires_at < moment OR room IS NOT NULL AND expires_at > moment + ${4 * LONGEST_MS})
+    AND (room IS NULL OR NOT EXISTS (SELECT FROM @.last_sighting(id) at WHERE at + ${PRESENCE_MS} >= moment))
     OR listener IS NOT NULL AND listener NOT IN (${CONNECTIONS})
   )
 $$;
