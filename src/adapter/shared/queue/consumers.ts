@@ -5,6 +5,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import type { Feed } from '../../../call/feed.ts'
+import { orAborted } from '../../../call/pause.ts'
 import type { ConsumeOptions, ConsumerStatus, Delivery } from '../../../contract/contract.ts'
 import { OpenFeeds } from '../feeds.ts'
 import { BACKGROUND_TIME } from '../time.ts'
@@ -159,10 +160,11 @@ class BrokerConsumer implements MessageFeed, DeliveryOwner {
 
 /**
  * Returns a message to the broker, and tells its handler. If the broker cannot be told, the message comes back when its
- * lease ends.
+ * lease ends. A settlement that is on its way gets the same time, because the driver may close next.
  */
 async function giveBack(delivery: BrokerDelivery): Promise<void> {
+  const settled = delivery.settlement && orAborted(delivery.settlement, AbortSignal.timeout(RETURN_MS)).catch(() => {})
   const released = delivery.release({ timeout: RETURN_MS }).catch(() => undefined)
   delivery.lose(new TroupeError('LEASE_LOST', `the consumer of message ${delivery.id} has ended: stop working on it`))
-  await released
+  await Promise.all([released, settled])
 }

@@ -67,6 +67,8 @@ export class BrokerDelivery implements Delivery, Expiring {
   deadlineList: DeadlineList | undefined
   earlier: Expiring | undefined
   later: Expiring | undefined
+  /** The last settlement, which may still be on its way. */
+  settlement: Promise<void> | undefined
   readonly #message: HeldMessage
   readonly #settler: Settler
   readonly #owner: DeliveryOwner
@@ -152,7 +154,8 @@ export class BrokerDelivery implements Delivery, Expiring {
     if (this.#state !== 'held') throw staleDelivery(this.id)
     this.#state = 'settling'
     try {
-      await this.#settler.settle(this.#message, outcome, options)
+      this.settlement = this.#settler.settle(this.#message, outcome, options)
+      await this.settlement
     } catch (error) {
       if (this.#state === 'settling') this.#state = 'held'
       this.#expireIfStale(outcome, error)

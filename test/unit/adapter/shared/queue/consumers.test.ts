@@ -46,6 +46,18 @@ describe('the consumers that all drivers of brokers share', () => {
     return consumers.consume('q', options, run)[Symbol.asyncIterator]()
   }
 
+  test('a consumer ends only after an acknowledgement that is on its way', async () => {
+    let isStored = false
+    const settle = async (): Promise<void> => {
+      await new Promise(setImmediate)
+      isStored = true
+    }
+    const consumer = consume(async (feed) => void feed.deliver(messageOf('a'), { supports: [], settle }))
+    void (await first(consumer)).acknowledge({})
+    await consumer.return?.()
+    expect(isStored).toBe(true)
+  })
+
   test('when a consumer of a message broker acknowledges a message, it gets the next one', async () => {
     const rooms: number[] = []
     const consumer = consume(async (feed) => {

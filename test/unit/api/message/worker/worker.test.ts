@@ -55,6 +55,34 @@ describe('a worker', () => {
     expect(steps).toEqual(['handled', 'drained'])
   })
 
+  test('with `prefetch`, handlers go on before acknowledgements, which a drain awaits and which can fail', async () => {
+    const world = openWorld()
+    const answers: (() => void)[] = []
+    const slowed = (delivered: Delivered): Delivered => {
+      const acknowledge = delivered.acknowledge.bind(delivered)
+      const isRefused = delivered.key === 'b'
+      return Object.assign(delivered, {
+        begin: undefined,
+        acknowledge: async () => {
+          await new Promise<void>((answer) => void answers.push(answer))
+          return isRefused ? failing() : acknowledge({})
+        },
+      })
+    }
+    const troupe = openWithQueues(world, (queues) => ({
+      consume: (queue, options) => mapStream(() => queues.consume(queue, options), slowed),
+    }))
+    const queue = troupe.queue(defineQueue('jobs', { maxAttempts: 1 }))
+    for (const key of 'abcd') await queue.send(key, { key })
+    const worker = queue.work(() => {}, { prefetch: 2 })
+    await world.pass(100)
+    const drained = worker.drain()
+    await world.pass(100)
+    for (const answer of answers) answer()
+    expect(await drained).toMatchObject({ finished: 3, abandoned: 0 })
+    expect(await queue.stats()).toMatchObject({ waiting: 1, leased: 0, dead: 1 })
+  })
+
   test('while one handler of a queue runs for long, a free worker gets the next messages', async () => {
     const { troupe, time, pass } = openWorld()
     const queue = troupe.queue(defineQueue<string>('jobs'))
