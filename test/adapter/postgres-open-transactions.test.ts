@@ -9,6 +9,7 @@ import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
 const PATIENT = { timeout: 120_000 }
+const OLD_SNAPSHOT = 'ISOLATION LEVEL REPEATABLE READ; SELECT'
 
 describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skipped without it)', () => {
   let server: Postgres
@@ -168,6 +169,55 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
     await expect.poll(() => ended).toBe(2)
     for (const each of both) await each.sql('COMMIT')
     await expect.poll(() => handled).toEqual(['all'])
+  })
+
+  test.each(['follower', 'flow'])('an acknowledgement with an old snapshot loses no later %s', async (kind) => {
+    const { jobs, definition, begin } = await start({ retry: () => 0 })
+    await jobs.send('first', { deduplicate: 'a' })
+    const handled: string[] = []
+    jobs.work(async ({ value, attempt }, { commit }) => {
+      handled.push(value)
+      if (value !== 'first' || attempt > 1) return
+      const old = await begin(OLD_SNAPSHOT)
+      if (kind === 'follower') await jobs.send(kind, { deduplicate: { id: 'a', mode: 'requeue' } })
+      else await jobs.sendFlow(kind, (children) => void children.send(definition, 'child', { deduplicate: 'a' }))
+      await old.within(commit).finally(() => old.sql('COMMIT'))
+    })
+    await expect.poll(() => handled).toContain(kind)
+  })
+
+  test('a sender with an old snapshot does not double a message whose window is over', async () => {
+    const { jobs, begin } = await start()
+    const once = { deduplicate: { id: 'a', window: 0 } }
+    const old = await begin(OLD_SNAPSHOT)
+    await jobs.send('a', once)
+    await jobs.stats()
+    await expect(old.send('a', once)).rejects.toMatchObject({ details: { sqlState: '40001' } })
+  })
+
+  test('a purge that waits for an open transaction holds up no worker', async () => {
+    const { jobs, begin, work } = await start()
+    await jobs.send('free')
+    await jobs.send('held', { deduplicate: 'a' })
+    const one = await begin()
+    await one.send('again', { deduplicate: 'a' })
+    const purged = jobs.purge(undefined, PATIENT)
+    await whenOneWaits()
+    const handled = work()
+    await expect.poll(() => handled).toEqual(['free'])
+    await one.sql('COMMIT')
+    await purged
+  })
+
+  test('a schedule that must replace a message of an open transaction holds up no other', async () => {
+    const { troupe, definition, jobs, begin } = await start()
+    const other = await start()
+    const one = await begin()
+    await troupe.schedule(definition, 'held', { every: 1000 }, { value: '', overlap: 'replace' })
+    await new Promise((resolve) => jobs.work((_, { commit }) => one.within(commit).then(resolve)))
+    await troupe.schedule(other.definition, 'free', { every: 1000 }, { value: '' })
+    const handled = other.work()
+    await expect.poll(() => handled.length).toBeGreaterThan(1)
   })
 
   test('overdue messages come in the order of their times, and before later ones', async () => {

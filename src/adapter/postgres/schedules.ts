@@ -36,6 +36,14 @@ const NEXT: Statement = {
 /** The statement that sets a schedule. It has the same effect if it is repeated. */
 const SET: Statement = { text: 'SELECT @.set_schedule($1, $2, $3, $4, $5, $6, $7) AS "isDone"', isWrite: false }
 const FIRE: Statement = { text: 'SELECT @.fire($1, $2, $3, $4, $5, $6, $7, $8)', isWrite: false }
+/** Returns no row while another transaction holds the message that the schedule must replace. */
+const FIRE_IF_FREE: Statement = {
+  text: `${FIRE.text} WHERE @.try_rows(ARRAY[$1], NULL,
+    ARRAY(SELECT last_message FROM @.schedules WHERE queue = $1 AND id = $2 AND overlap = 'replace'), '1ms')`,
+  isWrite: false,
+}
+/** The pause after a schedule could not fire. */
+const AGAIN_MS: Millis = 250
 const PAUSE: Statement = {
   text: 'UPDATE @.schedules SET is_paused = $3 WHERE queue = $1 AND id = $2 RETURNING queue',
   isWrite: false,
@@ -108,7 +116,7 @@ export class PostgresSchedules implements Schedules {
     // Before a schedule resumes, fire the times that passed during its pause. They have a lower limit for being late
     // than times that passed during an outage.
     const [row] = isPaused ? [] : await this.#parts.database.query<ScheduleRow>(options, ONE, names)
-    if (row?.isPaused === true) await this.#fire(row, LATENESS_MS.pause)
+    if (row?.isPaused === true) await this.#fire(FIRE, row, LATENESS_MS.pause)
     const found = await this.#parts.database.query(options, PAUSE, [...names, isPaused])
     this.#wakeup.wake()
     return found.length > 0
@@ -144,11 +152,10 @@ export class PostgresSchedules implements Schedules {
         let hasFailed = false
         for (const row of due) {
           // One schedule that cannot fire must not hold up the others.
-          await this.#fire(row, LATENESS_MS.outage).catch(() => {
-            hasFailed = true
-          })
+          if (!(await this.#fire(FIRE_IF_FREE, row, LATENESS_MS.outage).catch(() => false))) hasFailed = true
         }
-        if (!hasFailed) ms = (await database.attempt<{ ms: number | null }>(NEXT, [], closing))[0]?.ms ?? null
+        if (hasFailed) ms = AGAIN_MS
+        else ms = (await database.attempt<{ ms: number | null }>(NEXT, [], closing))[0]?.ms ?? null
       } catch {
         // Ignore the failure, because the next round tries again.
       }
@@ -162,7 +169,7 @@ export class PostgresSchedules implements Schedules {
     }
   }
 
-  async #fire(row: ScheduleRow, lateness: Millis): Promise<void> {
+  async #fire(statement: Statement, row: ScheduleRow, lateness: Millis): Promise<boolean> {
     const { database, notifier } = this.#parts
     const planned = this.#planned(row)
     const { nextAt, missed, due } = this.#times.passed(planned, lateness, row.now)
@@ -177,9 +184,10 @@ export class PostgresSchedules implements Schedules {
       messages.map(({ headers }) => JSON.stringify(headers)),
       bytesArray(messages.map(({ deduplication }) => bytesOf(deduplication?.id ?? ''))),
     ]
-    await database.run(FIRE, values, database.calls.closing)
+    if ((await database.run(statement, values, database.calls.closing)).length === 0) return false
     notifier.notify(topicOf('queue', row.queue))
     notifier.notify(topicOf('consumers', row.queue))
+    return true
   }
 
   #planned({ rule, payload, nextAt }: ScheduleRow): PlannedSchedule {

@@ -77,8 +77,10 @@ $$ BEGIN PERFORM @.tell_flows(in_queue, ids, 'done', in_result); END $$;
 CREATE OR REPLACE FUNCTION @.leave(in_queue text, ids bigint[], in_result bytea) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM @.tell_flows(in_queue, ids, 'removed', in_result);
+  PERFORM FROM unnest(ids) item, LATERAL (SELECT FROM @.children WHERE queue = in_queue AND flow = item FOR UPDATE) locked;
+  IF NOT FOUND THEN RETURN; END IF;
   DELETE FROM @.children WHERE ${among('ids', '@.children WHERE queue = in_queue AND flow = item')};
-  IF FOUND THEN DELETE FROM @.flows WHERE ${among('ids', '@.flows WHERE queue = in_queue AND message = item')}; END IF;
+  DELETE FROM @.flows WHERE ${among('ids', '@.flows WHERE queue = in_queue AND message = item')};
 END $$;
 
 -- Sends a flow and its children, or none of them. The first item of each array is the flow's own message.
@@ -122,7 +124,8 @@ BEGIN
     numbers[n] := coalesce((SELECT id FROM @.messages WHERE queue = targets[n] AND id = followers[n]), numbers[n]);
     INSERT INTO @.parents VALUES (targets[n], numbers[n], targets[1], own, n - 2, coalesce(if_deads[n], 'wait'));
     CONTINUE WHEN ids[n] IS NULL;
-    SELECT state INTO child_state FROM @.messages WHERE queue = targets[n] AND id = numbers[n] FOR UPDATE;
+    -- After this write, a transaction whose snapshot lacks the flow cannot end the child.
+    UPDATE @.messages SET attempts = attempts WHERE queue = targets[n] AND id = numbers[n] RETURNING state INTO child_state;
     IF NOT FOUND THEN
       PERFORM @.arrive(targets[n], numbers[n:n], (SELECT value FROM @.results WHERE queue = targets[n] AND id = numbers[n]));
     ELSIF child_state = 'dead' THEN

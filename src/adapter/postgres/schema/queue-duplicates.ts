@@ -102,6 +102,8 @@ BEGIN
       deduplication, long_deduplication)
     VALUES (in_queue, nextval('@.numbers'), @.short(in_key), @.long(in_key), in_payload, in_headers, in_priority, 'next',
       moment, in_due, in_expires, same, @.long(in_id));
+    -- A transaction whose snapshot lacks the follower now fails if it uses the live message.
+    UPDATE @.messages SET attempts = attempts WHERE queue = in_queue AND id = live.id;
     RETURN live.id;
   END IF;
   in_due := CASE WHEN mode = 'replace' THEN live.due_at ELSE least(in_due, live.sent_at + longest) END;
@@ -125,9 +127,10 @@ BEGIN
   );
 END $$;
 
--- The message that has a deduplication id, or the newest dead letter that had it.
+-- The message that has a deduplication id or waits for it, or the newest dead letter that had it.
 CREATE OR REPLACE FUNCTION @.find(in_queue text, in_id bytea) RETURNS bigint LANGUAGE sql AS $$
   SELECT coalesce(@.owner_of(in_queue, @.short(in_id)),
+    (SELECT min(message + 0) FROM @.undecided WHERE queue = in_queue AND @.short(id) = @.short(in_id)),
     (SELECT max(id + 0) FROM @.messages WHERE queue = in_queue AND deduplication = @.short(in_id) AND state = 'dead'))
 $$;
 
@@ -207,7 +210,7 @@ END $$;
 -- Ends the windows of ids, or only those that belong to these messages. A sender that holds an id has come first.
 CREATE FUNCTION @.free_ids(in_queue text, same bytea[], messages bigint[]) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  DELETE FROM @.known WHERE ctid = ANY (ARRAY(
+  UPDATE @.known SET until = 0, look_at = 0 WHERE ctid = ANY (ARRAY(
     SELECT k.ctid FROM unnest(same, messages) g(id, message), LATERAL (
       SELECT ctid FROM @.known WHERE queue = in_queue AND id = g.id AND message = coalesce(g.message, message)
       FOR UPDATE SKIP LOCKED

@@ -10,6 +10,7 @@ import { QUEUE_SETTLING } from './queue-settling.ts'
 /** Matches the last header, if it names a flow. The operators of JSON would fail if any header had the character 0. */
 const OWN_PARENT = String.raw`$re$(,|(?<=[{]))"${PARENT_HEADER}":"([^"\\]|\\.)*"}\Z$re$`
 
+const LIVE = "FROM @.messages WHERE queue = in_queue AND deduplication = k.id AND state <> 'dead'"
 const OLD_LOOKUP = 'queue = in_queue AND id = ANY (ids)'
 
 /** Returns the SQL that defines a released function again, with some of its words replaced. */
@@ -190,8 +191,11 @@ BEGIN
     SELECT ctid FROM @.known WHERE queue = in_queue AND look_at BETWEEN 0 AND moment ORDER BY look_at LIMIT 1000 FOR UPDATE SKIP LOCKED
   );
   IF cardinality(forgotten) = 0 THEN RETURN; END IF;
-  DELETE FROM @.known WHERE ctid = ANY (forgotten) AND until <= moment;
-  UPDATE @.known SET look_at = until WHERE ctid = ANY (forgotten);
+  -- The id of a live message stays, because only its row stops a sender whose snapshot lacks the message.
+  DELETE FROM @.known k WHERE ctid = ANY (forgotten) AND until <= moment AND NOT EXISTS (SELECT ${LIVE} OFFSET 0);
+  UPDATE @.known k SET look_at = greatest(until, (
+    SELECT max(greatest(2 * moment - sent_at, moment + 60000)) ${LIVE}
+  )) WHERE ctid = ANY (forgotten);
 END $$;
 
 -- Deletes messages, whatever their state is. Returns their number. Like 'move', it may wait for an open transaction, so

@@ -22,9 +22,12 @@ BEGIN
   FROM (SELECT id FROM unnest(ids) id ORDER BY id DESC LIMIT ${MOST_IDS + 1}) newest ON CONFLICT DO NOTHING;
 END $$;
 
+-- This function and the next hold many locks. So they fail instead of waiting for an open transaction, and are repeated.
+ALTER FUNCTION @.purge SET lock_timeout = '100ms';
+
 -- Deletes a queue that no consumer uses. Returns the number of its messages; null if it has consumers
 -- or schedules.
-CREATE OR REPLACE FUNCTION @.drop_queue(in_queue text) RETURNS bigint LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION @.drop_queue(in_queue text) RETURNS bigint LANGUAGE plpgsql SET lock_timeout = '100ms' AS $$
 DECLARE
   ids bigint[];
 BEGIN
