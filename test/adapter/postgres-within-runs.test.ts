@@ -3,7 +3,14 @@
 import { join } from 'node:path'
 import { Pool, type PoolClient } from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { defineQueue, defineWorkflow, open, type StepContext, type StepOptions } from '../../src/index.ts'
+import {
+  defineQueue,
+  defineWorkflow,
+  open,
+  type StepContext,
+  type StepOptions,
+  type WorkflowRun,
+} from '../../src/index.ts'
 import { type PostgresDriver, postgres } from '../../src/postgres.ts'
 import { endAll, OsProcess, root, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
@@ -18,11 +25,8 @@ const booking = defineWorkflow('booking', async (run) => {
   await run.sleep(1)
   return result
 })
-const greeting = defineWorkflow('greeting', async (run, name: string) => [
-  name,
-  await run.signal('word'),
-  await run.signal('word'),
-])
+const greet = async (run: WorkflowRun, name: string) => [name, await run.signal('word'), await run.signal('word')]
+const greeting = defineWorkflow('greeting', greet)
 const unattended = defineWorkflow('unattended', async (_run, name: string) => name)
 
 let server: Postgres
@@ -114,6 +118,28 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
     await within(() => workflow.start('Ann', { id: 'a' }))
   })
 
+  test.for(['greeting', 'absent'])('a signal from outside follows committed ones, in the workflow %s', async (name) => {
+    const definition = name === 'greeting' ? greeting : defineWorkflow(name, greet)
+    const run = await troupe.workflow(definition).start('Ann', PATIENT)
+    await within(() => run.signal('word', 'one'))
+    await run.signal('word', 'two', PATIENT)
+    const late = await open({ driver: postgres(server.address), workflows: [defineWorkflow('absent', greet)] })
+    onTestFinished(() => late.close())
+    expect(await run.result()).toEqual(['Ann', 'one', 'two'])
+  })
+
+  test('a run takes signals although another open transaction starts it too', async () => {
+    const workflow = troupe.workflow(unattended)
+    await transact(async (client) => {
+      await engine.within(client, () => workflow.start('Ann', { id: 'both' }))
+      await within(async () => {
+        await workflow.start('Bob')
+        await (await workflow.start('Ann', { id: 'both' })).signal('word')
+      })
+      expect(await workflow.run('both').status()).toBeDefined()
+    }, 'ROLLBACK')
+  })
+
   test('a step whose transaction is rolled back runs again, even if it has returned', async () => {
     const result = await resultOf('back', (context) =>
       transact((client) => book(client, 'back', context), context.attempt === 1 ? 'ROLLBACK' : 'COMMIT'),
@@ -178,6 +204,23 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
     await run.cancel(PATIENT)
     await finish(open, 'COMMIT')
     expect([await result, undone]).toEqual(['CANCELLED', [1]])
+  })
+
+  test('a migration finds a claim without a record, which expires if its run is killed', async () => {
+    const claims = () => server.run("SELECT count(*) FROM troupe.entries WHERE map ~ '/step@' AND expires_at IS NULL")
+    await resultOf('earlier', ({ commit }) => within(commit))
+    let end: ((value: unknown) => void) | undefined
+    const rest = () => new Promise((resolve) => (end = resolve))
+    const result = resultOf('claimed', ({ commit }) => within(commit).then(rest)).catch((error) => error.code)
+    await until(() => end !== undefined)
+    const changed = await transact(async (client) => {
+      await client.query("UPDATE troupe.marks SET state = 'frozen'")
+      return client.query('SELECT FROM troupe.changes_since(NULL, 10) WHERE key IS NOT NULL')
+    }, 'ROLLBACK')
+    await troupe.workflow(booking).run('claimed').kill(PATIENT)
+    end?.(0)
+    expect([changed.rowCount, await result]).toEqual([1, 'CANCELLED'])
+    await expect.poll(claims).toBe('0')
   })
 
   test('`commit` is refused outside of `within`, and beside effects that a crash would lose', async () => {

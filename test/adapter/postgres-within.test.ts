@@ -102,6 +102,17 @@ describe.skipIf(Postgres.programs() === undefined)('`within` (skipped without Po
     expect(await stored()).toEqual([2, 3])
   })
 
+  test('a second Troupe with the same address joins the transaction', async () => {
+    const [{ within }, { queue, stored }] = [await connect(), await connect()]
+    const client = await begin()
+    await within(client, () => queue.send(1))
+    await client.query('ROLLBACK; BEGIN')
+    await within(client, () => queue.send(2))
+    await expect(within(client, () => queue.purge())).rejects.toThrow('outside of `within`')
+    await client.query('COMMIT')
+    expect(await stored()).toEqual([2])
+  })
+
   test('a call that is given up while it waits for a deduplication id frees the connection', async () => {
     const { within, queue } = await connect()
     const [first, second] = [await begin(), await begin()]

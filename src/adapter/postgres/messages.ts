@@ -14,8 +14,9 @@ import type {
 } from '../../contract/contract.ts'
 import { doneMessage, messageId, readMessageId } from '../../contract/convention/message.ts'
 import { movedBeyondTtl } from '../../contract/errors.ts'
+import { PostgresBatches } from './batches.ts'
 import type { Statement, Values } from './database.ts'
-import { bytesOf, numbersArray, textOf } from './encoding.ts'
+import { bytesArray, bytesOf, numbersArray, textOf } from './encoding.ts'
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { NEVER } from './schema/flow-outcomes.ts'
@@ -41,6 +42,13 @@ const RESULT: Statement = {
   isWrite: false,
 }
 const FIND: Statement = { text: 'SELECT @.find($1, $2) AS id', isWrite: false }
+const OF_KEY =
+  'SELECT max(id + 0) FROM @.messages WHERE queue = $1 AND key = @.short(g.key) AND strpos(headers::text, header) > 0'
+const FIND_LAST: Statement = {
+  text: `SELECT greatest((${OF_KEY} AND state = 'behind'), (${OF_KEY} AND state IN ('ready', 'held', 'retrying'))) AS id
+    FROM unnest($2::bytea[], $3::text[]) WITH ORDINALITY g(key, header, at) ORDER BY at`,
+  isWrite: false,
+}
 /** Returns no row if the message would expire before it is due. */
 const MOVE: Statement = {
   text: `SELECT @.move($1, $2, $3) AS "isThere" WHERE NOT EXISTS (
@@ -73,9 +81,19 @@ interface MessageRow {
 
 export class PostgresMessages implements Messages {
   readonly #parts: PostgresParts
+  readonly #searches: PostgresBatches<{ key: string; header: string }, { id: bigint | null }>
 
   constructor(parts: PostgresParts) {
     this.#parts = parts
+    this.#searches = new PostgresBatches(parts.database.calls, {
+      send: (queue, all, signal) => {
+        const keys = bytesArray(all.map(({ key }) => bytesOf(key)))
+        return parts.database.attempt(FIND_LAST, [queue, keys, all.map(({ header }) => `"${header}":`)], signal)
+      },
+      concurrency: 1,
+      isWrite: false,
+      bytesOf: () => 0,
+    })
   }
 
   async *peek(
@@ -103,6 +121,11 @@ export class PostgresMessages implements Messages {
       bytesOf(deduplicationId),
     ])
     return row === undefined || row.id === null ? undefined : idOf(BigInt(row.id))
+  }
+
+  async findLast(queue: string, key: string, header: string, options: CallOptions): Promise<string | undefined> {
+    const { id } = await this.#searches.add(queue, { key, header }, options)
+    return id === null ? undefined : idOf(id)
   }
 
   async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {

@@ -124,7 +124,7 @@ export async function changesOf(
     keys,
     maps: since === undefined ? [] : rows.filter(({ isLost }) => isLost === true).map(({ map }) => map),
     position: JSON.stringify(Object.fromEntries(Array.from(newest, ([map, revision]) => [map, `${revision}`]))),
-    isComplete: keys.length < PAGE_ROWS,
+    isComplete: rows.filter(({ key, revision }) => key !== null && revision > 0n).length < PAGE_ROWS,
   }
 }
 

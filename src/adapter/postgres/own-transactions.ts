@@ -11,24 +11,29 @@ import { type AnyPostgresTransaction, borrow, innermost } from './libraries.ts'
 import type { PostgresNotifier } from './notifier.ts'
 import { type Line, type OwnParts, OwnTransaction } from './own-transaction.ts'
 
+/** The transactions by address and schema, so that all drivers for the same tables join them. */
+const CURRENT = new AsyncLocalStorage<ReadonlyMap<string, OwnTransaction>>()
+
 export class OwnTransactions {
-  readonly #current = new AsyncLocalStorage<OwnTransaction>()
+  readonly #tables: string
   readonly #lines = new WeakMap<object, Line>()
   readonly #parts: OwnParts
 
-  constructor(database: Database, notifier: PostgresNotifier) {
+  constructor(database: Database, notifier: PostgresNotifier, url: string) {
+    this.#tables = `${database.schema} ${url}`
     this.#parts = { database, commits: new CommitWatch(database, notifier), overdue: new WeakSet() }
   }
 
   /** The transaction in whose `within` the present call was begun. It may have ended since. */
   get current(): OwnTransaction | undefined {
-    return this.#current.getStore()
+    return CURRENT.getStore()?.get(this.#tables)
   }
 
   async run<Result>(given: AnyPostgresTransaction, call: () => Result | PromiseLike<Result>): Promise<Result> {
     checkFunction('call', call)
     const transaction = new OwnTransaction(this.#lineOf(await innermost(given)), this.#parts)
-    return transaction.during(() => this.#current.run(transaction, async () => call()))
+    const all = new Map(CURRENT.getStore()).set(this.#tables, transaction)
+    return transaction.during(() => CURRENT.run(all, async () => call()))
   }
 
   /** Runs a statement in the present transaction, if there is one. After its end, a read runs by itself. */

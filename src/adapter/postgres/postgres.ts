@@ -177,7 +177,7 @@ function partsOf(database: Database, deputy: PostgresDeputy, url: string): Postg
     notifier,
     poll,
     deputy,
-    own: new OwnTransactions(database, notifier),
+    own: new OwnTransactions(database, notifier, url),
     defined: new DefinedQueues(database),
     definedTopics: new DefinedTopics(database),
     caches: new PostgresCaches(database, notifier),

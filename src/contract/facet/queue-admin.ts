@@ -147,6 +147,11 @@ export interface Messages {
    * there is none. Omit this method if the engine cannot tell.
    */
   find?(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined>
+  /**
+   * Finds the id of the last message of a key that has this header, and waits or is being handled. Only an engine with
+   * `maps.getWithin` needs this method.
+   */
+  findLast?(queue: string, key: string, header: string, options: CallOptions): Promise<string | undefined>
   /** Describes a message; undefined if the queue does not know it. */
   inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined>
   /**

@@ -21,6 +21,10 @@ LANGUAGE sql STABLE SET jit = off AS $$
   UNION ALL SELECT map, later.*, false FROM maps, LATERAL (
     SELECT revision, key FROM @.changes c WHERE c.map = maps.map AND revision > known ORDER BY revision LIMIT most
   ) later
+  -- The claim of a step is no change until its record, which gives it an end. See 'claim_key'.
+  UNION ALL SELECT map, 0, key, false FROM maps, LATERAL (
+    SELECT key FROM @.entries e WHERE e.map = maps.map AND expires_at IS NULL OFFSET 0
+  ) claims WHERE strpos(map, 'troupe/workflow/step@') > 0 AND EXISTS (SELECT FROM @.marks WHERE state = 'frozen')
 $$;
 
 -- Finishes the sends into frozen queues, because other engines have no undecided messages.

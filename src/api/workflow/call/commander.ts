@@ -23,7 +23,7 @@ import { endOf, type RunStore } from '../history/store.ts'
 import type { Asked } from '../owner/questions.ts'
 import { AWAIT_END, COMMAND } from '../owner/shard-runs.ts'
 import type { WorkflowParts } from '../run/host.ts'
-import { PostedCommands } from './posted.ts'
+import { type Posted, PostedCommands } from './posted.ts'
 
 /**
  * How long a command waits for the owner of its run, and how long it then tries without one. Both times double, because
@@ -108,13 +108,22 @@ export class Commander {
     const { tracer } = this.#parts
     const start = (): Promise<boolean> => {
       const scope = tracer?.mayTrace === true ? tracer.scope : undefined
-      return this.send(
+      return this.sendInOrder(
         id,
         scope?.isSampled === true ? { ...command, trace: writeTraceparent(scope) } : command,
         options,
       )
     }
     return traceWork(tracer, `start ${this.store.workflow}`, start, undefined)
+  }
+
+  /** Like `send`, but a signal follows those that transactions have committed: as a message, if no program takes them. */
+  sendInOrder(id: string, command: Posted, options: CallOptions): Promise<boolean> {
+    const posted = this.#posted
+    if (posted === undefined || command.signal === undefined) return this.send(id, command, options)
+    return posted
+      .awaitSignals(id, options, () => this.programs === 0 && command.isUnchecked !== true)
+      .then((isNext) => (isNext ? this.send(id, command, options) : posted.send(id, command, options).then(() => true)))
   }
 
   /** Resolves with whether the command has applied. Only an owner can check a command that is unchecked. */
@@ -152,6 +161,7 @@ export class Commander {
     const { signal, deadline } = endOfCall(this.#parts, options)
     let mayHaveApplied = false
     signal?.throwIfAborted()
+    if (this.#posted !== undefined) await this.#posted.awaitSignals(id, options)
     for (; ; await pause(this.#parts, AGAIN_MS)) {
       const call = { timeout: Math.max(1, Math.min(LONGEST_MS, deadline - clock.now())), ...(signal && { signal }) }
       const hadPrograms = this.programs > 0

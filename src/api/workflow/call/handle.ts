@@ -206,7 +206,7 @@ class Run implements RunHandle {
     checkCall('run.signal', options, SIGNAL_OPTIONS)
     const signal = await this.#workflow.signalOf(name, value, options)
     const command = { type: 'signal', signal, ...(this.#workflow.definition === undefined && UNCHECKED) } as const
-    await this.#reach(options, () => this.#commander.send(this.id, command, callOf(options)))
+    await this.#reach(options, () => this.#commander.sendInOrder(this.id, command, callOf(options)))
   }
 
   async status(options: CallOptions = NO_OPTIONS): Promise<RunStatus | undefined> {

@@ -3,10 +3,13 @@
  * run itself would lock all runs of its workflow until the commit.
  */
 
-import { isTroupeError } from '../../../base/error.ts'
+import { type Pauses, pauseLength } from '../../../base/backoff.ts'
+import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
+import { pause } from '../../../call/pause.ts'
 import type { CallOptions, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { outside } from '../../../contract/middleware/within.ts'
+import { endOfCall } from '../../data/waiting.ts'
 import { outgoingMessage } from '../../message/outgoing.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import { isRefusal } from '../definition/define.ts'
@@ -19,7 +22,10 @@ import type { Change } from '../history/run-log.ts'
 import type { RunStore } from '../history/store.ts'
 import { fingerprintOf } from '../history/values.ts'
 
-type Posted = Extract<Command, { type: 'start' | 'signal' }>
+const SIGNAL_HEADER = 'troupe-signal'
+const PAUSES: Pauses = { firstMs: 10, longestMs: 250 }
+
+export type Posted = Extract<Command, { type: 'start' | 'signal' }>
 
 interface Runs {
   readonly store: RunStore
@@ -55,6 +61,25 @@ export class PostedCommands {
     }
     if (!fits) await this.#check(id, command, options)
     await this.#post(command, { key: id }, options)
+  }
+
+  /**
+   * Waits until the signals that transactions have committed are in the run. Carrying them out here could double them,
+   * because a run that continues as new forgets its older signals. Resolves with false if `isFutile` ends the wait.
+   */
+  async awaitSignals(id: string, options: CallOptions, isFutile?: () => boolean): Promise<boolean> {
+    const { driver, clock } = this.#parts
+    if (driver.isWithin?.() === true) return true
+    const { signal, deadline } = endOfCall(this.#parts, options)
+    const last = await driver.messages.findLast?.(this.#mail.name, id, SIGNAL_HEADER, options)
+    if (last === undefined) return true
+    for (let round = 0; clock.now() < deadline; round++) {
+      if (isFutile?.() === true) return false
+      await pause(this.#parts, pauseLength(PAUSES, round), signal)
+      if ((await driver.messages.inspect(this.#mail.name, last, options)) === undefined) return true
+    }
+    const message = `an earlier signal has not reached ${this.#runs.store.nameOf(id)} yet: check that a program executes its workflow, and try again`
+    throw new TroupeError('TIMEOUT', message)
   }
 
   /** Carries out a committed start whose message still waits, so that a run exists from its commit on. */
@@ -96,8 +121,9 @@ export class PostedCommands {
 
   #post(command: Posted, sending: SendOptions, options: CallOptions): Promise<Sent> {
     const { name, rules } = this.#mail
+    const marked = command.signal === undefined ? sending : { ...sending, headers: { [SIGNAL_HEADER]: '1' } }
     // The queue has no schema, so the message is no promise.
-    const message = outgoingMessage(this.#mail, command, sending, this.#parts.codec) as OutgoingMessage
+    const message = outgoingMessage(this.#mail, command, marked, this.#parts.codec) as OutgoingMessage
     return this.#parts.driver.queues.send({ name, rules }, message, options)
   }
 }

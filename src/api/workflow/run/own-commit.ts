@@ -96,10 +96,14 @@ export class OwnCommit {
   }
 
   /** Commits the record of a claimed step. A committed result takes the place of a failure. */
-  record(record: NewRecord): Promise<void> {
+  async record(record: NewRecord): Promise<void> {
     const value = required(this.#claim, 'the claim of a step')
     const own: NewRecord = this.hasResult ? { ...record, type: 'done', value: value.slice(HEAD_BYTES) } : record
-    return this.#ports.record(own, [{ type: 'set', map: CLAIMS, key: this.#key, value, ttl: KEEP_MS }])
+    const effects = [{ type: 'set', map: CLAIMS, key: this.#key, value, ttl: KEEP_MS }] as const
+    await this.#ports.record(own, effects)
+    // A killed run drops the record with its effects.
+    if (this.#ports.log.head?.state === 'killed')
+      await this.#ports.parts.driver.transactions.commit(effects[0], effects, NO_OPTIONS).catch(() => {})
   }
 
   async #read(): Promise<void> {
