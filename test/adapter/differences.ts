@@ -17,6 +17,5 @@ driver, and compares their answers. These differences remain:
 | the next of several keys, after delays, removals and changes of priority | the key that was ready first in its shard | the key that a worker found ready first |
 | a message that a lost worker had fetched and not begun | fails no attempt | fails one attempt, but not two in a row |
 | \`rate\` and \`startedAt\` of a fetched message | count from the start of its handler | count from the fetch |
-| an expired message or cached key | gone at once | never delivered or read, but counts towards a \`limit\` until a program's next upkeep |
 | a read of a map with a \`limit\` | counts as a use at once | counts up to a second later |
 `

@@ -1,6 +1,8 @@
 /** Compares PostgreSQL with the memory driver. Replay a seed: `npm run campaign -- postgres-differ --seed N --size 1`. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { completeDriver } from '../../src/contract/middleware/complete.ts'
+import { defineQueue } from '../../src/index.ts'
 import { optionOf, sizeOf } from '../campaign.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
@@ -23,6 +25,21 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL and the memory dr
   afterAll(async () => {
     await engines?.end()
     await server?.end()
+  })
+
+  test('an expired message or key takes no room, also before the next upkeep', async () => {
+    const drivers = (await engines.next()).map(({ driver }) => completeDriver(driver))
+    const [queue, payload] = [defineQueue('narrow', { limit: 1, overflow: 'reject' }), new Uint8Array(1)]
+    const message = { key: '', payload, headers: {}, delay: 0, ttl: 10, priority: 0, deduplication: undefined }
+    for (const { queues, maps, expiry } of drivers) {
+      await queues.send(queue, message, {})
+      await maps.set('cache', 'lasting', payload, {})
+      await maps.set('cache', 'brief', payload, { ttl: 10 })
+      await engines.advance(20, [])
+      await queues.send(queue, message, {})
+      while (await expiry.trim?.('cache', { keys: 1 }, {}));
+      expect(await maps.get('cache', 'lasting', {})).toBeDefined()
+    }
   })
 
   for (const [kind, steps] of Object.entries(KINDS)) {

@@ -29,8 +29,11 @@ const SHARDS = 1
 const COLUMNS = `id, coalesce(long_key, key) AS key, payload, headers::text, priority, attempts, death, consumer, progress,
   first_error AS "firstError", last_error AS "lastError", sent_at::float8 AS "sentAt", due_at::float8 AS "dueAt",
   died_at::float8 AS "diedAt", taken_at::float8 AS "takenAt", @.shown(state, due_at) AS state`
+/** `troupe migrate --check` also reads tables of version 3. They lack `long_key`, so the outer column counts there. */
 const PEEK: Statement = {
-  text: `SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND @.shown(state, due_at) = $2 AND id > $3 ORDER BY id LIMIT $4`,
+  text: `SELECT page.* FROM (SELECT NULL::bytea AS long_key) older, LATERAL (
+    SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND @.shown(state, due_at) = $2 AND id > $3 ORDER BY id LIMIT $4
+  ) page ORDER BY id`,
   isWrite: false,
 }
 const INSPECT: Statement = {

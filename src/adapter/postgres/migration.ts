@@ -124,6 +124,8 @@ export const VERSIONS: readonly string[] = CHANGES.map((change, at) =>
   at === 3 ? OLD_OBJECTS + OLD_IDENTITIES + NEIGHBOURS + change + lastStepOf(CHANGES.slice(0, 4).join('')) : change,
 )
 
+/** The oldest tables whose data this driver can list and count, as `troupe migrate --check` does. */
+const LISTED_VERSION = 3
 /** How long one statement tries to lock the tables. Its error then tells which one is busy. */
 const LOCKING_MS: Millis = 2000
 const HAS_TABLES: Statement = {
@@ -146,6 +148,7 @@ export async function prepareSchema(
   try {
     let present = await versionOf(database, signal)
     if (!isCurrent(present)) {
+      if (present?.codec) checkCodec(schema, codec, present.codec)
       if (!mayChange) throw unprepared(schema, present)
       const text = `SET LOCAL statement_timeout = 0; ${upgradeOf(VERSIONS, { schema, codec, patienceMs: LOCKING_MS })}`
       await checkWritable(database, signal, false)
@@ -183,7 +186,7 @@ function unprepared(schema: string, present: Version | undefined): TroupeError {
     return new TroupeError('NOT_FOUND', message, { details: { schema } })
   }
   const message = `an older version of Troupe has made the tables in the schema '${schema}'. Its programs can go on after an upgrade of the tables: with this version, ${remedy}`
-  return new TroupeError('VERSION_SKEW', message, { details: { schema } })
+  return new TroupeError('VERSION_SKEW', message, { details: { schema, canList: present.version >= LISTED_VERSION } })
 }
 
 /** The form in which the tables have values. */

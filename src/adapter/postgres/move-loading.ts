@@ -163,15 +163,18 @@ export class Loading {
     ])
   }
 
-  #group({ topic, group, offsets }: Item<'group'>): Promise<unknown> {
-    const state = newGroup(group, offsets.map(Number), Date.now())
+  #group({ topic, group, offsets, expires }: Item<'group'>): Promise<unknown> {
+    const state = {
+      ...newGroup(group, offsets.map(Number), Date.now()),
+      ...(expires !== undefined && { keepMs: expires }),
+    }
     return this.#run('load_group', [
       topic,
       bytesOf(group),
       state.id,
       rosterOf(state),
       numbersArray(offsets),
-      state.keepMs,
+      Math.ceil(state.keepMs),
     ])
   }
 }

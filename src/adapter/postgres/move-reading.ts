@@ -15,7 +15,7 @@ import type {
 import { WAITING_FOR_CHILDREN } from '../../contract/convention/flow.ts'
 import { messageId } from '../../contract/convention/message.ts'
 import type { Database, Statement } from './database.ts'
-import { bytesArray, bytesOf, textOf } from './encoding.ts'
+import { bytesArray, bytesOf, numbersArray, textOf } from './encoding.ts'
 import { CHILD_COLUMNS, type ChildRow, endOf } from './flows.ts'
 import { END_OF_MAP, keyPages, readKeyPage } from './key-pages.ts'
 import { NEVER } from './schema/flow-outcomes.ts'
@@ -44,23 +44,31 @@ const FIND = reading(`SELECT g.at::int, e.* FROM unnest($1::text[], $2::bytea[])
 
 const CHANGES = reading(`SELECT * FROM @.changes_since($1, ${PAGE_ROWS})`)
 
+const PLACES = reading(`SELECT id::float8, coalesce(place, id)::float8 AS place FROM @.messages m
+  WHERE queue = $1 AND id > $2 ORDER BY m.id LIMIT ${10 * PAGE_ROWS}`)
+
+/** Lists the rows of a table that belong to the messages `$2` of the queue `$1`. */
+const ofMessages = (table: string, column: string): string => `unnest($2::bigint[]) WITH ORDINALITY g(item, at)
+  CROSS JOIN LATERAL (SELECT * FROM @.${table} WHERE queue = $1 AND ${column} = item OFFSET 0)`
+
 /** A flow whose last children have ended at once is due, although its row says so only after a visit. */
 const MESSAGES = paged(
-  `SELECT id, coalesce(long_key, key) AS key, coalesce(long_deduplication, deduplication) AS deduplication, payload,
+  `SELECT at::int, id, coalesce(long_key, key) AS key, payload,
+    CASE WHEN deduplication IS NOT NULL THEN coalesce(long_deduplication, deduplication) END AS deduplication,
     octet_length(payload) AS size, headers::text, priority, state, death, attempts,
     progress, first_error AS "firstError", last_error AS "lastError", sent_at::float8 AS "sentAt",
     CASE WHEN due_at >= ${NEVER} AND @.has_all_children(queue, id) THEN sent_at ELSE due_at END::float8 AS "dueAt",
     expires_at::float8 AS "expiresAt", died_at::float8 AS "diedAt"
-  FROM @.messages WHERE queue = $1 AND id > $2`,
-  'id',
+  FROM ${ofMessages('messages', 'id')} m`,
+  'at',
 )
-const FLOWS = reading(`SELECT c.flow AS id, coalesce(f.long_name, f.name) AS name, ${CHILD_COLUMNS} FROM @.children c
-  JOIN @.flows f ON f.queue = c.queue AND f.message = c.flow
-  WHERE c.queue = $1 AND c.flow BETWEEN $2 AND $3 ORDER BY c.flow, c.child`)
+const FLOWS = reading(`SELECT c.flow AS id, coalesce(f.long_name, f.name) AS name, ${CHILD_COLUMNS}
+  FROM ${ofMessages('children', 'flow')} c JOIN @.flows f ON f.queue = c.queue AND f.message = c.flow
+  ORDER BY c.flow, c.child`)
 const PARENTS =
   reading(`SELECT p.message AS id, f.queue, coalesce(f.long_name, f.name) AS name, p.child, p.if_dead AS "ifDead"
-  FROM @.parents p JOIN @.flows f ON f.queue = p.flow_queue AND f.message = p.flow
-  WHERE p.queue = $1 AND p.message BETWEEN $2 AND $3 ORDER BY p.flow, p.child`)
+  FROM ${ofMessages('parents', 'message')} p JOIN @.flows f ON f.queue = p.flow_queue AND f.message = p.flow
+  ORDER BY p.flow, p.child`)
 const WINDOWS = paged(
   `SELECT id, coalesce(long_id, id) AS whole, until::float8, octet_length(id) AS size,
     (SELECT coalesce(long_key, key) FROM @.messages m WHERE m.queue = k.queue AND m.id = k.message) AS key
@@ -129,6 +137,7 @@ export async function changesOf(
 }
 
 interface MessageRow extends Pick<MovedMessage, 'payload' | 'priority' | 'attempts' | 'sentAt' | 'dueAt'> {
+  readonly at: number
   readonly id: bigint
   readonly key: Uint8Array | null
   readonly headers: string
@@ -147,13 +156,13 @@ export async function* messagesOf(
   queue: string,
   call: CallOptions,
 ): AsyncGenerator<(MovedMessage | MovedWindow)[]> {
-  for (let known = 0n; ; ) {
-    const rows = await database.query<MessageRow>(call, MESSAGES, [queue, known])
-    const last = rows.at(-1)?.id
-    if (last === undefined) break
-    const links = await linksOf(database, [queue, known + 1n, last], call)
+  const ids = await idsInOrder(database, queue, call)
+  for (let done = 0; done < ids.length; ) {
+    const asked = numbersArray(ids.slice(done, done + PAGE_ROWS))
+    const rows = await database.query<MessageRow>(call, MESSAGES, [queue, asked])
+    const links = await linksOf(database, [queue, numbersArray(rows.map(({ id }) => id))], call)
     yield rows.map((row) => ({ ...movedMessage(database, queue, row), ...links(row.id) }))
-    known = last
+    done += rows.at(-1)?.at ?? PAGE_ROWS
   }
   for (let from: Uint8Array = new Uint8Array(0); ; ) {
     type Row = { id: Uint8Array; whole: Uint8Array; key: Uint8Array | null; until: number }
@@ -171,23 +180,35 @@ export async function* messagesOf(
   }
 }
 
+/** A replaced message keeps its id, but has a later place. No index has that order. */
+async function idsInOrder(database: Database, queue: string, call: CallOptions): Promise<number[]> {
+  type Row = { id: number; place: number }
+  const pages: Row[][] = []
+  for (let last: number | undefined = 0; last !== undefined; last = pages.at(-1)?.at(-1)?.id)
+    pages.push(await database.query<Row>(call, PLACES, [queue, last]))
+  return pages
+    .flat()
+    .sort((one, other) => one.place - other.place)
+    .map(({ id }) => id)
+}
+
 type Links = Pick<MovedMessage, 'flow' | 'parents'>
 
-/** Reads how the messages from one id to another are linked to flows. */
+/** Reads how some messages are linked to flows. */
 async function linksOf(
   database: Database,
-  range: readonly [queue: string, first: bigint, last: bigint],
+  asked: readonly [queue: string, ids: Uint8Array],
   call: CallOptions,
 ): Promise<(id: bigint) => Links> {
   type Named = { id: bigint; name: Uint8Array }
   const flows = new Map<bigint, { name: string; ends: NonNullable<Links['flow']>['ends'][number][] }>()
-  for (const { id, name, ...child } of await database.query<Named & ChildRow>(call, FLOWS, range)) {
+  for (const { id, name, ...child } of await database.query<Named & ChildRow>(call, FLOWS, asked)) {
     const flow = flows.get(id) ?? { name: textOf(name), ends: [] }
     flow.ends.push(endOf(child))
     flows.set(id, flow)
   }
   const parents = new Map<bigint, MovedParent[]>()
-  for (const { id, name, queue, child, ifDead } of await database.query<Named & MovedParent>(call, PARENTS, range))
+  for (const { id, name, queue, child, ifDead } of await database.query<Named & MovedParent>(call, PARENTS, asked))
     parents.set(id, [...(parents.get(id) ?? []), { queue, flow: textOf(name), child, ifDead }])
   return (id) => ({ flow: flows.get(id), parents: parents.get(id) ?? [] })
 }

@@ -11,7 +11,7 @@ import type {
   QueueSize,
 } from '../../contract/contract.ts'
 import type { Database, Statement } from './database.ts'
-import { AS_ENCODED } from './encoding.ts'
+import { AS_ENCODED, bytesOf } from './encoding.ts'
 import { Loading } from './move-loading.ts'
 import { changesOf, findKeys, holdsOf, keysOf, messagesOf } from './move-reading.ts'
 import { type PostgresNotifier, topicOf } from './notifier.ts'
@@ -38,7 +38,13 @@ const QUEUES: Statement = {
 }
 const SIZE: Statement = {
   text: `SELECT count(*) FILTER (WHERE state <> 'dead')::float8 AS living, count(*) FILTER (WHERE state = 'dead')::float8 AS dead,
-    (SELECT count(*)::float8 FROM @.consumer_states($1)) AS consumers FROM @.messages WHERE queue = $1`,
+    (SELECT count(*)::float8 FROM @.consumer_states($1)) AS consumers,
+    EXISTS (SELECT FROM @.known WHERE queue = $1 AND until > (SELECT @.clock())) AS "hasWindows"
+    FROM @.messages WHERE queue = $1`,
+  isWrite: false,
+}
+const EXPIRY: Statement = {
+  text: 'SELECT roster FROM @.topic_groups WHERE topic = $1 AND name = $2',
   isWrite: false,
 }
 const RAISE: Statement = { text: 'SELECT @.raise_numbers($1)', isWrite: false }
@@ -65,6 +71,10 @@ export function postgresMigration(database: Database, notifier: Pick<PostgresNot
     size: async (queue, call) => required((await database.query<QueueSize>(call, SIZE, [queue]))[0], 'a count'),
     raise: async (number, call) => void (await database.query(call, RAISE, [number])),
     messages: (queue, call) => messagesOf(database, queue, call),
+    expiry: async (topic, group, call) => {
+      const [row] = await database.query<{ roster: string }>(call, EXPIRY, [topic, bytesOf(group)])
+      return row && JSON.parse(row.roster).keepMs
+    },
     holds: (call) => holdsOf(database, call),
     highest: async (call) => (await database.query<{ number: bigint }>(call, HIGHEST, []))[0]?.number ?? 0n,
     load: (items, options) => new Loading(database, options).load(items),
@@ -74,7 +84,7 @@ export function postgresMigration(database: Database, notifier: Pick<PostgresNot
 function movedRules(row: string | null): Pick<MovedQueue, 'rules' | 'isSingleUnknown'> {
   if (row === null) return { rules: undefined }
   const rules = rulesOfRow(row)
-  return !rules.single && JSON.parse(row).is_single === null ? { rules, isSingleUnknown: true } : { rules }
+  return !rules.single && JSON.parse(row).is_single !== false ? { rules, isSingleUnknown: true } : { rules }
 }
 
 async function mark(

@@ -59,6 +59,8 @@ export interface QueueSize {
   readonly living: number
   readonly dead: number
   readonly consumers: number
+  /** Whether deduplication ids are in use, also those of finished messages. */
+  readonly hasWindows?: boolean
 }
 
 /** A message that is not done. If a worker has it, it counts as waiting, and that attempt does not count. */
@@ -145,7 +147,13 @@ export type MovedItem =
       readonly end: bigint
     }
   /** Creates a consumer group or moves it. `offsets` has the next offset to read for each partition. */
-  | { readonly type: 'group'; readonly topic: string; readonly group: string; readonly offsets: readonly bigint[] }
+  | {
+      readonly type: 'group'
+      readonly topic: string
+      readonly group: string
+      readonly offsets: readonly bigint[]
+      readonly expires?: Millis | undefined
+    }
   /** Deletes a map, a queue with its schedules, or a topic with its groups, whoever still listens to them. */
   | { readonly type: 'drop'; readonly kind: 'map' | 'queue' | 'topic'; readonly name: string }
   /** Deletes all locks, leases and keys of leases. */
@@ -211,6 +219,8 @@ export interface Migration {
   size?(queue: string, options: CallOptions): Promise<QueueSize>
   /** Like the item `'floor'`, for an engine that is open. Omit this method if its ids cannot equal those of another engine. */
   raise?(number: bigint, options: CallOptions): Promise<void>
+  /** Tells how long a consumer group keeps its offsets without a member; undefined if that is unknown. */
+  expiry?(topic: string, group: string, options: CallOptions): Promise<Millis | undefined>
   /** Lists the permits that programs have. */
   holds(options: CallOptions): Promise<readonly MovedHold[]>
   /** Returns a number that no revision, fencing token or number of a message so far exceeds. */

@@ -9,7 +9,15 @@ import { postgres } from '../../../src/adapter/postgres/postgres.ts'
 import { CARRIED } from '../../../src/adapter/postgres/schema/program-tables.ts'
 import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
-import { defineMap, defineQueue, defineTopic, defineWorkflow, open, type Troupe } from '../../../src/index.ts'
+import {
+  defineEntity,
+  defineMap,
+  defineQueue,
+  defineTopic,
+  defineWorkflow,
+  open,
+  type Troupe,
+} from '../../../src/index.ts'
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
@@ -54,6 +62,7 @@ async function driverOf({ url }: Engine): Promise<CompleteDriver> {
 async function rulesIn(engine: Engine): Promise<unknown> {
   const { migration, topicAdmin, schedules } = await driverOf(engine)
   const plans = (await schedules.schedules(PATIENT)).map((each) => ({ ...each, payload: [...each.payload] }))
+  expect(await migration?.expiry?.('plain', 'yearly', PATIENT)).toBe(400 * DAY)
   return [await migration?.queues(PATIENT), await topicAdmin.topics(PATIENT), plans]
 }
 
@@ -85,7 +94,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     await endAll()
   })
 
-  test('keeps each rule of queues, topics and schedules in both directions', async () => {
+  test('keeps each rule of queues, topics, groups and schedules in both directions', async () => {
     const [own, other] = [await engineOf('troupe', server), await engineOf('postgres', server)]
     const [troupe, driver] = [await own.open(), await driverOf(own)]
     const content = { key: 'k', payload: new Uint8Array(1), headers: {} }
@@ -96,7 +105,12 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     }
     await driver.queueAdmin.pause('limit', true, PATIENT)
     await driver.topics.publish({ name: 'news', rules: TOPIC_RULES }, content, PATIENT)
-    await troupe.topic(defineTopic('plain')).publish(1, PATIENT)
+    const plain = troupe.topic(defineTopic('plain'))
+    await plain.publish(1, PATIENT)
+    for await (const batch of plain.subscribe({ group: 'yearly', from: 'earliest', expires: 400 * DAY })) {
+      await batch.commit()
+      break
+    }
     const options = {
       value: 'v',
       headers: { a: 'b' },
@@ -141,6 +155,65 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     }
     const used = [...keys.values()].flatMap((each) => [...each])
     expect([used.length, new Set(used).size]).toEqual([4, 4])
+  })
+
+  test.for([
+    ['postgres', 'troupe'],
+    ['troupe', 'postgres'],
+  ] as const)(
+    'keeps the place of a replaced message, and the owner of a redriven id, from %s to %s',
+    async ([from, to]) => {
+      const [source, target] = [await engineOf(from, server), await engineOf(to, server)]
+      const replacing = (id: string) => ({ key: 'k', deduplicate: { id, mode: 'replace' } }) as const
+      const before = (await source.open()).queue(orders)
+      await before.send('redriven', replacing('a'))
+      const worker = before.work(() => Promise.reject(new Error('no way')))
+      await until(async () => (await before.stats()).dead === 1)
+      await worker.drain()
+      for (const value of ['a1', 'b1', 'c1', 'b2']) await before.send(value, replacing(value.charAt(0)))
+      await before.redrive()
+      expect(await migrate(source.url, target.url)).toEqual(SWITCHED)
+      const [after, handled] = [(await target.open()).queue(orders), [] as string[]]
+      await after.send('a2', replacing('a'))
+      after.work(({ value }) => void handled.push(value))
+      await until(() => handled.length === 4)
+      expect(handled).toEqual(['redriven', 'c1', 'b2', 'a2'])
+    },
+  )
+
+  test('keeps the idempotency keys of steps and timers', async () => {
+    const keys = new Map<string, Set<string>>()
+    const fail = (kind: string, key: string): never => {
+      keys.set(kind, new Set(keys.get(kind)).add(key))
+      throw new Error('the bank is down')
+    }
+    const payment = defineWorkflow('payment', (run) =>
+      run.step('pay', (step) => fail('step', step.idempotencyKey), { maxAttempts: 1000 }),
+    )
+    const account = defineEntity('account', {
+      state: () => ({}),
+      handlers: {
+        open: (self) => void self.setTimer('charge', { delay: 1 }),
+        charge: (self) => fail('timer', self.idempotencyKey('fee')),
+      },
+    })
+    const definitions = { workflows: [payment], entities: [account] }
+    let source = await engineOf('postgres', server)
+    let troupe = await source.open(definitions)
+    await troupe.workflow(payment).start(undefined)
+    await troupe.entity(account, 'ann').open()
+    await until(() => keys.size === 2)
+    const first = new Map(keys)
+    for (const kind of ['troupe', 'postgres'] as const) {
+      await troupe.close()
+      keys.clear()
+      const target = await engineOf(kind, server)
+      expect(await migrate(source.url, target.url)).toEqual(SWITCHED)
+      troupe = await target.open(definitions)
+      await until(() => keys.size === 2)
+      expect(keys).toEqual(first)
+      source = target
+    }
   })
 
   test('keeps long keys, ids and names, and `ifDead`, in both directions', async () => {
@@ -228,7 +301,8 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
       .query(inSchema('older', `CREATE SCHEMA older; ${VERSIONS.slice(0, 3).join('\n')} ${data}`))
       .finally(() => client.end())
     const words = [`${server.address}?schema=older`, `${server.address}?schema=newer`]
-    expect((await migrate(...words, '--check'))[1]).toContain('VERSION_SKEW')
+    for (const flags of [[], ['--queues', '*', '--topics', '*']])
+      expect(await migrate(...words, '--check', ...flags)).toEqual([0, having('messages: 0')])
     expect(await server.run('SELECT version FROM older.about')).toBe('3')
     expect(await migrate(...words)).toEqual(SWITCHED)
     expect(await server.run("SELECT proconfig FROM pg_proc WHERE oid = 'older.changes_since'::regproc")).toContain(

@@ -8,7 +8,7 @@ export const CACHE_LIMITS: string = `
 CREATE INDEX uses_size ON @.uses (map, bytes) WHERE bytes > 0;
 
 -- Removes some of the least recently used keys, if the map exceeds a limit. Returns their number, or null if it has not
--- counted all keys yet. The keys above half of the limit of bytes go first.
+-- counted all keys yet. Expired keys go first, and then those above half of the limit of bytes.
 CREATE OR REPLACE FUNCTION @.trim_cache(in_map text, most_keys bigint, most_bytes bigint) RETURNS bigint LANGUAGE plpgsql ${PLANS} AS $$
 DECLARE
   cache @.caches%ROWTYPE;
@@ -17,6 +17,8 @@ DECLARE
   gone bigint;
 BEGIN
   ${RETURN_IF_WITHIN_LIMITS}
+  gone := (SELECT @.expire(map, places::tid[]) FROM @.expired() WHERE map = in_map);
+  IF gone > 0 THEN RETURN gone; END IF;
   IF cache.bytes > most_bytes THEN
     oldest := ARRAY(SELECT u::@.uses FROM (
       SELECT * FROM @.uses WHERE map = in_map AND bytes > 0 AND bytes > most_bytes / 2 LIMIT ${REMOVAL_KEYS}

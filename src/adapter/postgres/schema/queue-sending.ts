@@ -8,6 +8,9 @@ import { LAST_TURNS } from './queue-order.ts'
 /** The largest payload of a message. PostgreSQL returns bytes as text of twice their length, which V8 limits. */
 export const PAYLOAD_LIMIT_BYTES: number = 64 * 1024 * 1024
 
+/** The messages that count towards a limit. An expired one does not, although it waits for the next upkeep. */
+const TAKES_ROOM = "state NOT IN ('dead', 'next') AND (expires_at > (SELECT @.clock())) IS NOT FALSE"
+
 /** A message may belong to a long transaction. So `send` changes no row that others need, except for its own ids. */
 export const QUEUE_SENDING: string = `
 -- Sets the rules of a queue, which are given like its row. Returns the names of those that another definition had set
@@ -61,7 +64,7 @@ BEGIN
   IF EXISTS (SELECT FROM @.rooms r WHERE queue = in_queue AND r.most = room.most AND until >= newest + wanted) THEN
     RETURN wanted;
   END IF;
-  SELECT most - count(*) INTO free FROM @.messages WHERE queue = in_queue AND state NOT IN ('dead', 'next');
+  SELECT most - count(*) INTO free FROM @.messages WHERE queue = in_queue AND ${TAKES_ROOM};
   IF free <= 0 THEN RETURN free; END IF;
   -- A large queue may exceed its limit by a thousandth, so that it is not counted for each message.
   free := greatest(free, most / 1000);
@@ -89,7 +92,7 @@ BEGIN
     IF rules.name = '' THEN INSERT INTO @.queues (name) VALUES (NEW.queue) ON CONFLICT DO NOTHING; END IF;
     IF rules.overflow <> 'drop-oldest' OR rules.most IS NULL THEN RETURN NULL; END IF;
     oldest := ARRAY(
-      SELECT id FROM @.messages WHERE queue = NEW.queue AND state NOT IN ('dead', 'next') ORDER BY id
+      SELECT id FROM @.messages WHERE queue = NEW.queue AND ${TAKES_ROOM} ORDER BY id
       LIMIT greatest(0, -@.room(NEW.queue, rules.most, 0)) FOR UPDATE SKIP LOCKED
     );
     IF cardinality(oldest) = 0 THEN RETURN NULL; END IF;

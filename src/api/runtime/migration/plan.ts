@@ -47,10 +47,11 @@ export async function planOf({ source, target, call }: MigrationPorts): Promise<
 async function unknownRules(source: Side, call: CallOptions): Promise<string[]> {
   const migration = migrationOf(source)
   const isUsed = async (queue: string): Promise<boolean> => {
-    for await (const page of migration.messages(queue, call)) if (page.length > 0) return true
-    return (await sizeOfQueue(source, queue, call)).consumers > 0
+    const { living, dead, consumers, hasWindows = false } = await sizeOfQueue(source, queue, call)
+    return living + dead + consumers > 0 || hasWindows
   }
-  const remedy = 'If it has that rule, first let a program of this version use the queue.'
+  const remedy =
+    'If its definition lacks that rule, nothing is lost. Otherwise first let a program of this version use it.'
   const losses: string[] = []
   for (const { name, isSingleUnknown } of await migration.queues(call))
     if (isSingleUnknown === true && !OWN_NAME.test(name) && (await isUsed(name)))
@@ -69,7 +70,7 @@ export async function refuseEmpty(source: Side, call: CallOptions): Promise<void
     () => source.driver.schedules.schedules(call),
     () => leaderless(source, 'eventualMaps', call),
     () => leaderless(source, 'registers', call),
-    () => migration.holds(call),
+    () => (source.isOutdated === true ? [] : migration.holds(call)),
   ]
   for (const list of lists) if ((await list()).length > 0) return
   throw withoutData(source)

@@ -13,6 +13,8 @@ export interface Side {
   readonly label: string
   /** Whether the engine has no tables yet. Then it has no data, and answers no call. */
   readonly isBlank?: boolean
+  /** Whether its tables need an upgrade. Then it can only list and count its data. */
+  readonly isOutdated?: boolean
 }
 
 export interface MigrationPorts extends TimePorts {

@@ -4,7 +4,7 @@ import { equalBytes } from '../../../base/binary/bytes.ts'
 import type { GroupOffsets, MovedItem, NamedTopic, ReadRecord } from '../../../contract/contract.ts'
 import { type Comparison, Digest, spelled } from './digest.ts'
 import { finalGroups, recordsOf, type Stretch } from './records.ts'
-import { differs, type Load, type MigrationPorts } from './side.ts'
+import { differs, type Load, type MigrationPorts, migrationOf } from './side.ts'
 
 interface Progress {
   /** The offset of each partition up to which the records are copied and compared. */
@@ -39,13 +39,15 @@ export class TopicCopy {
 
   /** Copies the last records and the groups of a frozen source. */
   async finish(): Promise<Comparison[]> {
-    const { target, call } = this.#ports
+    const { source, target, call } = this.#ports
     await this.copy()
     const [sent, found] = [new Digest(), new Digest()]
     for (const [topic, groups] of await finalGroups(this.#ports, [...this.#topics.keys()])) {
-      await this.#load(
-        groups.map(({ group, partitions }) => ({ type: 'group', topic, group, offsets: offsetsOf(partitions) })),
-      )
+      const items = groups.map(async ({ group, partitions }): Promise<MovedItem> => {
+        const expires = await migrationOf(source).expiry?.(topic, group, call)
+        return { type: 'group', topic, group, offsets: offsetsOf(partitions), expires }
+      })
+      await this.#load(await Promise.all(items))
       addGroups(sent, topic, groups)
       addGroups(found, topic, await target.driver.topicAdmin.groups(topic, call))
     }

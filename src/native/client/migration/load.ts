@@ -161,7 +161,7 @@ export class Load {
     else if (item.type === 'record') this.#add(router.shardOf(item.topic, String(item.partition)), [recordPart(item)])
     else if (item.type === 'partition') this.#partition(item)
     else if (item.type === 'group')
-      this.#add(router.shardOf(GROUP_MAP, `${item.topic}/${item.group}`), groupParts(item))
+      this.#add(router.shardOf(GROUP_MAP, `${item.topic}/${item.group}`), groupParts(item, router.sessions.level))
     else if (item.type === 'unlock') this.#addToAll([{ kind: LOAD_PART.unlock, encode(): void {} }])
     else {
       const { map, key } = placeOfLock(item.name)

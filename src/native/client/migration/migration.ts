@@ -1,7 +1,9 @@
 /** The part of the native driver that `troupe migrate` uses: see docs/decisions/0075-a-migration-marks-each-shard.md. */
 
 import { checkInteger } from '../../../base/argument.ts'
+import { ByteReader } from '../../../base/binary/bytes.ts'
 import { lazy } from '../../../base/lazy.ts'
+import type { Millis } from '../../../base/time.ts'
 import type {
   CallOptions,
   ChangedPlaces,
@@ -17,7 +19,9 @@ import type {
   PauseOptions,
   Place,
 } from '../../../contract/contract.ts'
+import { ANSWER_HEAD_BYTES } from '../../format/command/command.ts'
 import { type Marking, MIGRATION_QUERY, readMarking } from '../../format/command/migration.ts'
+import { decodeGroupState, encodeGroup, GROUP_MAP, TOPIC_QUERY } from '../../format/command/topic.ts'
 import { LargePayloads, type PieceSizes } from '../queue/large.ts'
 import type { Router } from '../route/router.ts'
 import { findKeys, readChanges, readKeys } from './keys.ts'
@@ -85,6 +89,17 @@ export class NativeMigration implements Migration {
 
   messages(queue: string, options: CallOptions): AsyncIterable<readonly (MovedMessage | MovedWindow)[]> {
     return new QueueReader(this.#ports(), queue, options).pages()
+  }
+
+  async expiry(topic: string, group: string, options: CallOptions): Promise<Millis | undefined> {
+    await this.#shards.hashed(options)
+    const shard = this.#shards.router.shardOf(GROUP_MAP, `${topic}/${group}`)
+    const answer = await this.#shards.ask(TOPIC_QUERY.group, shard, options, (writer) =>
+      encodeGroup(writer, topic, group),
+    )
+    const reader = new ByteReader(answer, ANSWER_HEAD_BYTES)
+    if (reader.remaining > 0) decodeGroupState(reader)
+    return reader.remaining > 0 ? reader.u53() : undefined
   }
 
   async holds(options: CallOptions): Promise<readonly MovedHold[]> {

@@ -39,6 +39,7 @@ import type { LeaderMicros } from './batch.ts'
  *   no such group.
  * - `groupKeep` `[topic text, group text, lease u53, milliseconds u53]`, from level 3 on: how long the group keeps its
  *   offsets without a member, {@link GROUP_KEEP_MS} by default. `fenced` if the lease is not a member.
+ *   From level 5 on, it may also be an operator's.
  * - `withdraw` `[topic text, group text, lease u53, partition u32]`, from level 5 on, is like `leave`. But the lease may
  *   still commit in this partition, which gets its next owner when the lease ends.
  *
@@ -67,7 +68,8 @@ export const TOPIC_COMMAND = {
  * - `fetch` `[topic, partition u32, offset u53, bytes u32]` → `[ok u8, next u53, count u32, records]`, where `next` is
  *   the offset after the last record.
  * - `offsets` `[topic, partition u32, time u53]` → {@link PartitionOffsets}.
- * - `group` `[topic, group]` → `[ok u8, generation u53, state]` (see {@link GroupState}) or `absent`.
+ * - `group` `[topic, group]` → `[ok u8, generation u53, state, keepMs u53]` (see {@link GroupState}) or `absent`.
+ *   Nodes before version 0.4.0 leave `keepMs` out.
  * - `groups` `[after text, limit u32]` → `[ok u8, 0 u53, more u8, count u32, key text …]`, in the order of the keys,
  *   `topic/group`.
  * - `topics` `[after text, limit u32]` → `[ok u8, 0 u53, more u8, count u32, (topic text, settings) …]`. Every shard

@@ -7,6 +7,7 @@ import { readStoredLoss } from '../../../format/command/child-loss.ts'
 import { COMMAND, expectEnd, isCommitted, STATUS } from '../../../format/command/command.ts'
 import { isKeyed, KEY_COMMAND } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
+import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { HIGHEST_FLOOR, LOAD_PART, readSubject } from '../../../format/command/migration.ts'
 import { readBody, readWholeMessage } from '../../../format/command/moved-message.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
@@ -55,7 +56,7 @@ export function runLoad(tables: MigratedTables, { reader, end, time, lead = 0, o
   const mark = tables.migration.engineMark
   const isMeant = reader.u53() === mark?.step && mark.state === 'filling'
   outcome.revision = 0
-  outcome.status = isMeant ? admission(tables, reader, end) : STATUS.fenced
+  outcome.status = isMeant ? admission(tables, reader, end, level) : STATUS.fenced
   if (outcome.status !== STATUS.ok) return
   try {
     forEachPart(reader, end, (kind, partEnd) => {
@@ -87,12 +88,13 @@ function hasSucceeded(kind: number, status: number): boolean {
 }
 
 /** Checks the kinds of all parts, and that a range shard owns their keys. Leaves the reader where it is. */
-function admission({ intervals }: MigratedTables, reader: ByteReader, end: number): number {
+function admission({ intervals }: MigratedTables, reader: ByteReader, end: number, level: Level): number {
   const { at } = reader
   const isRanged = intervals.version > 0
   let status: number = STATUS.ok
   forEachPart(reader, end, (kind, partEnd) => {
-    const isKnown = isRanged ? IN_RANGE_SHARDS.has(kind) : ORDINARY.has(kind) || LOADERS.has(kind)
+    const isOrdinary = ORDINARY.has(kind) || (kind === TOPIC_COMMAND.groupKeep && level >= STRICT_LEVEL)
+    const isKnown = isRanged ? IN_RANGE_SHARDS.has(kind) : isOrdinary || LOADERS.has(kind)
     if (!isKnown) throw malformed(`a load for this shard cannot have a part of kind ${kind}`)
     if (isRanged && status === STATUS.ok && isKeyed(kind)) status = intervals.admission(kind, reader, partEnd)
   })

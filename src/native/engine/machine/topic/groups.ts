@@ -4,7 +4,7 @@ import { SortedNames } from '../../../../base/key/sorted-names.ts'
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, STATUS } from '../../../format/command/command.ts'
-import { CORRECTED_LEVEL, type Level } from '../../../format/command/level.ts'
+import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 import {
   encodeGroupState,
   GROUP_KEEP_MS,
@@ -102,14 +102,14 @@ export class ConsumerGroups {
     outcome.revision = group?.generation ?? 0
   }
 
-  #keep({ reader, end, outcome }: Task): void {
+  #keep({ reader, end, outcome, level }: Task): void {
     const group = this.#groups.get(readGroupKey(reader))
     const lease = reader.u53()
     const keepMs = reader.u53()
     expectEnd(reader, end)
-    const isMember = group?.has(lease) === true
-    if (isMember) group.keepMs = keepMs
-    outcome.status = isMember ? STATUS.ok : STATUS.fenced
+    const isAllowed = group !== undefined && (group.has(lease) || (lease === 0 && level >= STRICT_LEVEL))
+    if (isAllowed) group.keepMs = keepMs
+    outcome.status = isAllowed ? STATUS.ok : STATUS.fenced
     outcome.revision = group?.generation ?? 0
   }
 
@@ -209,6 +209,7 @@ export class ConsumerGroups {
     else {
       reply.u53(group.generation)
       encodeGroupState(reply, group.state)
+      reply.u53(group.keepMs)
     }
     return true
   }

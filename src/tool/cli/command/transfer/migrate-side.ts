@@ -34,6 +34,7 @@ export async function openSide(
     driver: completeDriver(driver),
     label: `${scheme}://${hosts.join(',')}${path}${schema === undefined ? '' : `?${schema}`}`,
     isBlank: false,
+    isOutdated: false,
     async create(): Promise<void> {
       if (side.isBlank) await prepare()
       side.isBlank = false
@@ -44,6 +45,7 @@ export async function openSide(
     await driver.connect?.({ prepares: false, maintains: false }).catch(async (error: unknown) => {
       if (isTroupeError(error, 'NOT_FOUND') && error.details.schema !== undefined) side.isBlank = true
       else if (isTroupeError(error, 'VERSION_SKEW') && !line.has('check')) await prepare()
+      else if (isTroupeError(error, 'VERSION_SKEW') && error.details.canList === true) side.isOutdated = true
       else throw error
     })
     return side
