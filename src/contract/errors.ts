@@ -210,3 +210,8 @@ export function outsideOnly(what: string): TroupeError {
     `${what} cannot take part in a transaction of the application: begin this call outside of \`within\``,
   )
 }
+
+export function cannotFind(driver: string): TroupeError {
+  const message = `the driver '${driver}' finds no messages by \`deduplicate\`: pass the id from \`send\``
+  return new TroupeError('UNSUPPORTED', message)
+}

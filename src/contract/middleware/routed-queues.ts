@@ -4,6 +4,7 @@ import { REQUEST_HEADER } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
 import { compareKeys } from '../../base/key/key-order.ts'
 import type { CallOptions, Delivery, FacetDriver, Facets, NamedQueue, OutgoingFlow, Queues } from '../contract.ts'
+import { cannotFind } from '../errors.ts'
 import { type Operation, operationsOf } from '../operations.ts'
 import { type CompleteDriver, completeDriver } from './complete.ts'
 import { lackingDriver } from './lacking.ts'
@@ -64,13 +65,15 @@ export class RoutedQueues {
   }
 
   /**
-   * The facet has an optional method only if each engine with this facet has it, because callers have other ways. For
-   * `reportDeaths` they have none, and ask `engineOfQueue` instead.
+   * The facet has an optional method only if each engine with this facet has it, because callers have other ways. They
+   * have none for searches, or for `reportDeaths`, where they ask `engineOfQueue` instead.
    */
   #facet(name: RoutedFacet): Facet {
     const facets = this.#having(name).map((engine) => engine[name] as object as Facet)
     const operations = operationsOf(name).filter(({ method }) =>
-      facets[method === 'reportDeaths' ? 'some' : 'every']((facet) => facet[method] !== undefined),
+      facets[['reportDeaths', 'find', 'findLast'].includes(method) ? 'some' : 'every'](
+        (facet) => facet[method] !== undefined,
+      ),
     )
     return Object.fromEntries(operations.map((operation) => [operation.method, this.#methodOf(operation)]))
   }
@@ -83,6 +86,7 @@ export class RoutedQueues {
       try {
         const engine = this.#routes.engineOf(subjectOf(args))
         for (const other of otherQueues(operation, args)) this.#checkTogether(engine, subjectOf(args), other.name)
+        if (operation.method === 'find' && engine.messages?.find === undefined) throw cannotFind(engine.name)
         return call(engine, args)
       } catch (error) {
         return failWith(operation, error)

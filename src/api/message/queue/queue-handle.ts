@@ -33,6 +33,7 @@ import type {
   Sent,
 } from '../../../contract/contract.ts'
 import { SENT_OPERATION } from '../../../contract/convention/known-outcome.ts'
+import { cannotFind } from '../../../contract/errors.ts'
 import { outside, refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkFence, checkSignal, fencedCallOf, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
@@ -325,8 +326,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     if (typeof name === 'string') return name
     const { messages } = this.#parts.driver
     if (messages.find !== undefined) return messages.find(this.name, name.deduplicate, options)
-    const text = `the driver '${this.#parts.driver.name}' finds no messages by \`deduplicate\`: pass the id from \`send\``
-    throw new TroupeError('UNSUPPORTED', text)
+    throw cannotFind(this.#parts.driver.name)
   }
 
   /**

@@ -49,3 +49,11 @@ test('a change in another engine is refused if no outbox leads there from the tr
   const drivers = { locks: engineOf({ isWithin: () => true }) }
   expect(await passing(combineDrivers(drivers as never, engineOf({})))).toEqual([])
 })
+
+test('the starts and signals of a transaction can be found beside a broker that cannot search', async () => {
+  const queues = engineOf({ messages: {} as never })
+  const { messages } = combineDrivers({ queues } as never, engineOf({}))
+  expect(await messages?.find?.('troupe/workflow/mail/a', 'run', {})).toEqual({})
+  expect(await messages?.findLast?.('troupe/workflow/mail/a', 'run', 'signal', {})).toEqual({})
+  await expect(messages?.find?.('jobs', 'a', {})).rejects.toMatchObject({ code: 'UNSUPPORTED' })
+})
