@@ -12,7 +12,7 @@ const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) 
 
 describe.skipIf(Postgres.programs() === undefined)('a backlog in PostgreSQL (skipped without it)', () => {
   let server: Postgres
-  let troupe: Troupe
+  let troupe: Pick<Troupe, 'queue' | 'close'>
   beforeAll(async () => {
     server = await Postgres.start('autovacuum=off')
     const driver = postgres(server.address)

@@ -60,7 +60,7 @@ describe.skipIf(Postgres.programs() === undefined)('the connections to PostgreSQ
       const write = () =>
         database.attempt({ ...ENDLESS, answerMs: 20 }, [], database.calls.closing).catch(({ code }) => code)
       await expect.poll(write).toBe('OVERLOADED')
-      await expect(database.query({ timeout: 300 }, ENDLESS, [])).rejects.toThrow()
+      await expect(database.query({ timeout: 300 }, ENDLESS, [])).rejects.toThrow('PostgreSQL')
       await until(async () => (await count(SLEEPING)) === 0)
     },
   )

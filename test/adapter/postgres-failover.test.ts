@@ -92,7 +92,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     await driver.connect?.({ ...PATIENT, maintains: false })
     await pair.standby.kill()
     ends.push(() => pair.standby.restart())
-    for (const _ of [1, 2, 3]) await expect(driver.ping?.({ timeout: 200 })).rejects.toThrow()
+    for (const _ of [1, 2, 3]) await expect(driver.ping?.({ timeout: 200 })).rejects.toThrow('PostgreSQL')
     await expect.poll(() => pair.run(`SELECT count(*) ${WAITERS}`)).toBe('0')
   })
 

@@ -52,8 +52,9 @@ describe.skipIf(Postgres.programs() === undefined)('jobs in PostgreSQL (these te
     const other = await driver.queues.send({ name: 'jobs' }, message, {})
     const deliveries = driver.queues.consume({ name: 'jobs' }, { consumer: 'c', credit: 8, begins: true })
     let fetched = 0
-    for await (const { id, begin } of deliveries) {
-      if (id === poison.id && begin !== undefined) await new Promise<void>(begin)
+    for await (const delivery of deliveries) {
+      const begin = delivery.begin?.bind(delivery)
+      if (delivery.id === poison.id && begin !== undefined) await new Promise<void>(begin)
       if (++fetched === 8) break
       if (fetched % 2 === 0) await server.run('UPDATE suspects.messages SET lease_ends = 0')
     }

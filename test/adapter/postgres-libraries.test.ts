@@ -29,12 +29,13 @@ const start = () => open({ driver: engine, workflows: [echo] })
 
 async function succeeds(words: readonly string[], environment = {}): Promise<void> {
   const { code, stdout, stderr } = await new OsProcess(process.execPath, words, environment).ended
-  expect(code, stdout + stderr).toBe(0)
+  if (code !== 0) throw new Error(stdout + stderr)
 }
 
 describe.skipIf(Postgres.programs() === undefined)('database libraries (skipped without PostgreSQL)', () => {
   beforeAll(async () => {
-    expect(existsSync(join(FOLDER, 'node_modules/.package-lock.json')) || installIn(FOLDER)).toBe(true)
+    if (!existsSync(join(FOLDER, 'node_modules/.package-lock.json')) && !installIn(FOLDER))
+      throw new Error('npm could not install the libraries')
     // Prisma would look for updates, and download an engine that `generate` does not use.
     const offline = { CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: process.execPath }
     const prisma = join(FOLDER, 'node_modules/prisma/build/index.js')
@@ -53,7 +54,7 @@ describe.skipIf(Postgres.programs() === undefined)('database libraries (skipped 
   })
 
   test('the type of each transaction fits `within`', () =>
-    succeeds([join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', FOLDER]))
+    expect(succeeds([join(root, 'node_modules/@typescript/native/bin/tsc'), '-p', FOLDER])).resolves.toBeUndefined())
 
   describe.each(LIBRARY_NAMES)('%s', (title) => {
     const name = title.replaceAll(/\W/g, '-')

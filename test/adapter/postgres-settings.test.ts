@@ -96,7 +96,7 @@ describe.skipIf(Postgres.programs() === undefined)('a shared PostgreSQL database
     const defaults = { ...pg.defaults }
     ends.push(() => Object.assign(pg.defaults, defaults))
     Object.assign(pg.defaults, { binary: true, query_timeout: 1 })
-    await expectToWork()
+    await expect(expectToWork()).resolves.toBeUndefined()
   })
 
   test.skipIf(!Pgbouncer.isHere)(
@@ -145,7 +145,7 @@ describe.skipIf(Postgres.programs() === undefined)('a shared PostgreSQL database
     }
     expect((await sql('SELECT FROM @.records')).rowCount).toBe(1)
     const seen: string[] = []
-    troupe.queue(jobs).work(({ key = '', value }) => void seen.push(`${key}${value}`))
+    troupe.queue(jobs).work(({ key, value }) => void seen.push(key + String(value)))
     await expect.poll(() => seen.toSorted()).toEqual([TEXT, `a${TEXT}`])
   })
 

@@ -23,7 +23,7 @@ async function connect(address = server.address) {
     for await (const { value } of queue.peek()) values.push(value)
     return values
   }
-  return { within: engine.within, troupe, queue, stored }
+  return { within: engine.within.bind(engine), troupe, queue, stored }
 }
 
 async function begin(sql = 'BEGIN', address = server.address): Promise<Client> {

@@ -60,7 +60,7 @@ export function upgradeOf(versions: readonly string[], { schema, codec, patience
   const changes = versions.map((change, at) => `IF present <= ${at} THEN EXECUTE $change$${change}$change$; END IF;`)
   const locked = versions.map((change, at) => {
     const tables = new Set(Array.from(change.matchAll(LOCKING), ([, table, indexed]) => table ?? indexed))
-    return `present <= ${at} AND relname = ANY ('{${[...tables]}}')`
+    return `present <= ${at} AND relname = ANY ('{${[...tables].join()}}')`
   })
   const text = `-- Creates the tables of Troupe, or upgrades them to version ${versions.length}.
 DO $setup$

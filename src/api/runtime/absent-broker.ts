@@ -29,7 +29,8 @@ type Ports = Pick<TroupeParts, 'clock' | 'scheduler' | 'random' | 'log'>
 /** Wraps a driver whose `connect` then rejects only if the broker refuses it. */
 export function mayBeAbsent(driver: FacetDriver, ports: Ports): FacetDriver {
   const contact = new Contact(driver, ports)
-  const { name, lacks = [], emulates = [], status, outcome, checkOutgoing, isWithin, queueLengths, ping } = driver
+  const { name, lacks = [], emulates = [] } = driver
+  const [status, queueLengths] = [driver.status?.bind(driver), driver.queueLengths?.bind(driver)]
   const facets = FACET_NAMES.map((each) => {
     const facet = driver[each] as object as Facet | undefined
     const present = operationsOf(each).filter(({ method }) => facet?.[method] !== undefined)
@@ -40,12 +41,12 @@ export function mayBeAbsent(driver: FacetDriver, ports: Ports): FacetDriver {
     lacks,
     emulates,
     ...facetsOf(Object.fromEntries(facets)),
-    ...(outcome && { outcome: outcome.bind(driver) }),
-    ...(checkOutgoing && { checkOutgoing: checkOutgoing.bind(driver) }),
-    ...(isWithin && { isWithin: isWithin.bind(driver) }),
-    ...(status && { status: (call) => contact.ask(() => status.call(driver, call)) }),
-    ...(queueLengths && { queueLengths: (call) => contact.ask(() => queueLengths.call(driver, call)) }),
-    ...((ping ?? !status) && { ping: (call) => contact.ask(async () => driver.ping?.(call)) }),
+    ...(driver.outcome && { outcome: driver.outcome.bind(driver) }),
+    ...(driver.checkOutgoing && { checkOutgoing: driver.checkOutgoing.bind(driver) }),
+    ...(driver.isWithin && { isWithin: driver.isWithin.bind(driver) }),
+    ...(status && { status: (call) => contact.ask(() => status(call)) }),
+    ...(queueLengths && { queueLengths: (call) => contact.ask(() => queueLengths(call)) }),
+    ...((driver.ping !== undefined || !status) && { ping: (call) => contact.ask(async () => driver.ping?.(call)) }),
     connect: (options) => contact.connect(options),
     settled: async () => driver.settled?.(),
     close: () => contact.close(),

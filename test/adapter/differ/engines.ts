@@ -107,7 +107,7 @@ function takeFromMemory(this: Engine, ...wish: Wish): Promise<Delivery[]> {
 
 /** Lets the consumer ask once. Only the answer of that statement tells that no further message comes. */
 async function takeFromPostgres(this: Engine, ...wish: Wish): Promise<Delivery[]> {
-  const { attempt } = Database.prototype
+  const attempt = Reflect.get(Database.prototype, 'attempt')
   let count: number | undefined
   Database.prototype.attempt = async function <Row extends object>(
     this: Database,

@@ -39,7 +39,7 @@ export const LOCK_STEPS: Steps<'acquire' | 'unlock' | 'verify'> = {
   verify: [
     1,
     ({ driver, requests }) =>
-      Promise.all(requests.map(({ hold }) => hold && driver.locks.verify(hold.name, hold.token, {}))),
+      Promise.all(requests.map(async ({ hold }) => hold && driver.locks.verify(hold.name, hold.token, {}))),
   ],
 }
 

@@ -6,7 +6,12 @@ import { all, Draw, noise, type Side, type Steps } from './side.ts'
 
 /** The long keys begin alike, and lie around the lengths from which PostgreSQL shortens or refuses them. */
 const KEYS = [
-  ...['a', 'a\0', 'b', '\uffff', '😀', 'k'.repeat(4096)],
+  'a',
+  'a\0',
+  'b',
+  '\uffff',
+  '😀',
+  'k'.repeat(4096),
   ...[2015, 2016, 2048, 2049, 2680, 3000, 4096].map(noise),
   ...['!', 'a', '~'].flatMap((end) => [noise(4095) + end, noise(2100) + end]),
 ]
@@ -25,7 +30,7 @@ function rangeOf(draw: Draw): KeyRange {
 }
 
 function optionsOf(side: Side, draw: Draw, place: readonly string[]): WriteOptions {
-  const ifRevision = draw.of(0n, side.revisions.get(`${place}`) ?? 0n)
+  const ifRevision = draw.of(0n, side.revisions.get(place.join()) ?? 0n)
   const expiry = { ...draw.maybe(0.3, { ttl: draw.of(1, 1000, 9000) }), ...draw.maybe(0.2, { keepTtl: true }) }
   return side.say({ ...expiry, ...draw.maybe(0.25, { ifRevision }), ...fenceOf(side, draw) })[0]
 }
@@ -51,7 +56,7 @@ async function write(side: Side, draw: Draw): Promise<unknown> {
     const by = draw.of(0, 1, -7, 70_000, Number.MAX_SAFE_INTEGER)
     return atomics.increment(...place, ...side.say(by, { ...unconditional, ...bounds }))
   }
-  return void side.revisions.set(`${place}`, (await maps.set(...place, value, options)).revision)
+  return void side.revisions.set(place.join(), (await maps.set(...place, value, options)).revision)
 }
 
 async function commitAfterScan(side: Side, draw: Draw): Promise<unknown> {

@@ -34,7 +34,7 @@ export async function differenceOf(engines: Engines, steps: Steps, seed: number)
   let best = await run(engines, { steps, seed, calls, looks: LOOKS.first })
   if (best === undefined) return undefined
   for (const size of [16, 8, 4, 2, 1]) {
-    for (let at = best.made.length - size; at >= 0; at = Math.min(at, best.made.length) - size)
+    for (let at: number = best.made.length - size; at >= 0; at = Math.min(at, best.made.length) - size)
       best = (await run(engines, { steps, seed, calls: best.made.toSpliced(at, size), looks: LOOKS.later })) ?? best
   }
   return [`seed ${seed}`, ...best.lines].join('\n')

@@ -18,8 +18,8 @@ export type Step = (side: Side, draw: Draw) => unknown
 export type Steps<Name extends string = string> = Readonly<Record<Name, readonly [weight: number, step: Step]>>
 
 export class Draw extends SeededRandom {
-  of<const Item>(...items: readonly Item[]): Item {
-    return items[Math.floor(this.next() * items.length)] as Item
+  of<const Items extends readonly unknown[]>(...items: Items): Items[number] {
+    return items[Math.floor(this.next() * items.length)]
   }
 
   /** Returns the options with this probability. */
@@ -105,7 +105,7 @@ export class Side {
 
   /** An error that a driver has written may contain ids. */
   #bytes(bytes: Buffer): string {
-    return this.#text(bytes[0] === 123 ? JSON.parse(`${bytes}`).name : `x${bytes.toString('hex')}`)
+    return this.#text(bytes[0] === 123 ? JSON.parse(bytes.toString()).name : `x${bytes.toString('hex')}`)
   }
 
   #text(text: string): string {

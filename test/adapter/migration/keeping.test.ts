@@ -253,7 +253,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     }
     const switched = migrate(source.url, target.url)
     await until(async () => (await server.run(`SELECT state FROM ${schema}.marks`)) === 'frozen')
-    for (const client of clients) await client.query('COMMIT').finally(() => client.end())
+    for (const client of clients) await client.query('COMMIT').finally(() => void client.end())
     expect(await switched).toEqual(SWITCHED)
     expect(await (await target.open()).queue(orders).stats()).toMatchObject({ waiting: 3 })
   })
@@ -299,7 +299,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
       INSERT INTO @.queues (name) VALUES ('orders')`
     await client
       .query(inSchema('older', `CREATE SCHEMA older; ${VERSIONS.slice(0, 3).join('\n')} ${data}`))
-      .finally(() => client.end())
+      .finally(() => void client.end())
     const words = [`${server.address}?schema=older`, `${server.address}?schema=newer`]
     for (const flags of [[], ['--queues', '*', '--topics', '*']])
       expect(await migrate(...words, '--check', ...flags)).toEqual([0, having('messages: 0')])

@@ -3,7 +3,7 @@
 /** Returns the names that some SQL gives to tables or functions, as an array of SQL. The schema may have others too. */
 export function namesIn(sql: string, kind: 'TABLE' | 'FUNCTION'): string {
   const found = sql.matchAll(new RegExp(`(?:${kind} @\\.|RENAME TO )(\\w+)`, 'g'))
-  return `'{${[...new Set(Array.from(found, ([, name]) => name))]}}'::name[]`
+  return `'{${[...new Set(Array.from(found, ([, name]) => name))].join()}}'::name[]`
 }
 
 /** In a publication, PostgreSQL refuses to update or delete rows of a table that has no replica identity. */

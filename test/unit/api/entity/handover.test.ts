@@ -257,6 +257,6 @@ test('a program that asks for its locks late gets its shards after a short pause
   await pass(100)
   delay = 0
   await pass(1600)
-  const owners = (await driver.locks.locks({})).map(({ holders }) => `${holders[0]?.value}`)
+  const owners = (await driver.locks.locks({})).map(({ holders }) => holders[0]?.value.join())
   expect(new Set(owners).size).toBe(2)
 })

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { isTroupeError } from '../../../../src/base/error.ts'
 import type { FacetDriver } from '../../../../src/contract/contract.ts'
 import { combineDrivers } from '../../../../src/contract/middleware/combined.ts'
 import { completeDriver } from '../../../../src/contract/middleware/complete.ts'
@@ -29,8 +30,7 @@ async function passing(engine: ReturnType<typeof combineDrivers>): Promise<strin
       await invoke(operation, driver[operation.facet] as object as Facet, [{ name: 'a' }])
       if (!READS.test(name)) passed.push(name)
     } catch (error) {
-      expect(error).toMatchObject({ code: 'UNSUPPORTED', message: expect.stringContaining('`within`') })
-      expect(name).not.toMatch(READS)
+      if (READS.test(name) || !isTroupeError(error, 'UNSUPPORTED') || !error.message.includes('`within`')) throw error
     }
   }
   return passed

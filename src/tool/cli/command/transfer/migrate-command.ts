@@ -61,12 +61,14 @@ again without --prepare.`,
     async function* withSource(source: Side): AsyncGenerator<Result> {
       if (source.isBlank === true) throw withoutData(source)
       if (!line.has('cancel')) await refuseEmpty(source, call)
-      const use = (target: OpenSide): AsyncIterable<Result> =>
-        migrate({ ...base, source, target }, line)
+      const use = (target: OpenSide): AsyncIterable<Result> => migrate({ ...base, source, target }, line)
       if (to === '') yield await reopen({ ...base, source }, line)
       else yield* closing(() => openSide(to, line, terminal, call), use)
     }
-    return explained(closing(() => openSide(from, line, terminal, call), withSource), signal)
+    return explained(
+      closing(() => openSide(from, line, terminal, call), withSource),
+      signal,
+    )
   },
 }
 
