@@ -38,7 +38,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL and the memory dr
       await engines.advance(20, [])
       await queues.send(queue, message, {})
       while (await expiry.trim?.('cache', { keys: 1 }, {}));
-      expect(await maps.get('cache', 'lasting', {})).toBeDefined()
+      expect((await maps.get('cache', 'lasting', {})).value).toBeDefined()
     }
   })
 
