@@ -1,7 +1,6 @@
 /** Compares PostgreSQL with the memory driver. Replay a seed: `npm run campaign -- postgres-differ --seed N --size 1`. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { defineQueue } from '../../src/index.ts'
 import { optionOf, sizeOf } from '../campaign.ts'
 import { endAll } from '../process/os-process.ts'
@@ -28,7 +27,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL and the memory dr
   })
 
   test('an expired message or key takes no room, also before the next upkeep', async () => {
-    const drivers = (await engines.next()).map(({ driver }) => completeDriver(driver))
+    const drivers = (await engines.next()).map(({ driver }) => driver)
     const [queue, payload] = [defineQueue('narrow', { limit: 1, overflow: 'reject' }), new Uint8Array(1)]
     const message = { key: '', payload, headers: {}, delay: 0, ttl: 10, priority: 0, deduplication: undefined }
     for (const { queues, maps, expiry } of drivers) {
