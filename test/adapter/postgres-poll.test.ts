@@ -1,5 +1,6 @@
 /** The one statement by which a program on PostgreSQL finds its work and renews its leases. */
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
@@ -94,6 +95,19 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     await expect.poll(() => sql('SELECT death FROM @.messages')).toBe('expired')
     await sql('UPDATE @.messages SET died_at = 0')
     await expect.poll(() => sql('SELECT count(*) FROM @.messages')).toBe('0')
+  })
+
+  test('a worker that could not take messages for longer than a lease uses up no attempt', async () => {
+    await using troupe = await open({ driver })
+    const jobs = troupe.queue(defineQueue<number>('jobs', { lease: 2000 }))
+    await jobs.send(1)
+    await sql("ALTER TABLE @.messages ADD CONSTRAINT broken CHECK (state <> 'held')")
+    const attempts: number[] = []
+    jobs.work(({ attempt }) => sleep(50).then(() => void attempts.push(attempt)))
+    await until(async () => !(await troupe.health()).isWritable)
+    await sql('ALTER TABLE @.messages DROP CONSTRAINT broken')
+    await until(async () => (await sql('SELECT count(*) FROM @.messages')) === '0')
+    expect(attempts).toEqual([1])
   })
 
   test('a worker stays listed, although its row is not written', async () => {

@@ -24,6 +24,9 @@ const PING_MS: Millis = 5000
 const ANSWER_MS: Millis = 3000
 /** The part of the ttl after which a renewal is late. The program itself has sent one by then. */
 const LATE = 0.55
+/** The part of the ttl between two attempts. A missing row or a full server must not get one at each look. */
+const AGAIN = 0.1
+const triedAt: Record<Errand['table'], Millis> = { holds: 0, members: 0 }
 
 void serve(workerData as PostgresDeputyData)
 
@@ -41,7 +44,7 @@ async function serve({ address, password, schema, port }: PostgresDeputyData): P
   await ping()
   port.postMessage(null)
   for (let pingedAt = clock.now(); !closing.aborted; await pauseUnlessAborted(REAL_TIME, LOOK_MS, closing)) {
-    // A failed renewal needs no handling, because the next look repeats it.
+    // A failed renewal needs no handling, because a later look repeats it.
     for (const table of ['holds', 'members'] as const) await renewLate(database, errands, table).catch(() => {})
     if (clock.now() - pingedAt < PING_MS) continue
     await ping()
@@ -63,7 +66,8 @@ async function renewLate(
   )
   const [late] =
     all.find(([{ ttl }, { sentAt, deputyAt }]) => now >= sentAt + ttl * LATE && now >= deputyAt + ttl / 4) ?? []
-  if (late === undefined) return
+  if (late === undefined || now < triedAt[table] + late.ttl * AGAIN) return
+  triedAt[table] = now
   const ids = numbersArray(all.map(([{ id }]) => id))
   const term = Math.ceil(all.reduce((most, [{ ttl }]) => Math.max(most, ttl), 0))
   const [statement, values] = table === 'holds' ? [CARRY, [late.program ?? null, term, ids]] : [VOUCH, [ids]]

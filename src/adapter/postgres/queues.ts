@@ -155,6 +155,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { database, notifier } = this.#parts
     // A queue with a consumer cannot be deleted, so the consumer must be known before it gets a message.
     await this.#findLost()
+    // A poll may have missed the row meanwhile.
+    this.attendance.clear()
     const over = new AbortController()
     const attending = this.#attend(over.signal)
     try {
@@ -228,7 +230,9 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const outlook = { hasTaken: rows.length > 0, nextMs: answer[0]?.nextMs ?? Number.POSITIVE_INFINITY }
     const repeated = rows.filter(({ attempt }) => this.#begins && attempt > 1).map(({ id }) => id)
     const suspects = repeated.length === 0 ? undefined : await deferAttempts(database, queue, repeated, token)
-    if ((isAhead && !(await this.#intake.fits(rows.length, feed))) || feed.signal.aborted) {
+    // After an outage, a lease that counts from the first attempt would end before its handler has had a chance.
+    const isStale = performance.now() - takenAt > Math.max(ROUND_MS, Number(rows[0]?.leaseMs ?? Number.POSITIVE_INFINITY) / 2)
+    if (isStale || (isAhead && !(await this.#intake.fits(rows.length, feed))) || feed.signal.aborted) {
       if (rows.length === 0) return outlook
       await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)
       notifier.notify(topicOf('queue', queue))
