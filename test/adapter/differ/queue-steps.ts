@@ -18,7 +18,7 @@ const LONG = noise(4096)
  * all messages that it can get, and compares those of each key. `TURN_STEPS` compares the turns of keys.
  */
 function keysOf({ seed }: Side): readonly string[] {
-  return new Draw(seed).of<string[]>([''], ['a'], ['', 'a', 'b\0', LONG])
+  return new Draw(seed).of([''], ['a'], ['', 'a', 'b\0', LONG])
 }
 
 /** PostgreSQL drops at the end of a commit, so in such a program no death sends or fails another message. */
@@ -75,7 +75,7 @@ function messageOf(side: Side, draw: Draw): OutgoingMessage {
     ...draw.maybe(0.2, { priority: draw.of(1, 9) }),
     ...draw.maybe(0.3, { deduplication: { id: draw.of('d', LONG), window: draw.of(0, 5000), ...modes } }),
     ...draw.maybe(0.2, {
-      headers: draw.of<Record<string, string>>(
+      headers: draw.of<Record<string, string>[]>(
         { é: '\0"' },
         { [MAX_ATTEMPTS_HEADER]: '2' },
         { [RETRY_HEADER]: '2000 2 9000 0' },
