@@ -23,11 +23,13 @@ import { helloOf, PostgresPeer } from './peer.ts'
 import { ROUND_MS } from './poll.ts'
 import { PRESENCE_MS } from './schema/peer-tables.ts'
 
-/** Behind the other statements of a busy program, a member would fall silent. */
-const urgent = (text: string): Statement => ({ text, isWrite: false, isUnlogged: true, isUrgent: true })
-const JOIN = urgent('SELECT @.join_room($1, $2, $3)')
-const EXCHANGE = urgent('SELECT * FROM @.exchange($1, $2, $3, $4, $5, $6, $7, $8)')
-const COLLECT = urgent('SELECT * FROM @.collect($1)')
+const JOIN: Statement = { text: 'SELECT @.join_room($1, $2, $3)', isWrite: false, isUnlogged: true, isUrgent: true }
+const EXCHANGE: Statement = {
+  text: 'SELECT * FROM @.exchange($1, $2, $3, $4, $5, $6, $7, $8)',
+  isWrite: false,
+  isUnlogged: true,
+}
+const COLLECT: Statement = { text: 'SELECT * FROM @.collect($1)', isWrite: false, isUnlogged: true }
 /** The poll renews the presence each second. After this time without a renewal, the member's own statement does. */
 const RENEW_MS: Millis = 2000
 /** How long a statement may take, and how long statements may fail until the peers count as lost. */

@@ -155,8 +155,6 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const { database, notifier } = this.#parts
     // A queue with a consumer cannot be deleted, so the consumer must be known before it gets a message.
     await this.#findLost()
-    // A poll may have missed the row meanwhile.
-    this.attendance.clear()
     const over = new AbortController()
     const attending = this.#attend(over.signal)
     try {
