@@ -229,7 +229,8 @@ class PostgresConsumer implements Settler<PostgresMessage> {
     const repeated = rows.filter(({ attempt }) => this.#begins && attempt > 1).map(({ id }) => id)
     const suspects = repeated.length === 0 ? undefined : await deferAttempts(database, queue, repeated, token)
     // After an outage, a lease that counts from the first attempt would end before its handler has had a chance.
-    const isStale = performance.now() - takenAt > Math.max(ROUND_MS, Number(rows[0]?.leaseMs ?? Number.POSITIVE_INFINITY) / 2)
+    const isStale =
+      performance.now() - takenAt > Math.max(ROUND_MS, Number(rows[0]?.leaseMs ?? Number.POSITIVE_INFINITY) / 2)
     if (isStale || (isAhead && !(await this.#intake.fits(rows.length, feed))) || feed.signal.aborted) {
       if (rows.length === 0) return outlook
       await database.attempt(GIVE_BACK, [queue, token], database.calls.closing)

@@ -92,6 +92,7 @@ export class Ownership implements OwnerEvents {
   /** When another program that ran this definition was last lost. */
   #lostAt: Millis = Number.NEGATIVE_INFINITY
   #asking: Timer | undefined
+  #updating: Promise<void> | undefined
   #isBegun = false
   #isLeaving = false
   #isEnding = false
@@ -124,7 +125,7 @@ export class Ownership implements OwnerEvents {
   /** Notes which shards are near a program from now on. */
   moveNear(program: string, shards: ReadonlySet<number>): void {
     this.#near.set(program, shards)
-    this.#update()
+    this.#updateSoon()
   }
 
   /** Meets the programs that have joined so far, and then asks for the locks of shards. */
@@ -151,8 +152,10 @@ export class Ownership implements OwnerEvents {
 
   joined(id: string, offer: Offer): void {
     this.#others.set(id, offer)
-    this.#update()
-    if (this.#isLeaving) this.end()
+    if (this.#isLeaving) {
+      this.#update()
+      this.end()
+    } else this.#updateSoon()
   }
 
   left(id: string): void {
@@ -272,6 +275,15 @@ export class Ownership implements OwnerEvents {
   /** A program that lacks a handler gets a shard only for a call that needs it. Otherwise the shard would soon return. */
   #hasAllHandlers({ handlers }: Offer): boolean {
     return Object.keys(this.#definition.handlers).every((name) => handlers.includes(name))
+  }
+
+  /** Programs that join together lead to one plan, so that no lock is asked for in vain. */
+  #updateSoon(): void {
+    if (!this.#isBegun) return
+    this.#updating ??= Promise.resolve().then(() => {
+      this.#updating = undefined
+      this.#update()
+    })
   }
 
   #update(): void {
