@@ -9,9 +9,9 @@ const FIRST = 24
 
 test('if two deliveries of one message are acknowledged at the same time, only the acknowledgement of the later delivery is accepted', async () => {
   const [id, former, present] = [7n, 1n, 2n]
-  // Like the function `acknowledge`, this returns the ids of messages whose first token is the present one.
+  // Like the function `acknowledge_free`, this returns the ids of messages whose first token is the present one.
   const attempt = async (_: Statement, [, , tokens]: Values): Promise<object[]> =>
-    (tokens as Buffer).readBigInt64BE(FIRST) === present ? [{ id }] : []
+    (tokens as Buffer).readBigInt64BE(FIRST) === present ? [{ ids: `{${id}}` }] : [{ ids: '{}' }]
   const parts = { database: { calls: new Calls(), attempt }, notifier: { notify: () => {} }, own: {} }
   const settling = new Settling(parts as unknown as PostgresParts)
   const settled = [former, present].map((token) => settling.acknowledge('q', { id, token }, {}))
