@@ -42,8 +42,10 @@ describe.skipIf(Postgres.programs() === undefined)('long keys and names in Postg
     await using troupe = await open({ driver: postgres(server.address) })
     const map = troupe.map(defineMap('brief'))
     const { revision } = await map.set(noise(4096), 1, { ttl: 1 })
-    for await (const change of map.watch({ from: revision }))
-      return expect(change).toMatchObject({ type: 'expired', key: noise(4096) })
+    for await (const change of map.watch({ from: revision })) {
+      expect(change).toMatchObject({ type: 'expired', key: noise(4096) })
+      break
+    }
   })
 
   test('an upgrade rebuilds no index of keys, and leaves older programs the long keys that can be compressed', async () => {

@@ -8,7 +8,7 @@ import { TYPES, withTextValues } from './encoding.ts'
  * An open transaction of any database library.
  *
  * @example
- * await engine.within({ runSql: (text, values) => transaction.any(text, values) }, () => mails.send('welcome'))
+ * await engine.within({ runSql: (text: string, values: string[]) => tx.any(text, values) }, () => mails.send(7))
  */
 export interface PostgresTransaction {
   /**
