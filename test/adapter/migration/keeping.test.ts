@@ -160,6 +160,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
   test.for([
     ['postgres', 'troupe'],
     ['troupe', 'postgres'],
+    ['troupe', 'troupe'],
   ] as const)(
     'keeps the place of a replaced message, and the owner of a redriven id, from %s to %s',
     async ([from, to]) => {
@@ -193,7 +194,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     const account = defineEntity('account', {
       state: () => ({}),
       handlers: {
-        open: (self) => void self.setTimer('charge', { delay: 1 }),
+        open: (self) => self.setTimer('charge', { delay: 1 }),
         charge: (self) => fail('timer', self.idempotencyKey('fee')),
       },
     })

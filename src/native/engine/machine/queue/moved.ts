@@ -33,8 +33,12 @@ export function writeMessages(state: QueueState, after: number, reply: ByteWrite
 /** Writes a message, and then its successor. */
 function writeMessage({ messages, windows, calendar }: QueueState, slot: number, reply: ByteWriter): void {
   const { death, died, firstError, lastError, progress, flow, parents } = messages.details.get(slot) ?? NO_DETAILS
+  const id = messages.idOf(slot)
+  const window = windows.get(messages.deduplication.get(slot))
+  // Another message may have taken the deduplication id of a redriven one.
+  const hasLostId = death === 0 && window !== undefined && window.id !== id
   const message = {
-    id: messages.idOf(slot),
+    id,
     key: messages.keyOf(slot),
     priority: messages.priorityOf(slot),
     time: messages.timeOf(slot),
@@ -43,7 +47,7 @@ function writeMessage({ messages, windows, calendar }: QueueState, slot: number,
     attempts: messages.attempts.get(slot),
     blocksKey: messages.has(slot, FLAG.retried),
     isSuccessor: false,
-    deduplication: messages.deduplication.get(slot),
+    deduplication: hasLostId ? '' : messages.deduplication.get(slot),
     death,
     died,
     firstError,
@@ -57,8 +61,7 @@ function writeMessage({ messages, windows, calendar }: QueueState, slot: number,
   }
   writeMessageState(reply, withTimesMoved(message, -calendar.lead))
   reply.raw(messages.body(slot))
-  const window = windows.get(message.deduplication)
-  if (window?.id !== message.id || window.successor === undefined) return
+  if (window?.id !== id || window.successor === undefined) return
   const { key, priority, due, expires, body } = window.successor
   const unused = { ...NO_DETAILS, attempts: 0, blocksKey: false, flow: '', children: 0 }
   const successor = { ...message, ...unused, key, priority, due, expires, isSuccessor: true }
