@@ -92,7 +92,7 @@ export class Ownership implements OwnerEvents {
   /** When another program that ran this definition was last lost. */
   #lostAt: Millis = Number.NEGATIVE_INFINITY
   #asking: Timer | undefined
-  #updating: Promise<void> | undefined
+  #isUpdateDue = false
   #isBegun = false
   #isLeaving = false
   #isEnding = false
@@ -279,9 +279,10 @@ export class Ownership implements OwnerEvents {
 
   /** Programs that join together lead to one plan, so that no lock is asked for in vain. */
   #updateSoon(): void {
-    if (!this.#isBegun) return
-    this.#updating ??= Promise.resolve().then(() => {
-      this.#updating = undefined
+    if (!this.#isBegun || this.#isUpdateDue) return
+    this.#isUpdateDue = true
+    void Promise.resolve().then(() => {
+      this.#isUpdateDue = false
       this.#update()
     })
   }
