@@ -158,6 +158,25 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
     await expect.poll(async () => (await jobs.stats()).leased).toBe(0)
   })
 
+  test("transactions that acknowledge a message, and send each other's id, do not deadlock", async () => {
+    const { jobs, begin, name } = await start()
+    const both = [await begin(), await begin()]
+    for (const each of both) await each.sql("SET deadlock_timeout = '1h'")
+    for (const id of ['0', '1']) await jobs.send(id, { deduplicate: id })
+    let ended = 0
+    jobs.work(async ({ value }, { commit }) => void (await both[Number(value)]?.within(commit).then(() => ended++)))
+    await expect.poll(() => ended).toBe(2)
+    await Promise.all(
+      both.map((each, at) =>
+        each.send('next', { deduplicate: { id: `${1 - at}`, mode: 'replace' }, delay: 3_600_000 }),
+      ),
+    )
+    for (const each of both) await each.sql('COMMIT')
+    await expect
+      .poll(() => server.run(`SELECT count(deduplication) FROM troupe.messages WHERE queue = '${name}'`))
+      .toBe('2')
+  })
+
   test('the children of a flow end in transactions that are open together', async () => {
     const { jobs, definition, begin } = await start()
     const parent = await start()
@@ -180,8 +199,12 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
       if (value !== 'first' || attempt > 1) return
       const old = await begin(OLD_SNAPSHOT)
       if (kind === 'follower') await jobs.send(kind, { deduplicate: { id: 'a', mode: 'requeue' } })
-      else await jobs.sendFlow(kind, (children) => void children.send(definition, 'child', { deduplicate: 'a' }))
-      await old.within(commit).finally(() => old.sql('COMMIT'))
+      else await jobs.sendFlow(kind, (children) => children.send(definition, 'child', { deduplicate: 'a' }))
+      try {
+        await old.within(commit)
+      } finally {
+        await old.sql('COMMIT')
+      }
     })
     await expect.poll(() => handled).toContain(kind)
   })

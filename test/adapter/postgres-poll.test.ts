@@ -132,6 +132,29 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     expect(holds.map(({ lost }) => lost.aborted)).toEqual([false, false])
   })
 
+  test('a message keeps its lease while all other statements wait for a locked table', async () => {
+    await using troupe = await open({ driver: postgres(server.address, { schema: `test_${tests}`, connections: 3 }) })
+    const jobs = troupe.queue(defineQueue<number>('jobs'))
+    await jobs.send(1)
+    const { value: message } = await jobs.receive()[Symbol.asyncIterator]().next()
+    const client = await session('BEGIN; LOCK @.entries')
+    const reads = Array.from({ length: 30 }, (_, at) => troupe.map(defineMap(`map-${at}`)).get('key', PATIENT))
+    await until(async () => (await sql('SELECT 1 FROM pg_locks WHERE NOT granted')) !== '')
+    await message.extend(3_600_000, PATIENT)
+    await client.query('ROLLBACK')
+    expect(await sql('SELECT lease_ends > @.clock() + 3000000 FROM @.messages')).toBe('t')
+    await Promise.all(reads)
+  })
+
+  test("if the server's clock steps past the end of a lock, the next holder fences the former, who is told", async () => {
+    const former = await driver.locks.acquire('lock', LOCK)
+    const client = await session(`BEGIN; SELECT FROM @.holds FOR UPDATE; ALTER FUNCTION @.clock RENAME TO own_clock;
+      CREATE FUNCTION @.clock() RETURNS bigint LANGUAGE sql AS 'SELECT @.own_clock() + 3600000'`)
+    await client.query(named("SELECT @.acquire(1, 'lock', 1, 1, '', 3600000, 0, false); COMMIT"))
+    expect(await sql(`SELECT token > ${former.token}, @.is_held('lock', ${former.token}) FROM @.holds`)).toBe('t|f')
+    await until(() => former.lost.aborted)
+  })
+
   test('the lock of a silent program is free, but not while its renewal is committing', async () => {
     await carry(0)
     const client = await session("BEGIN; SELECT @.carry(7, 0, '{1}')")

@@ -20,6 +20,7 @@ const ACKNOWLEDGE_FREE: Statement = {
   isPrepared: true,
 }
 const SETTLE: Statement = { text: 'SELECT @.settle_free($1, $2, $3, $4, $5, $6) AS ids', isWrite: true }
+const EXTEND: Statement = { text: 'SELECT @.extend_free($1, $2, $3, $4) AS ids', isWrite: true, isUrgent: true }
 
 /** A delivery: the number of its message, and the token under which the consumer has it. */
 export interface Lease {
@@ -41,6 +42,7 @@ export class Settling {
   readonly #parts: PostgresParts
   readonly #done: PostgresBatches<Lease, boolean>
   readonly #changes: PostgresBatches<Change, boolean>
+  readonly #extensions: PostgresBatches<Change, boolean>
 
   constructor(parts: PostgresParts) {
     const { database } = parts
@@ -62,6 +64,11 @@ export class Settling {
       send: (queue, changes) => this.#settle(SETTLE, queue, changes, changeValues),
       bytesOf: ({ error }) => error?.length ?? 0,
     })
+    this.#extensions = new PostgresBatches<Change, boolean>(database.calls, {
+      ...shared,
+      send: (queue, changes) => this.#settle(EXTEND, queue, changes, (sorted) => [delaysOf(sorted)]),
+      bytesOf: () => 0,
+    })
   }
 
   acknowledge(queue: string, lease: Lease, options: CallOptions): Promise<void> {
@@ -76,7 +83,7 @@ export class Settling {
 
   async change(queue: string, change: Change, options: CallOptions): Promise<void> {
     this.#parts.own.refuse('a failure or the return of a message')
-    await this.#add(this.#changes, queue, change, options)
+    await this.#add(change.kind === 'extend' ? this.#extensions : this.#changes, queue, change, options)
   }
 
   /** The answer of a batch is false while an open transaction holds the message. */
@@ -131,9 +138,9 @@ export async function surely(options: CallOptions, settle: (call: CallOptions) =
 }
 
 function changeValues(changes: readonly Change[]): readonly (Uint8Array | readonly string[])[] {
-  return [
-    changes.map(({ kind }) => kind),
-    numbersArray(changes.map(({ delay }) => Math.ceil(delay))),
-    bytesArray(changes.map(({ error }) => error)),
-  ]
+  return [changes.map(({ kind }) => kind), delaysOf(changes), bytesArray(changes.map(({ error }) => error))]
+}
+
+function delaysOf(changes: readonly Change[]): Uint8Array {
+  return numbersArray(changes.map(({ delay }) => Math.ceil(delay)))
 }

@@ -57,7 +57,11 @@ BEGIN
     INSERT INTO @.visits (queue, at, key, turn, turns_left)
     SELECT queue, at, key, CASE WHEN turns_left > 0 THEN turn END, turns_left FROM unnest(freed) ORDER BY id;
   END IF;
-  IF same IS NOT NULL THEN PERFORM @.follow(in_queue, same); END IF;
+  IF same IS NOT NULL THEN
+    -- The transaction now holds these ids: see 'lock_ids'.
+    PERFORM set_config('troupe.ids', 'some', true) WHERE current_setting('troupe.ids', true) IS DISTINCT FROM 'all';
+    PERFORM @.follow(in_queue, same);
+  END IF;
   -- The ids are sorted.
   IF EXISTS (SELECT FROM @.parents WHERE queue = in_queue AND message BETWEEN ids[1] AND ids[cardinality(ids)])
     OR EXISTS (SELECT FROM @.children WHERE queue = in_queue AND flow BETWEEN ids[1] AND ids[cardinality(ids)])
@@ -88,6 +92,25 @@ BEGIN
     tokens[n] := NULL;
   END LOOP;
   RETURN busy || ARRAY(SELECT @.settle(in_queue, ids, tokens, kinds, delays, errors));
+END $$;
+
+-- Extends leases, with the answer of 'acknowledge_free'. It may have the spare connection, so it never waits long.
+CREATE FUNCTION @.extend_free(in_queue text, ids bigint[], tokens bigint[], leases bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql ${PLANS} SET lock_timeout = '20ms' AS $$
+DECLARE
+  address tid;
+  answer bigint[] := '{}';
+BEGIN
+  FOR n IN 1 .. cardinality(ids) LOOP
+    SELECT ctid INTO address FROM @.messages WHERE queue = in_queue AND id = ids[n] AND token = tokens[n] FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+      UPDATE @.messages SET lease_ends = @.clock() + leases[n] WHERE ctid = address;
+      answer := answer || ids[n];
+    ELSE
+      answer := answer || ARRAY(SELECT -id FROM @.messages WHERE queue = in_queue AND id = ids[n] AND token = tokens[n]);
+    END IF;
+  END LOOP;
+  RETURN answer;
 END $$;
 
 -- Marks an attempt as failed, or postpones the message if the attempt does not count. A message may have its own limit of
