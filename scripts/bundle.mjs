@@ -25,6 +25,7 @@ const PROGRAMS = {
   'platform/engine-thread': 'platform/engine-thread',
   'platform/actor-thread': 'platform/actor-thread',
   'platform/backup-thread': 'platform/backup-thread',
+  'platform/handler-thread': 'platform/handler-thread',
   'platform/watchdog-thread': 'platform/watchdog-thread',
   'platform/telemetry-thread': 'tool/telemetry-thread',
   'platform/postgres-thread': 'adapter/postgres/deputy-thread',

@@ -357,6 +357,8 @@ export type {
   PlannedMove,
   ReplicaMove,
 } from './contract/model/moves.ts'
+export type { ThreadContext, ThreadHandler } from './platform/handler/in-thread.ts'
+export { inThread } from './platform/handler/in-thread.ts'
 export { memoryDriver } from './platform/memory.ts'
 export { nextFirings } from './platform/next-firings.ts'
 export type { OpenHooks } from './platform/open.ts'

@@ -257,7 +257,18 @@ export const PAGES: Readonly<Record<string, Page>> = {
     prints: ['to ann'],
     needs: 'nats',
   },
-  'docs/guide/data/from-redis.md': { end: CLOSE, prints: ['ann 7', 'bob', 'ann'] },
+  'docs/guide/data/from-redis.md': {
+    end: CLOSE,
+    prints: ['ann 7', "{ email: 'ann@example.org' }", "[ 'bob', 'ann' ]"],
+  },
+  'docs/guide/messages/threads.md': {
+    reader: `
+      import { readFileSync, writeFileSync } from 'node:fs'
+      const page = readFileSync(new URL('${new URL('../../docs/guide/messages/threads.md', import.meta.url).href}'), 'utf8')
+      writeFileSync(new URL('./primes.mjs', import.meta.url), String(/^export default.*?^}/ms.exec(page)))`,
+    end: `await searches.request(100); console.log((await troupe.map(largest).get('100'))?.value); ${CLOSE}`,
+    prints: ['1229', '97'],
+  },
   'docs/guide/data/fencing.md': {
     reader: `
       import { createServer } from 'node:http'

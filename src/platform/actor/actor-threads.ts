@@ -1,20 +1,16 @@
 /** Starts threads for isolated actors. */
 
-import { Worker } from 'node:worker_threads'
 import type { StartThread } from '../../api/actor/thread/isolated-process.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { LogEvent } from '../../telemetry/log/event.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { PortChannel, portEnds } from '../thread/port-channel.ts'
-import { threadFile } from '../thread/thread-file.ts'
+import { startApplicationThread, threadFile } from '../thread/thread-file.ts'
 import { ThreadPeers } from './thread-peers.ts'
 import type { ThreadData } from './thread-task.ts'
 
 /** How many bytes may wait for the other thread: more than the largest message. */
 const BUDGET_BYTES = 128 * 2 ** 20
-
-/** The flags of Node for a program that is given on the command line. They would prevent a thread from starting. */
-const FLAGS_OF_EVAL = /^(--input-type|--eval|--print|-e|-p|-pe)\b/
 
 /**
  * Makes the function that starts threads.
@@ -25,11 +21,10 @@ export function actorThreads(log: Log): StartThread {
   const logErrors = log.showsErrors ? 'shown' : 'hidden'
   return (task, ended) => {
     const [near, far] = portEnds(BUDGET_BYTES)
-    const worker = new Worker(threadFile('actor-thread'), {
+    const worker = startApplicationThread(threadFile('actor-thread'), {
       workerData: { ...task, end: far, logLevel: log.levels.table, logErrors } satisfies ThreadData,
       transferList: [far.port],
       name: task.actor,
-      ...(process.execArgv.some((flag) => FLAGS_OF_EVAL.test(flag)) ? { execArgv: [] } : {}),
     })
     const forget = log.levels.onChange((levels) => worker.postMessage(levels))
     worker.on('message', (event: LogEvent) => log.pass(event))

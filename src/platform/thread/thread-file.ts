@@ -1,4 +1,4 @@
-/** Finds the entry files of Troupe's threads, and starts threads that run only Troupe's code. */
+/** Finds the entry files of Troupe's threads, and starts these threads. */
 
 import { existsSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
@@ -10,6 +10,7 @@ import { COMPILE_CACHE } from '../system/compile-cache.ts'
 type ThreadName =
   | 'engine-thread'
   | 'actor-thread'
+  | 'handler-thread'
   | 'watchdog-thread'
   | 'telemetry-thread'
   | 'postgres-thread'
@@ -17,6 +18,15 @@ type ThreadName =
 
 /** The flags in `NODE_OPTIONS` that say how to connect, which the threads need too. */
 const NETWORK_FLAGS = /--dns-result-order[= ]+\S+|--(no-)?network-family-autoselection(?!\S)|--tls-(min|max)-v\S+/g
+
+/** The flags of Node for a program that is given on the command line. They would prevent a thread from starting. */
+const FLAGS_OF_EVAL = /^(--input-type|--eval|--print|-e|-p|-pe)\b/
+
+/** Starts a thread that imports code of the application, and so needs its flags. */
+export function startApplicationThread(entry: URL, options: WorkerOptions): Worker {
+  const isEval = process.execArgv.some((flag) => FLAGS_OF_EVAL.test(flag))
+  return new Worker(entry, isEval ? { ...options, execArgv: [] } : options)
+}
 
 /**
  * Starts a thread without the flags of Node, also those in `NODE_OPTIONS`. They are meant for the application: a preloaded

@@ -1,0 +1,117 @@
+/** Handlers in worker threads. */
+
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Worker } from 'node:worker_threads'
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
+import { defineQueue, inThread, memoryDriver, open, type QueueOptions } from '../../src/index.ts'
+
+const PATIENT = { timeout: 120_000 }
+const folder = mkdtempSync(join(tmpdir(), 'troupe #threads '))
+let files = 0
+afterAll(() => rmSync(folder, { recursive: true }))
+
+function moduleOf(code: string, type = 'mjs'): string {
+  const file = join(folder, `${files++}.${type}`)
+  const head = "import fs from 'node:fs'; import { parentPort, threadId } from 'node:worker_threads';"
+  writeFileSync(file, type === 'mjs' ? head + code : code)
+  return file
+}
+
+async function queueOf(options: QueueOptions = {}) {
+  const troupe = await open({ driver: memoryDriver() })
+  onTestFinished(() => troupe.close())
+  return troupe.queue(defineQueue<unknown>('jobs/heavy', { retry: () => 0, ...options }))
+}
+
+test.each([
+  ['export default', 'mjs'],
+  ['module.exports =', 'cjs'],
+  ['exports.default =', 'cjs'],
+])('a handler after `%s` gets its value and its idempotency key, and stores a result', async (start, type) => {
+  const queue = await queueOf()
+  queue.work(inThread(moduleOf(`${start} ({ value }, c) => c.result([value, c.idempotencyKey('a/b')])`, type)))
+  const value = { at: new Date(5), sizes: new Map([['a', 1n]]) }
+  const { id } = await queue.send(value)
+  expect(await queue.result(id, PATIENT)).toEqual([value, `jobs/heavy/${id}/a/b`])
+})
+
+test('handlers compute at the same time, report progress meanwhile, and leave their threads to later ones', async () => {
+  const queue = await queueOf()
+  const code = `export default ({ value }, { progress, result }) => {
+    progress('busy'); parentPort.postMessage(null); while (!fs.existsSync(value)); result(threadId) }`
+  queue.work(inThread(moduleOf(code)), { concurrency: 2 })
+  const sent = await queue.sendAll(Array(10).fill(join(folder, 'go')))
+  for (const { id } of sent.slice(0, 2)) await expect.poll(() => queue.inspect(id)).toMatchObject({ progress: 'busy' })
+  writeFileSync(join(folder, 'go'), '')
+  expect(new Set(await Promise.all(sent.map(({ id }) => queue.result(id, PATIENT)))).size).toBe(2)
+})
+
+test.each([
+  [
+    "throw Object.assign(new Error('no'), { name: 'Bad', status: 429 })",
+    { name: 'Bad', status: 429, stack: expect.stringContaining('.mjs') },
+  ],
+  ["throw Object.assign(new Error('no'), { code: 'X', cause: () => {} })", { code: 'X', message: 'no' }],
+  ['process.exit(3)', { code: 'HANDLER_FAILED' }],
+  ["return new Promise(() => setTimeout(() => { throw new Error('late') }))", { message: 'late' }],
+  ['context.emit()', { code: 'UNSUPPORTED' }],
+  ['context.result(1, { keep: -1 })', { code: 'INVALID_ARGUMENT' }],
+  ['return () => {}', { code: 'UNSERIALIZABLE' }],
+])('`%s` fails one attempt', async (code, error) => {
+  const retry = vi.fn((_: unknown) => 0)
+  const queue = await queueOf({ retry })
+  queue.work(
+    inThread(
+      moduleOf(`export default ({ attempt }, context) => { if (attempt === 1) ${code}; context.result(attempt) }`),
+    ),
+  )
+  expect(await queue.request(0, PATIENT)).toBe(2)
+  expect(retry.mock.calls[0]?.[0]).toMatchObject(error)
+})
+
+test('the removal of a message aborts the signal of its handler, and ends an endless loop', async () => {
+  const queue = await queueOf()
+  const aborted = join(folder, 'aborted')
+  const handler = inThread(
+    moduleOf(`export default async ({ value }, { progress, signal }) => {
+    progress('busy'); await new Promise((go) => signal.onabort = go); fs.mkdirSync(value); for (;;); }`),
+  )
+  const holdTimers = () => {
+    for (const end = Date.now() + PATIENT.timeout; !existsSync(aborted) && Date.now() < end; );
+  }
+  queue.work((message, context) => handler(message, context).finally(holdTimers))
+  const { id } = await queue.send(aborted)
+  await expect.poll(() => queue.inspect(id)).toMatchObject({ progress: 'busy' })
+  using posted = vi.spyOn(Worker.prototype, 'postMessage')
+  await queue.remove(id)
+  await expect.poll(() => posted.mock.contexts.at(-1)).toHaveProperty('threadId', -1)
+  expect(existsSync(aborted)).toBe(true)
+})
+
+test('the context of an earlier message does not reach a later one', async () => {
+  const queue = await queueOf()
+  const code =
+    'let first; export default async (_, c) => c.result(await (first ??= c).progress(1).catch((e) => e.message))'
+  queue.work(inThread(moduleOf(code)))
+  expect(await queue.request(1, PATIENT)).toBeUndefined()
+  expect(await queue.request(2, PATIENT)).toContain('the handler has ended')
+})
+
+test.each([
+  ['export const handle = () => {}', 'exports no handler'],
+  [
+    `import { inThread } from '${new URL('../../bundle/index.js', import.meta.url).href}'; inThread(import.meta.url)`,
+    'module of its own',
+  ],
+])('a module that is no handler fails its attempts with the remedy (%#)', async (code, remedy) => {
+  const queue = await queueOf({ maxAttempts: 1 })
+  queue.work(inThread(moduleOf(code)))
+  await expect(queue.request(1, PATIENT)).rejects.toHaveProperty('details.failure', expect.stringContaining(remedy))
+})
+
+test('a relative path and a missing file are refused at once', () => {
+  expect(() => inThread('./job.js')).toThrow('import.meta.url')
+  expect(() => inThread(join(folder, 'job'))).toThrow('with its extension')
+})
