@@ -29,7 +29,7 @@ const FLAGS: Flags = {
   'dry-run': { help: 'print the records as JSON Lines, and write nothing; no cluster is needed' },
   ...CLIENT_FLAGS,
 }
-const LINES_NOTE = `The input is FILE, or else standard input. It has JSON Lines, a JSON array, or CSV with a header. An object or a row
+const LINES_NOTE = `The input is FILE, or else standard input. It has JSON Lines, a JSON array, or CSV. An object or a row
 without "value" is a plain value as a whole. The cells of CSV are texts, unless --typed names their column.`
 const CHECK_NOTE = `The command reads FILE to its end before it writes, and refuses it if it is malformed. Standard input takes effect
 while it arrives. An error names the line, and says from which line on nothing was sent.`
@@ -76,6 +76,7 @@ const importQueue: Command = {
   examples: [
     ['troupe import queue emails < emails.jsonl', 'each line is {"value":…}, also with "key"'],
     ['troupe import queue emails emails.csv', 'a message for each row'],
+    ['troupe import queue emails list.csv --columns to,name', 'a table without a header'],
   ],
   notes: [
     `A line can also have "headers", "priority" and "at", the time of the delivery. Each message is new: importing a file

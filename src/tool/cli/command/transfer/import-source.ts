@@ -7,7 +7,7 @@ import type { Terminal } from '../../line/command.ts'
 import type { CommandLine, Flags } from '../../line/command-line.ts'
 import { ENCODING_FLAG, type Input, isFilled, lookAhead, readLines, standardInput } from '../../line/input.ts'
 import type { Numbered } from '../message/send-lines.ts'
-import type { Item, Items } from './format/item.ts'
+import { type Item, type Items, inOtherCase } from './format/item.ts'
 import { jsonItems } from './format/json-reader.ts'
 import { type RecordLine, readRecord } from './format/record-line.ts'
 
@@ -18,6 +18,8 @@ export const SOURCE_FLAGS: Flags = {
   typed: { value: 'NAME,…', help: 'CSV: these columns have numbers, true, false or other JSON; all others have texts' },
   separator: { value: 'CHARACTER', help: "CSV: default: the one of , ; | and 'tab' that fits" },
   'header-line': { value: 'N', help: 'CSV: the line with the names of the columns; default: the first below a title' },
+  columns: { value: 'NAME,…', help: 'CSV: the names for a file without a header; with --header-line, they replace it' },
+  decimal: { value: 'MARK', help: 'CSV: point or comma, for --typed; default: as the numbers of each column show' },
   ...ENCODING_FLAG,
 }
 
@@ -98,10 +100,16 @@ function looksLikeJson({ text }: { readonly text: string }): boolean {
 }
 
 function formatOf(line: CommandLine, { name }: Input, start: readonly { readonly text: string }[]): 'json' | 'csv' {
-  if (/\.[ct]sv$/i.test(name) || ['typed', 'separator', 'header-line'].some((flag) => line.has(flag))) return 'csv'
+  if (
+    /\.[ct]sv$/i.test(name) ||
+    ['typed', 'separator', 'header-line', 'columns', 'decimal'].some((flag) => line.has(flag))
+  )
+    return 'csv'
   if (/\.(jsonl?|ndjson)$/i.test(name) || start.some(looksLikeJson) || !start.some(isFilled)) return 'json'
   if (line.has('key') || start.some(({ text }) => /[,;\t|]/.test(text))) return 'csv'
-  throw line.wrong(`${name} has neither JSON objects nor several columns: name its format with --format`)
+  throw line.wrong(
+    `${name} has neither JSON objects nor several columns: name its format with --format, or give --columns value for a list`,
+  )
 }
 
 /** The first item decides whether all are records, such as {"key":…,"value":…}, or plain values. */
@@ -142,7 +150,7 @@ function recordsOf(line: CommandLine, { unit, batches }: Items, { fields, onNote
 
 function keyIn(line: CommandLine, content: unknown, name: string, what: string): string {
   const members = new Map(typeof content === 'object' && content !== null ? Object.entries(content) : [])
-  const found = members.has(name) ? name : [...members.keys()].find((each) => each.toLowerCase() === name.toLowerCase())
+  const found = members.has(name) ? name : inOtherCase(line, name, [...members.keys()])
   const key: unknown = members.get(found ?? name)
   if (typeof key === 'number' || (typeof key === 'string' && key !== '')) return String(key)
   if (found !== undefined) throw line.wrong(`${what}: its key '${name}' must be a number, or a text that is not empty`)

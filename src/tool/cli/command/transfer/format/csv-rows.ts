@@ -26,7 +26,20 @@ export function separatorOf(line: CommandLine, start: readonly InputLine[]): str
   const text = start.map((each) => each.text).join('\n')
   const unquoted = text.replaceAll(/"(?<=(?:^|[,;\t|] *)")[^"]*(?:""[^"]*)*(?:"|$(?!.))/gms, '').split('\n')
   const fits = SEPARATORS.map((separator) => ({ separator, ...commonWidth(unquoted, separator) }))
-  return fits.sort((a, b) => b.rows - a.rows || b.width - a.width)[0]?.separator ?? ','
+  const [best, second] = fits.sort((a, b) => b.rows - a.rows || b.width - a.width)
+  if (best === undefined || second === undefined || second.rows === 0 || second.rows < best.rows)
+    return best?.separator ?? ','
+  const width = line.list('columns')?.length
+  if (best.width === width && second.width !== width) return best.separator
+  // Commas that stand only between digits are decimal commas.
+  const isDecimal =
+    best.separator === ',' && !unquoted.slice(width === undefined ? 1 : 0).some((row) => /(?<!\d),|,(?!\d)/.test(row))
+  if (isDecimal || (second.width === width && best.width !== width)) return second.separator
+  if (best.width === width)
+    throw line.wrong(
+      `both '${best.separator}' and '${second.separator}' give ${width} columns: choose one with --separator`,
+    )
+  return best.separator
 }
 
 function commonWidth(lines: readonly string[], separator: string): { readonly width: number; readonly rows: number } {

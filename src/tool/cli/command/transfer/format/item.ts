@@ -1,5 +1,6 @@
 /** The items of an import, as each format yields them. */
 
+import type { CommandLine } from '../../../line/command-line.ts'
 import type { Numbered } from '../../message/send-lines.ts'
 
 /** A JSON document, or a row of a table as an object. */
@@ -11,3 +12,10 @@ export interface Item {
 }
 
 export type Items = Numbered<Item>
+
+/** Finds the member or column whose name differs from `wanted` only in its case. */
+export function inOtherCase(line: CommandLine, wanted: string, names: readonly string[]): string | undefined {
+  const [found, other] = names.filter((name) => name.toLowerCase() === wanted.toLowerCase())
+  if (other !== undefined) throw line.wrong(`'${wanted}' can be '${found}' or '${other}': write it as the file does`)
+  return found
+}

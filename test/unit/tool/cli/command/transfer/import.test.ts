@@ -80,7 +80,7 @@ describe('troupe import', () => {
     expect(await valuesOf(terminal)).toEqual([])
   })
 
-  test('--typed reads numbers and truth values, and refuses a number with a decimal comma', async () => {
+  test('--typed reads numbers and truth values, and refuses other texts', async () => {
     const terminal = new FakeTerminal()
     terminal.stdin = 'key;age;isAdmin\nann;7.5;TRUE\nbob;;false\n'
     expect(await terminal.run('import map users --typed age,isAdmin')).toBe(0)
@@ -88,9 +88,9 @@ describe('troupe import', () => {
       { key: 'ann', age: 7.5, isAdmin: true },
       { key: 'bob', age: null, isAdmin: false },
     ])
-    terminal.stdin = 'key;age\nann;7,5\n'
+    terminal.stdin = 'key;age\nann;7 kg\n'
     expect(await terminal.run('import map users --typed age')).toBe(2)
-    expect(terminal.errors[0]).toContain("the column 'age' in line 2 must be JSON, got '7,5'")
+    expect(terminal.errors[0]).toContain("the column 'age' in line 2 must be JSON, got '7 kg'")
   })
 
   test('an import does not guess whether an object with "value" among plain objects is a record', async () => {
@@ -144,7 +144,7 @@ describe('troupe import', () => {
   test('an import finds the header of a large table that arrives at once', { tags: 'long' }, async () => {
     const terminal = Object.assign(new FakeTerminal(), { stdin: `a,b\r1,2,3\r${'1,2\r'.repeat(140_000)}` })
     expect(await terminal.run('import queue jobs --dry-run')).toBe(2)
-    expect(terminal.errors[0]).toContain('the header in line 1 has no name for column 3')
+    expect(terminal.errors.at(-1)).toContain('the header in line 1 has no name for column 3')
   })
 
   test('an import and an export pass long runs of blanks and line ends in linear time', { tags: 'long' }, async () => {
