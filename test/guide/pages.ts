@@ -360,13 +360,6 @@ export const PAGES: Readonly<Record<string, Page>> = {
     end: `console.log((await GET(new Request('http://localhost'))).headers.get('content-type')); ${CLOSE}`,
     prints: ['text/event-stream'],
   },
-  'docs/guide/frameworks/socket-io.md': {
-    reader: `
-      import { createServer } from 'node:http'
-      const server = createServer()`,
-    end: `await io.close(); ${CLOSE}`,
-    prints: ['0 in the lobby'],
-  },
   'docs/guide/data/registers.md': { end: CLOSE, prints: ['false'] },
   'docs/guide/data/network-partitions.md': {
     end: CLOSE,

@@ -20,7 +20,7 @@ const EMIT_MS: Millis = 5000
  *
  * @throws TroupeError `INVALID_ARGUMENT`
  * @example
- * const io = new Server(server, { adapter: createAdapter(troupe), connectionStateRecovery: {} })
+ * const io = new Server(3000, { adapter: createAdapter(troupe), connectionStateRecovery: {} })
  */
 export function createAdapter(
   troupe: Pick<Troupe, 'signal'> & { topic(definition: never): object },

@@ -5,6 +5,7 @@ import type { Troupe } from '../../api/runtime/troupe.ts'
 import { COMMAND } from '../../platform/system/command.ts'
 import { VERSION } from '../../platform/system/version.ts'
 import { secretIn } from './client/client-command.ts'
+import { localAddresses } from './client/local-cluster.ts'
 import type { ClientSettings } from './line/clients.ts'
 import type { ClientOptions, DriverChoice, Terminal } from './line/command.ts'
 import { run } from './run.ts'
@@ -44,6 +45,7 @@ const terminalOf = (program: string): Terminal => ({
   drawsProgress: drawsProgress(),
   input: () => process.stdin,
   interruption,
+  localAddresses: localFinder(),
   connect,
   // These clients are loaded on demand, like `open`.
   connectNode: async (address, options) =>
@@ -60,6 +62,11 @@ const terminalOf = (program: string): Terminal => ({
   },
   screen: process.stdout.isTTY && process.env.TERM !== 'dumb' ? new TerminalScreen() : undefined,
 })
+
+function localFinder(): Terminal['localAddresses'] {
+  let found: Promise<readonly string[]> | undefined
+  return () => (found ??= localAddresses())
+}
 
 /** @param program the file of the `troupe` command */
 export async function runInThisProcess(program: string): Promise<void> {

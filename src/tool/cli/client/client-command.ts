@@ -11,8 +11,6 @@ import { type EngineOptions, engineOptions, enginesOf, type NamedEngines } from 
 
 type FlagsNamed<Name extends string> = Readonly<Record<Name, Flags[string]>>
 
-export const DEFAULT_CONNECT: readonly string[] = ['127.0.0.1:7401', '127.0.0.1:7402', '127.0.0.1:7403']
-
 export const HELP_FLAG: FlagsNamed<'help'> = { help: { short: 'h', help: 'show this page' } }
 
 /** The options by which a client proves who it is. */
@@ -25,7 +23,7 @@ export const CREDENTIAL_FLAGS: Flags = Object.fromEntries(
 export const CLIENT_FLAGS: FlagsNamed<'connect' | 'namespace' | 'timeout' | 'json' | 'help'> & Flags = {
   connect: {
     value: 'HOST:PORT,…',
-    help: 'addresses of nodes; default TROUPE_CONNECT, else 127.0.0.1:7401, 7402 and 7403',
+    help: "addresses of nodes; default TROUPE_CONNECT, else those of 'troupe dev' or 'troupe start'",
   },
   namespace: {
     value: 'NAME',
@@ -76,7 +74,7 @@ export async function askOnce<Answer>(
 
 async function connect(line: CommandLine, terminal: Terminal): Promise<Client> {
   const engines = enginesOf(line, terminal)
-  if (engines === undefined) return terminal.connect(addressesOf(line, terminal), clientOptions(line, terminal))
+  if (engines === undefined) return terminal.connect(await addressesOf(line, terminal), clientOptions(line, terminal))
   return (await openEngines(engines, line, terminal)).client
 }
 
@@ -90,13 +88,13 @@ export async function openEngines(
   if (stray !== undefined && !engines.hasNodes)
     throw line.wrong(`--${stray} is for Troupe's nodes: put the login into the engine's address, as in ?tls.ca=@ca.pem`)
   const options = await engineOptions(engines, line.name)
-  const addresses = engines.hasNodes ? addressesOf(line, terminal) : []
+  const addresses = engines.hasNodes ? await addressesOf(line, terminal) : []
   return { client: await terminal.connect(addresses, { ...clientOptions(line, terminal), ...options }), options }
 }
 
-export function addressesOf(line: CommandLine, terminal: Terminal): readonly string[] {
+export async function addressesOf(line: CommandLine, terminal: Terminal): Promise<readonly string[]> {
   const fromEnvironment = splitList(terminal.environment.TROUPE_CONNECT ?? '')
-  return line.list('connect') ?? (fromEnvironment.length > 0 ? fromEnvironment : DEFAULT_CONNECT)
+  return line.list('connect') ?? (fromEnvironment.length > 0 ? fromEnvironment : terminal.localAddresses())
 }
 
 export function clientOptions(line: CommandLine, terminal: Terminal): ClientOptions {

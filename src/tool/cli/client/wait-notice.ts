@@ -119,8 +119,8 @@ export class WaitNotice {
     if (typeof client === 'string') return noAnswer(client)
     const reasonAt = (asked: Client): Promise<string | undefined> => this.#reasonAt(asked).catch(() => undefined)
     if (client?.signal.aborted === false) return reasonAt(client)
-    return askOnce(this.#line, this.#plain, reasonAt).catch(() =>
-      noAnswer(addressesOf(this.#line, this.#plain).join(', ')),
+    return askOnce(this.#line, this.#plain, reasonAt).catch(async () =>
+      noAnswer((await addressesOf(this.#line, this.#plain)).join(', ')),
     )
   }
 

@@ -66,6 +66,8 @@ export interface Terminal extends Printer {
    * end the process.
    */
   interruption(): AbortSignal
+  /** Finds the cluster on this machine. Each call has the same result. */
+  localAddresses(): Promise<readonly string[]>
   /** Opens a client of the cluster at these addresses. Without addresses, it has only the engines of `options`. */
   connect(addresses: readonly string[], options?: ClientOptions & DriverChoice): Promise<Client>
   /** Opens a client that uses only the node at this address. */

@@ -93,7 +93,7 @@ function remedyOf(error: TroupeError, command: string | undefined, isOnEngine: b
     return `Check both engines, and their addresses. ${seeHelp(command)}`
   if (isOnEngine && ENGINE_CODES.has(code)) return ENGINE_HELP
   if (code === 'UNREACHABLE') {
-    return `Start a cluster with 'troupe dev', or set --connect or TROUPE_CONNECT to the addresses of its nodes.`
+    return `Start a cluster with 'troupe dev' or 'troupe start', or set --connect or TROUPE_CONNECT to the addresses of its nodes.`
   }
   return ERROR_CODES[code].meaning
 }

@@ -8,6 +8,7 @@ import type { FacetDriver } from '../../../../src/contract/contract.ts'
 import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { memoryDriver } from '../../../../src/platform/memory.ts'
 import { RealClock, RealScheduler } from '../../../../src/platform/system/clock.ts'
+import { DEV_ADDRESSES } from '../../../../src/tool/cli/client/local-cluster.ts'
 import type { Client, ClientOptions, Terminal } from '../../../../src/tool/cli/line/command.ts'
 import { run } from '../../../../src/tool/cli/run.ts'
 import type { Screen } from '../../../../src/tool/cli/terminal/screen.ts'
@@ -48,6 +49,9 @@ export class FakeTerminal implements Terminal {
   }
   async write(): Promise<void> {
     throw new Error('this terminal takes no bytes')
+  }
+  async localAddresses(): Promise<readonly string[]> {
+    return DEV_ADDRESSES
   }
   async connectNode(): Promise<never> {
     throw new Error('the memory driver has no nodes')

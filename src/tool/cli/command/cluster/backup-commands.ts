@@ -192,8 +192,8 @@ async function cancelRestoration(backups: Backups, line: CommandLine): Promise<R
 
 /** Opens a client for backups, and closes it after `use`. */
 function withBackups(line: CommandLine, terminal: Terminal, use: (backups: Backups) => Results): AsyncIterable<Result> {
-  const open = (): Promise<BackupClient> =>
-    terminal.openBackups(addressesOf(line, terminal), clientOptions(line, terminal))
+  const open = async (): Promise<BackupClient> =>
+    terminal.openBackups(await addressesOf(line, terminal), clientOptions(line, terminal))
   return closing(open, ({ backups }) => use(backups))
 }
 

@@ -55,7 +55,7 @@ async function* drill(line: CommandLine, terminal: Terminal): AsyncGenerator<Res
   const apart = apartOf(status, splitList(line.parameter(0)))
   const nodes = await Promise.all(
     status.members.map(async ({ node, address }): Promise<DrillNode> => {
-      const known = address === '' ? addressesOf(line, terminal)[0] : address
+      const known = address === '' ? (await addressesOf(line, terminal))[0] : address
       const client: NodeClient = await terminal.connectNode(known ?? '', clientOptions(line, terminal))
       return { name: node, isApart: apart.includes(node), client }
     }),

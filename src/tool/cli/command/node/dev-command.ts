@@ -6,7 +6,8 @@ import { aborted } from '../../../../call/aborts.ts'
 import type { ClusterStatus } from '../../../../contract/contract.ts'
 import { consoleLink } from '../../../../platform/telemetry/telemetry.ts'
 import { OWNER } from '../../../server/access/token.ts'
-import { DEFAULT_CONNECT, HELP_FLAG } from '../../client/client-command.ts'
+import { HELP_FLAG } from '../../client/client-command.ts'
+import { DEV_ADDRESSES } from '../../client/local-cluster.ts'
 import type { Client, Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { EXIT } from '../../line/failure.ts'
@@ -202,7 +203,7 @@ class Reporter {
 
   async #suggestions(): Promise<string> {
     const addresses = this.#nodes.map(({ place }) => place.address)
-    const isDefault = addresses.every((address, at) => address === DEFAULT_CONNECT[at])
+    const isDefault = addresses.every((address, at) => address === DEV_ADDRESSES[at])
     const connect = isDefault ? '' : ` --connect ${addresses.join(',')}`
     const command = commandName(this.#terminal)
     const rows = [

@@ -57,7 +57,7 @@ can join again with empty data directories.`,
 function onRunningNodes(line: CommandLine, terminal: Terminal): Results {
   const [without, options] = [line.list('without'), callOptions(line)]
   const report = progressReporter(terminal, LOG_EVERY_MS)
-  const open = () => terminal.openDriver(addressesOf(line, terminal), clientOptions(line, terminal))
+  const open = async () => terminal.openDriver(await addressesOf(line, terminal), clientOptions(line, terminal))
   return closing(open, async function* (driver) {
     const nodes = required(driver.nodes, 'the nodes of a cluster')
     const waiting = (reason: string): void => report(`waiting for ${reason}`)

@@ -11,6 +11,7 @@ import type { InlineEngine } from '../../../../platform/engine/inline-engine.ts'
 import { ProcessLog } from '../../../../platform/log/process-log.ts'
 import { startTelemetry } from '../../../../platform/telemetry/telemetry.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
+import { START_ADDRESS } from '../../client/local-cluster.ts'
 import type { Command, Terminal } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
 import { flagName, flagOf } from '../../line/option-flag.ts'
@@ -34,7 +35,6 @@ const NOT_FLAGS: ReadonlySet<OptionName> = new Set<OptionName>([
 const NOTICE_MS = 5_000
 const ONLY_HERE =
   'only this machine reaches the console: for others, or in a container, use --http 0.0.0.0:7480 and TROUPE_SECRET'
-const DEFAULT_LISTEN = '127.0.0.1:7400'
 /** By how many percent the heap may grow before a full garbage collection starts (docs/decisions/0011). */
 export const HEAP_GROWTH = '--heap-growing-percent=100'
 const FLAG_OPTIONS = (Object.keys(OPTIONS) as OptionName[]).filter((name) => !NOT_FLAGS.has(name))
@@ -45,13 +45,13 @@ export const START_COMMAND: Command = {
   parameters: [],
   flags: {
     ...Object.fromEntries(
-      FLAG_OPTIONS.map((name) => [flagName(name), flagOf(name, name === 'listen' ? DEFAULT_LISTEN : undefined)]),
+      FLAG_OPTIONS.map((name) => [flagName(name), flagOf(name, name === 'listen' ? START_ADDRESS : undefined)]),
     ),
     json: { help: 'print the ready line as JSON' },
     ...HELP_FLAG,
   },
   examples: [
-    ['troupe start --data-dir ./data --listen 127.0.0.1:7400', 'a single node'],
+    ['troupe start --data-dir ./data', "a single node; other commands find it, unless 'troupe dev' runs too"],
     [
       'troupe start --data-dir ./n1 --listen 127.0.0.1:7401 --join 127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403',
       'the first of three nodes',
@@ -117,7 +117,7 @@ function ready({ node, cluster, address }: InlineEngine, { dataDir, http }: Sett
  * gets the default address.
  */
 function optionsOf(line: CommandLine, environment: Environment): Record<string, unknown> {
-  const options: Record<string, unknown> = environment.TROUPE_LISTEN ? {} : { listen: DEFAULT_LISTEN }
+  const options: Record<string, unknown> = environment.TROUPE_LISTEN ? {} : { listen: START_ADDRESS }
   for (const name of FLAG_OPTIONS) {
     const flag = flagName(name)
     if (!line.has(flag)) continue

@@ -79,7 +79,7 @@ async function settingsOf(line: CommandLine, terminal: Terminal): Promise<Settin
   const options = {
     ...credentials,
     ...(engines && (await engineOptions(engines, line.name))),
-    ...(engines?.hasNodes !== false && { connect: addressesOf(line, terminal) }),
+    ...(engines?.hasNodes !== false && { connect: await addressesOf(line, terminal) }),
     http: line.text('http') ?? (environment.TROUPE_HTTP || DEFAULT_HTTP),
     ...defined({ httpHosts: line.list('http-hosts') ?? environment.TROUPE_HTTP_HOSTS?.match(/[^\s,]+/g) ?? undefined }),
   }

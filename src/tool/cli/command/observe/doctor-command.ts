@@ -61,7 +61,7 @@ async function findRuns(client: Client, line: CommandLine, terminal: Terminal, t
   const own = await findRunProblems(client.workflows, { timeout })
   if (options.namespace !== ALL_NAMESPACES) return [...own]
   const others = await findInNamespaces(await client.cluster.queueStats({ timeout }), async (namespace) => {
-    const other = await terminal.connect(addressesOf(line, terminal), { ...options, namespace })
+    const other = await terminal.connect(await addressesOf(line, terminal), { ...options, namespace })
     try {
       return await findRunProblems(other.workflows, { timeout })
     } finally {

@@ -70,7 +70,7 @@ const traces: Command = {
 export const TRACE_COMMANDS: readonly Command[] = [trace, traces]
 
 function withTraces(line: CommandLine, terminal: Terminal, use: (reader: TraceReader) => Results): Results {
-  return closing(() => terminal.openTraces(addressesOf(line, terminal), clientOptions(line, terminal)), use)
+  return closing(async () => terminal.openTraces(await addressesOf(line, terminal), clientOptions(line, terminal)), use)
 }
 
 async function wholeId(reader: TraceReader, line: CommandLine): Promise<string> {
