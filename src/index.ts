@@ -118,8 +118,17 @@ export type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } 
 export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } from './api/data/map/paxos-map.ts'
 export type { RateLimiter, RateLimitOptions, TakeOptions } from './api/data/rate-limit.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './api/data/schema.ts'
+export type {
+  Converted,
+  JsonFitting,
+  Jsonified,
+  JsonifiedItem,
+  JsonifiedParts,
+  JsonOptions,
+  ValuesOption,
+} from './api/data/values.ts'
 export type { EntityCollection, EntityIdsOptions, InspectedEntity } from './api/entity/definition/collection.ts'
-export { defineEntity, type EntityOptions } from './api/entity/definition/define.ts'
+export { defineEntity, type EntityOptions, type HandlerValues } from './api/entity/definition/define.ts'
 export type {
   EntityCall,
   EntityCalls,

@@ -2,6 +2,7 @@
 
 import { messageOf } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
+import { LossCheck } from '../base/value/loss-check.ts'
 
 /** The least time between two warnings of one entry, because an outage fails many calls. */
 const QUIET_MS: Millis = 10_000
@@ -14,4 +15,9 @@ export function warnerOf(entry: string): (error: unknown) => void {
     quietUntil = performance.now() + QUIET_MS
     process.emitWarning(`${entry}: ${messageOf(error)}`, { detail: 'Pass `onError` to handle such errors.' })
   }
+}
+
+/** Reports objects that JSON empties as warnings of the process. */
+export function lossCheckOf(entry: string): LossCheck {
+  return new LossCheck((message) => process.emitWarning(`${entry}: ${message}`, { code: 'CONTENT_DROPPED' }))
 }

@@ -2,6 +2,7 @@
 
 import { equalBytes } from '../../base/binary/bytes.ts'
 import { TroupeError } from '../../base/error.ts'
+import type { Encoder } from '../../base/value/codec.ts'
 import { isPromise } from './waiting.ts'
 
 /**
@@ -49,7 +50,7 @@ export function validate<Output>(
 
 interface Gate {
   readonly schema: StandardSchema | undefined
-  readonly codec: { encode(value: unknown): Uint8Array }
+  readonly codec: Encoder
 }
 
 /**
@@ -59,11 +60,12 @@ interface Gate {
  */
 export function whenValid<Result>(
   gate: Gate,
-  value: unknown,
+  given: unknown,
   where: string,
   use: (valid: unknown) => Result,
 ): Result | Promise<Result> {
   const { schema, codec } = gate
+  const value = codec.convert(given)
   if (schema === undefined) return use(value)
   const valid = validate(schema, value, where)
   if (!(valid instanceof Promise)) return use(valid)

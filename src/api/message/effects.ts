@@ -12,6 +12,7 @@ import { checkExpiry, EXPIRY_OPTIONS, expiryOf, type Lifetime } from '../data/ma
 import type { MapDefinition } from '../data/map/map.ts'
 import { checkDefinition, checkStrongMap, isName } from '../data/name.ts'
 import { whenValid } from '../data/schema.ts'
+import type { ValuesOption } from '../data/values.ts'
 import { checkDueInTime, outgoingMessage, outgoingRecord, PUBLISH_OPTIONS, SEND_OPTIONS } from './outgoing.ts'
 import type { MessageParts } from './parts.ts'
 import type { QueueDefinition, SendOptions } from './queue.ts'
@@ -71,7 +72,7 @@ export class EffectBuffer {
     refuseUnknownOptions('emit', options, SEND_OPTIONS)
     if (options.fence !== undefined) throw noFence('emit')
     checkDueInTime(options, this.#parts.clock)
-    const message = outgoingMessage(queue, value, options, this.#codec)
+    const message = outgoingMessage(queue, value, options, this.#codec.for(queue))
     const { name, rules } = queue
     const effect = (sent: Awaited<typeof message>): Effect => ({ type: 'send', queue: { name, rules }, message: sent })
     this.#add(message instanceof Promise ? message.then(effect) : effect(message))
@@ -85,11 +86,12 @@ export class EffectBuffer {
     const expiry = expiryOf(map, options, this.#parts.driver)
     const { name, schema } = map
     checkValue(key, value)
-    const change = whenValid<Effect>({ schema, codec: this.#codec }, value, `the value for '${key}'`, (valid) => ({
+    const codec = this.#codec.for(map)
+    const change = whenValid<Effect>({ schema, codec }, value, `the value for '${key}'`, (valid) => ({
       type: 'set',
       map: name,
       key,
-      value: this.#codec.encode(valid),
+      value: codec.encode(valid),
       ...expiry,
     }))
     const earlier = expiry.keepTtl === true ? this.changeOf(name, key) : undefined
@@ -109,26 +111,26 @@ export class EffectBuffer {
     checkDefinition('topic', topic, 'topic')
     refuseUnknownOptions('publish', options, PUBLISH_OPTIONS)
     if (options.fence !== undefined) throw noFence('publish')
-    const record = outgoingRecord(topic, value, options, this.#codec)
+    const record = outgoingRecord(topic, value, options, this.#codec.for(topic))
     const { name, rules } = topic
     const effect = (sent: OutgoingRecord): Effect => ({ type: 'publish', topic: { name, rules }, ...sent })
     this.#add(record instanceof Promise ? record.then(effect) : effect(record))
   }
 
-  result(value: unknown, options: { readonly keep?: Millis }): void {
+  result(queue: ValuesOption, value: unknown, options: { readonly keep?: Millis }): void {
     refuseUnknownOptions('result', options, RESULT_OPTIONS)
     const { keep = RESULT_KEEP_MS } = options
     checkDuration('keep', keep)
-    this.#result = { type: 'result', value: this.#storable(value), keep }
+    this.#result = { type: 'result', value: this.#storable(queue, value), keep }
   }
 
   /**
    * Stores the handler's result. If it cannot be stored, an error takes its place, because failing the attempt would
    * repeat work that is done.
    */
-  #storable(value: unknown): Uint8Array {
+  #storable(queue: ValuesOption, value: unknown): Uint8Array {
     try {
-      return this.#codec.encode(value)
+      return this.#codec.for(queue).lenient.encode(value)
     } catch (error) {
       return this.#codec.encode(unstorable(error))
     }

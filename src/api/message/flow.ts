@@ -102,7 +102,7 @@ export class ChildList implements FlowChildren {
     const { codec, clock } = this.#parts
     checkDueInTime(options, clock)
     if (this.#ttl !== undefined) checkDueInTime({ ...options, ttl: this.#ttl }, clock, "the flow's `ttl`")
-    const message = outgoingMessage(queue, value, options, codec)
+    const message = outgoingMessage(queue, value, options, codec.for(queue))
     const { name, rules } = queue
     const child = (sent: Awaited<typeof message>): OutgoingChild => ({ queue: { name, rules }, message: sent, ifDead })
     const added = message instanceof Promise ? message.then(child) : Promise.resolve(child(message))

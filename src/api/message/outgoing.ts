@@ -26,6 +26,7 @@ import {
 } from '../../base/binary/headers.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Clock } from '../../base/time.ts'
+import type { Encoder } from '../../base/value/codec.ts'
 import { youngCopy } from '../../base/value/young-copy.ts'
 import type { DeduplicationMode, OutgoingMessage, OutgoingRecord } from '../../contract/contract.ts'
 import { CALL_OPTIONS } from '../data/call.ts'
@@ -72,7 +73,7 @@ export function outgoingMessage<Value, Input>(
   definition: QueueDefinition<Value, Input>,
   value: Input,
   options: SendOptions,
-  codec: { encode(value: unknown): Uint8Array },
+  codec: Encoder,
 ): OutgoingMessage | Promise<OutgoingMessage> {
   checkDefinition('queue', definition, 'queue')
   const { schema, name } = definition
@@ -88,7 +89,7 @@ export function outgoingRecord<Value, Input>(
   { name, schema, rules }: TopicDefinition<Value, Input>,
   value: Input,
   { key = '', headers = NO_HEADERS }: PublishOptions,
-  codec: { encode(value: unknown): Uint8Array },
+  codec: Encoder,
 ): OutgoingRecord | Promise<OutgoingRecord> {
   checkBound('key', key)
   checkHeaders(headers)

@@ -24,6 +24,7 @@ import { checkBound } from '../data/key.ts'
 import type { SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
+import { checkedValues, type Jsonified, type JsonOptions, type ValuesOption } from '../data/values.ts'
 import { type HistoryLimits, historyLimitsOf } from './history.ts'
 import type { ExponentialDelayOptions, RetryPolicy } from './retry.ts'
 import { exponentialDelay } from './retry.ts'
@@ -32,7 +33,7 @@ import { exponentialDelay } from './retry.ts'
  * The name, schema and rules of a queue. Made by {@link defineQueue}; share one definition among all modules that use
  * the queue.
  */
-export interface QueueDefinition<Value, Input = Value, Result = unknown> {
+export interface QueueDefinition<Value, Input = Value, Result = unknown> extends ValuesOption {
   /** Tells the definition of a queue from that of a map or topic. */
   readonly kind: 'queue'
   /** The name of the queue with its placement, if it has one: `name@placement`. */
@@ -144,7 +145,7 @@ export interface PerKeyOptions {
 }
 
 /** Options of a queue whose values have a schema. */
-export interface QueueSchemaOptions<Schema> extends QueueOptions {
+export interface QueueSchemaOptions<Schema> extends QueueOptions, ValuesOption {
   /**
    * Checks values when they are sent and when they are received. A message that no longer fits goes back to the queue
    * for 30 seconds, because it may fit the schema of another worker. Then it becomes a dead letter.
@@ -160,6 +161,7 @@ export interface QueueResultOptions<Schema> extends QueueOptions {
 
 const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'schema',
+  'values',
   'placement',
   'order',
   'maxAttempts',
@@ -180,6 +182,7 @@ const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
 /** The names of the options that are no rules of the queue. */
 const RULELESS_OPTIONS: ReadonlySet<string> = new Set([
   'schema',
+  'values',
   'placement',
   'retry',
   'keepRules',
@@ -215,11 +218,20 @@ export function defineQueue<Schema extends StandardSchema>(
 ): QueueDefinition<OutputOf<Schema>, InputOf<Schema>>
 export function defineQueue<Value = unknown, Result = unknown>(
   name: string,
+  options: QueueOptions & JsonOptions & { readonly result: StandardSchema<unknown, Result> },
+): QueueDefinition<Jsonified<Value>, Value | Jsonified<Value>, Result>
+export function defineQueue<Value = unknown, Result = unknown>(
+  name: string,
+  options: QueueOptions & JsonOptions,
+): QueueDefinition<Jsonified<Value>, Value | Jsonified<Value>, Jsonified<Result>>
+export function defineQueue<Value = unknown, Result = unknown>(
+  name: string,
   options?: QueueOptions & { readonly result?: StandardSchema<unknown, Result> },
 ): QueueDefinition<Value, Value, Result>
 export function defineQueue(
   name: string,
-  options: QueueOptions & { readonly schema?: StandardSchema; readonly result?: StandardSchema } = {},
+  options: QueueOptions &
+    ValuesOption & { readonly schema?: StandardSchema | undefined; readonly result?: StandardSchema } = {},
 ): QueueDefinition<unknown> {
   checkName('the name of a queue', name)
   refuseUnknownOptions('defineQueue', options, DEFINITION_OPTIONS)
@@ -234,6 +246,7 @@ export function defineQueue(
     schema,
     rules: keepRules ? noRules(options) : hasRules(options) ? rulesOf(options) : undefined,
     retry,
+    ...checkedValues(options),
     ...(result && { result }),
     ...(history === undefined ? keepRules && { history: 'stored' } : { history: historyLimitsOf(history) }),
   }

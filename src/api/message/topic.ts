@@ -13,12 +13,13 @@ import type {
 import type { SelfFitting } from '../data/map/map.ts'
 import { checkName, checkSchema, isName, placedName } from '../data/name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../data/schema.ts'
+import { checkedValues, type Jsonified, type JsonOptions, type ValuesOption } from '../data/values.ts'
 
 /**
  * The name, schema and rules of a topic. Made by {@link defineTopic}; share one definition among all modules that use
  * the topic.
  */
-export interface TopicDefinition<Value, Input = Value> {
+export interface TopicDefinition<Value, Input = Value> extends ValuesOption {
   /** Tells the definition of a topic from that of a map or queue. */
   readonly kind: 'topic'
   /** The name of the topic with its placement, if it has one: `name@placement`. */
@@ -58,12 +59,19 @@ export interface TopicOptions {
 }
 
 /** Options of a topic whose values have a schema. */
-export interface TopicSchemaOptions<Schema> extends TopicOptions {
+export interface TopicSchemaOptions<Schema> extends TopicOptions, ValuesOption {
   /** The schema that checks values when they are published and when they are read. */
   readonly schema: Schema
 }
 
-const DEFINITION_OPTIONS: ReadonlySet<string> = new Set(['schema', 'placement', 'partitions', 'retention', 'compact'])
+const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
+  'schema',
+  'values',
+  'placement',
+  'partitions',
+  'retention',
+  'compact',
+])
 const RETENTION_OPTIONS: ReadonlySet<string> = new Set(['age', 'bytes', 'count'])
 const WEEK_MS = 7 * 24 * 3_600_000
 const MOST_PARTITIONS = 1024
@@ -80,10 +88,14 @@ export function defineTopic<Schema extends StandardSchema>(
   name: string,
   options: TopicSchemaOptions<Schema & SelfFitting<Schema>>,
 ): TopicDefinition<OutputOf<Schema>, InputOf<Schema>>
+export function defineTopic<Value = unknown>(
+  name: string,
+  options: TopicOptions & JsonOptions,
+): TopicDefinition<Jsonified<Value>, Value | Jsonified<Value>>
 export function defineTopic<Value = unknown>(name: string, options?: TopicOptions): TopicDefinition<Value>
 export function defineTopic(
   name: string,
-  options: TopicOptions & { readonly schema?: StandardSchema } = {},
+  options: TopicOptions & ValuesOption & { readonly schema?: StandardSchema | undefined } = {},
 ): TopicDefinition<unknown> {
   checkName('the name of a topic', name)
   refuseUnknownOptions('defineTopic', options, DEFINITION_OPTIONS)
@@ -99,7 +111,7 @@ export function defineTopic(
     keepCount: limit('retention.count', retention.count ?? Number.POSITIVE_INFINITY),
     compact,
   }
-  return { kind: 'topic', name: placedName(name, placement), schema, rules }
+  return { kind: 'topic', name: placedName(name, placement), schema, rules, ...checkedValues(options) }
 }
 
 /**

@@ -1,7 +1,6 @@
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
 import { DEFAULT_DRAIN_MS, detached, type Millis } from '../../base/time.ts'
-import { ValueCodec } from '../../base/value/codec.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
 import { outside, refuseWithin } from '../../contract/middleware/within.ts'
@@ -47,6 +46,7 @@ import { WriteQueues } from '../data/map/write-queue.ts'
 import { checkDefinition } from '../data/name.ts'
 import { type RateLimiter, type RateLimitOptions, rateLimit } from '../data/rate-limit.ts'
 import { endingQuietly } from '../data/stream.ts'
+import { codecOf } from '../data/values.ts'
 import { EntitiesByName } from '../entity/call/by-name.ts'
 import { Entities, type EntityParts } from '../entity/call/entities.ts'
 import type { EntityCollection } from '../entity/definition/collection.ts'
@@ -134,7 +134,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       trimmer: this.#parts.trimmer,
     }))
     const { clock, scheduler, random } = parts
-    const basics = { clock, scheduler, random, codec: new ValueCodec(), closed: this.#ending.closed }
+    const basics = { clock, scheduler, random, codec: codecOf(parts.log), closed: this.#ending.closed }
     const caches = new Caches({ ...basics, driver: untraced, meters: counting?.meters, namespace: parts.namespace })
     const driver = followedDriver(traced, caches)
     const ports = { ...basics, driver, caches }

@@ -7,6 +7,7 @@ import { DATE_PROTOTYPE, dateAt } from '../calendar/date.ts'
 import { isTroupeError, TroupeError } from '../error.ts'
 import { lazy } from '../lazy.ts'
 import { VALUE_LIMIT_BYTES } from '../limit.ts'
+import type { LossCheck } from './loss-check.ts'
 import { lossOf } from './lost-value.ts'
 import { NOT_SHORT, ShortDecoder, ShortEncoder } from './short-value.ts'
 import { SimpleCheck } from './simple-value.ts'
@@ -26,11 +27,24 @@ const TABLE = 2
 /** Replaces -0 while msgpackr encodes a value, because msgpackr turns -0 into 0. No application uses this number. */
 const STAND_IN = 2.134e-310
 
+/** The part of a codec that writers need. */
+export interface Encoder {
+  encode(value: unknown): Uint8Array
+  convert(value: unknown): unknown
+}
+
+/** How a codec treats the objects of an application. Troupe's own records need no rules. */
+interface CodecRules {
+  readonly losses: LossCheck
+  readonly isJson?: boolean
+  readonly isLenient?: boolean
+}
+
 /**
  * Encodes every value that structured clone supports, and decodes it as structured clone would copy it: cycles and
  * shared references are kept, class instances become plain objects, instances of subclasses become their built-in type.
  * An error keeps its name, message, cause and `errors`. Boxed primitives, such as `new Number(3)`, and host objects are
- * refused.
+ * refused. With `rules`, it refuses or reports objects that would lose content.
  */
 export class ValueCodec {
   /** Bytes and short values need no packer. */
@@ -39,14 +53,53 @@ export class ValueCodec {
   )
   readonly #own = lazy(() => knownPrototypes(this.#packr()))
   readonly #standIns: StandIns | undefined
-  readonly #shortEncoder = new ShortEncoder()
+  readonly #shortEncoder: ShortEncoder
   readonly #shortDecoder = new ShortDecoder()
   readonly #limit: number
+  readonly #json = lazy((): ValueCodec => this.#with({ isJson: true }))
+  readonly #lenient = lazy((): ValueCodec => this.#with({ isLenient: true }))
+  readonly #unchecked = lazy((): ValueCodec => new ValueCodec(this.#standIns, this.#limit))
+  readonly rules: CodecRules | undefined
 
   /** @param limit the most bytes of a value, unless `encode` gets a limit of its own */
-  constructor(standIns?: StandIns, limit: number = VALUE_LIMIT_BYTES) {
+  constructor(standIns?: StandIns, limit: number = VALUE_LIMIT_BYTES, rules?: CodecRules) {
     this.#standIns = standIns
     this.#limit = limit
+    this.rules = rules
+    this.#shortEncoder = new ShortEncoder(rules?.losses)
+  }
+
+  /** Warns instead of refusing lost content. For the results of work that is done, and for replays. */
+  get lenient(): ValueCodec {
+    return this.#lenient()
+  }
+
+  /** Has no rules. For bytes that are only compared. */
+  get unchecked(): ValueCodec {
+    return this.#unchecked()
+  }
+
+  /** Returns the codec for the values of a definition. All codecs decode alike. */
+  for(definition: { readonly values?: 'json' | undefined } | undefined): ValueCodec {
+    return definition?.values === 'json' ? this.#json() : this
+  }
+
+  /** Returns an encoder with these arguments of `encode`. */
+  encoder(limit: number | undefined, pool?: BytePool): Encoder {
+    return { encode: (value) => this.encode(value, limit, pool), convert: (value) => this.convert(value) }
+  }
+
+  /** Applies JSON's rules, if this codec has them. `encode` does so itself. */
+  convert(value: unknown): unknown {
+    return this.rules?.isJson === true ? this.rules.losses.throughJson(value) : value
+  }
+
+  #with(changed: Partial<CodecRules>): ValueCodec {
+    return new ValueCodec(this.#standIns, this.#limit, this.rules && { ...this.rules, ...changed })
+  }
+
+  #report(value: unknown): void {
+    this.rules?.losses.report(value, { isLenient: this.rules.isLenient === true, standIns: this.#standIns })
   }
 
   /**
@@ -55,7 +108,7 @@ export class ValueCodec {
    */
   encode(value: unknown, limit: number = this.#limit, pool?: BytePool): Uint8Array {
     try {
-      return this.#encode(value, limit, pool)
+      return this.#encode(this.convert(value), limit, pool)
     } catch (cause) {
       if (isTroupeError(cause)) throw cause
       const why = cause instanceof Error ? cause.message : 'see `cause`'
@@ -69,11 +122,22 @@ export class ValueCodec {
 
   #encode(value: unknown, limit: number, pool: BytePool | undefined): Uint8Array {
     const short = this.#shortEncoder.encode(value, MESSAGE_PACK, pool)
-    if (short !== undefined && short.length <= limit) return short
-    if (isBytes(value)) return tagged(RAW, value, limit, pool)
-    const check = new SimpleCheck(this.#own(), limit, this.#standIns !== undefined)
-    if (check.isSimple(value)) return tagged(MESSAGE_PACK, this.#pack(value), limit, pool)
+    if (short !== undefined && short.length <= limit) {
+      if (this.#shortEncoder.hasDoubts) this.#report(value)
+      return short
+    }
+    const losses = this.rules?.losses
+    if (isBytes(value)) {
+      if (losses?.doubtsPlain(value, value.constructor.name) === true) this.#report(value)
+      return tagged(RAW, value, limit, pool)
+    }
+    const check = new SimpleCheck(this.#own(), limit, this.#standIns !== undefined, losses)
+    if (check.isSimple(value)) {
+      if (check.hasDoubts) this.#report(value)
+      return tagged(MESSAGE_PACK, this.#pack(value), limit, pool)
+    }
     const table = new TableBuilder(value, limit, dateAt, this.#standIns)
+    this.#report(value)
     // Prefer the MessagePack format, which is the only one that the first version of Troupe reads.
     const plain = table.isPlain ? this.#packPlain(table) : undefined
     if (plain !== undefined) return tagged(MESSAGE_PACK, plain, limit)
@@ -131,8 +195,12 @@ function isBytes(value: unknown): value is Uint8Array {
 }
 
 /** Returns a codec that also keeps the fields which programs add to errors. Any codec with stand-ins does. */
-export function codecForErrors(): ValueCodec {
-  return new ValueCodec({ standInFor: () => undefined, original: () => undefined })
+export function codecForErrors({ rules }: ValueCodec): ValueCodec {
+  return new ValueCodec(
+    { standInFor: () => undefined, original: () => undefined },
+    undefined,
+    rules && { losses: rules.losses, isLenient: true },
+  )
 }
 
 function tagged(format: number, content: Uint8Array, limit: number, pool?: BytePool): Uint8Array {

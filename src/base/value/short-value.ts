@@ -4,6 +4,7 @@
  */
 
 import type { BytePool } from '../binary/byte-pool.ts'
+import type { LossCheck } from './loss-check.ts'
 
 const MOST_BYTES = 512
 /** The most arrays and objects in a value. Each is compared with all earlier ones. */
@@ -40,12 +41,20 @@ export class ShortEncoder {
   readonly #parts: object[] = []
   /** The keys of each record of the present value. */
   readonly #records: (readonly string[])[] = []
+  readonly #losses: LossCheck | undefined
+  /** Whether the last value may have lost content. */
+  hasDoubts = false
+
+  constructor(losses?: LossCheck) {
+    this.#losses = losses
+  }
 
   /** Returns undefined for a value that msgpackr must encode. @param format the first byte */
   encode(value: unknown, format: number, pool: BytePool | undefined): Uint8Array | undefined {
     // A getter may encode another value.
     if (this.#length > 0) return undefined
     this.#bytes[this.#length++] = format
+    this.hasDoubts = false
     try {
       if (!this.#item(value) || this.#length > MOST_BYTES) return undefined
       if (pool === undefined || this.#length <= HEAP_BYTES) return this.#bytes.slice(0, this.#length)
@@ -71,12 +80,14 @@ export class ShortEncoder {
     const prototype: unknown = Object.getPrototypeOf(value)
     if (prototype === Object.prototype) return this.#object(value as Readonly<Record<string, unknown>>)
     if (prototype !== Array.prototype || !Array.isArray(value) || value.length > MOST_BYTES) return false
+    if (this.#losses?.doubtsPlain(value, 'Array') === true) this.hasDoubts = true
     // Refuse an array that has properties besides its items. A hole is refused as undefined.
     return Object.values(value).length === value.length && this.#array(value)
   }
 
   #object(value: Readonly<Record<string, unknown>>): boolean {
     const keys = Object.keys(value)
+    if (this.#losses?.doubtsPlain(value, keys.at(-1), keys.length) === true) this.hasDoubts = true
     const records = this.#records
     let id = 0
     while (id < records.length && !areSame(records[id] ?? keys, keys)) id++

@@ -1,4 +1,6 @@
 import { VALUE_LIMIT_DEPTH } from '../limit.ts'
+import { ERROR_FIELDS } from './hidden-content.ts'
+import type { LossCheck } from './loss-check.ts'
 import { ValueSize } from './value-size.ts'
 
 /**
@@ -6,9 +8,6 @@ import { ValueSize } from './value-size.ts'
  * message.
  */
 export const UNSTORABLE: unique symbol = Symbol('unstorable')
-
-/** The fields of an error that every encoding of errors has. */
-export const ERROR_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'cause', 'errors', 'stack'])
 
 /**
  * Checks whether msgpackr would decode a value unchanged. Nearly all values pass, and need no {@link ValueTable}.
@@ -28,8 +27,12 @@ export class SimpleCheck {
   #others: Set<object> | undefined
   #isShared = false
   #hasError = false
+  readonly #losses: LossCheck | undefined
+  /** Whether the value may lose content. */
+  hasDoubts = false
 
-  constructor(own: ReadonlySet<unknown>, limit: number, isStrict = false) {
+  constructor(own: ReadonlySet<unknown>, limit: number, isStrict: boolean, losses: LossCheck | undefined) {
+    this.#losses = losses
     this.#own = own
     this.#isStrict = isStrict
     this.#size = new ValueSize(limit)
@@ -73,6 +76,7 @@ export class SimpleCheck {
     if (prototype === Array.prototype) return this.#areItemsKept(value as unknown[], depth)
     if (this.#own.has(prototype)) return this.#isBuiltInKept(value, depth)
     if (this.#isStrict || UNSTORABLE in value) return false
+    if (this.#losses?.doubts(value) === true) this.hasDoubts = true
     return Object.prototype.toString.call(value) === '[object Object]' && this.#areFieldsKept(value, depth)
   }
 
@@ -88,15 +92,21 @@ export class SimpleCheck {
   }
 
   #areFieldsKept(value: object, depth: number): boolean {
+    let last: string | undefined
+    let size = 0
     for (const key in value) {
+      last = key
+      size++
       if (key === '__proto__' || !isCommonName(key)) return false
       if (!this.#isKept((value as Readonly<Record<string, unknown>>)[key], depth + 1)) return false
     }
+    if (this.#losses?.doubtsPlain(value, last, size) === true) this.hasDoubts = true
     return true
   }
 
   #areItemsKept(items: readonly unknown[], depth: number): boolean {
     this.#size.checkList(items.length)
+    if (this.#losses?.doubtsPlain(items, 'Array') === true) this.hasDoubts = true
     // Refuse an array with holes, or with properties besides its indexes.
     if (Object.values(items).length !== items.length) return false
     for (let at = 0; at < items.length; at++) {
@@ -107,6 +117,9 @@ export class SimpleCheck {
   }
 
   #isBuiltInKept(value: object, depth: number): boolean {
+    const shape =
+      value instanceof Error ? undefined : value instanceof Map || value instanceof Set ? 'collection' : 'other'
+    if (this.#losses?.doubtsPlain(value, shape) === true) this.hasDoubts = true
     if (value instanceof Map) {
       for (const [key, item] of value)
         if (!(this.#isKept(key, depth + 1) && this.#isKept(item, depth + 1))) return false

@@ -5,7 +5,9 @@
 
 import { isTroupeError, TroupeError } from '../error.ts'
 import { VALUE_LIMIT_DEPTH } from '../limit.ts'
-import { ERROR_FIELDS, isCommonName, UNSTORABLE } from './simple-value.ts'
+import { classOf, ERROR_FIELDS, kindOf } from './hidden-content.ts'
+import { refusal } from './loss-check.ts'
+import { isCommonName, UNSTORABLE } from './simple-value.ts'
 import { ValueSize } from './value-size.ts'
 
 /** The kinds of rows in a value table. These numbers are part of the format. */
@@ -165,7 +167,7 @@ export class TableBuilder implements ValueTable {
 
   #object(value: Readonly<Record<string, unknown>>, at: number): Row {
     const names = Object.keys(value)
-    if (names.includes('__proto__')) refuse('__proto__', 'is not allowed as a property name')
+    if (names.includes('__proto__')) throw refusal('__proto__', 'is not allowed as a property name')
     const cells = names.map((name) => this.#cell(value[name], at, `.${name}`))
     if (names.every(isCommonName)) return [OBJECT, Object.fromEntries(names.map((name, index) => [name, cells[index]]))]
     this.isPlain = false
@@ -201,10 +203,18 @@ export class TableBuilder implements ValueTable {
   }
 
   #refuse(why: string, parent: number, step: string): never {
-    let path = step
-    for (let above = this.#listed[parent]; above !== undefined; above = this.#listed[above.parent])
-      path = above.step + path
-    return refuse(path, why)
+    const line: Listed[] = []
+    for (let above = this.#listed[parent]; above !== undefined; above = this.#listed[above.parent]) line.unshift(above)
+    let path = ''
+    const places = line.map(({ value, step: next }) => {
+      path += next
+      return { value, path }
+    })
+    // Name the object that the application knows, and not only one of its internals.
+    const owner =
+      places.find(({ value }) => 'toJSON' in value && !(UNSTORABLE in value)) ??
+      places.findLast(({ value }) => classOf(value) !== kindOf(value) && !(UNSTORABLE in value))
+    throw refusal(path + step, why, owner)
   }
 }
 
@@ -298,12 +308,4 @@ function textOf(cell: Cell): string {
 function viewOf({ buffer, byteOffset, byteLength }: ArrayBufferView, type: keyof typeof VIEWS): ArrayBufferView {
   const View: new (own: ArrayBuffer) => ArrayBufferView = VIEWS[type]
   return new View(new Uint8Array(buffer, byteOffset, byteLength).slice().buffer)
-}
-
-function refuse(path: string, why: string): never {
-  throw new TroupeError(
-    'UNSERIALIZABLE',
-    `${path} cannot be stored or sent: it ${why}. Leave it out, or replace it with plain data`,
-    { details: { path } },
-  )
 }

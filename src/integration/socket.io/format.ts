@@ -1,6 +1,8 @@
 /** The messages between Socket.IO servers, and their text. A server ignores the kinds that it does not know. */
 
+import { types } from 'node:util'
 import type { BroadcastFlags } from 'socket.io-adapter'
+import type { LossCheck } from '../../base/value/loss-check.ts'
 
 /** A record of the topic, with messages of one server. Without pieces, it shows that the server is alive. */
 export interface Parcel {
@@ -56,10 +58,10 @@ export interface Reply {
 const MARK = '\0'
 
 /** Writes JSON, so that `toJSON` applies as for local clients, but keeps bytes and dates. */
-export function pack(value: unknown): string {
-  return JSON.stringify(value, function (this: Record<string, unknown>, key: string, json: unknown) {
+export function pack(value: unknown, losses: LossCheck): string {
+  return losses.stringify(value, function (this: Record<string, unknown>, key: string, json: unknown) {
     const own = this[key]
-    if (own instanceof Date) return `${MARK}d${own.getTime()}`
+    if (typeof own === 'object' && types.isDate(own)) return `${MARK}d${own.getTime()}`
     if (typeof json === 'string') return json.startsWith(MARK) ? `${MARK}s${json}` : json
     const bytes = bytesOf(own) ?? bytesOf(json)
     return bytes === undefined ? json : `${MARK}b${bytes.toString('base64')}`
@@ -77,5 +79,5 @@ export function unpack(text: string): unknown {
 
 function bytesOf(value: unknown): Buffer | undefined {
   if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-  return value instanceof ArrayBuffer ? Buffer.from(value) : undefined
+  return typeof value === 'object' && types.isArrayBuffer(value) ? Buffer.from(value) : undefined
 }

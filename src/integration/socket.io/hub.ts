@@ -3,6 +3,7 @@
 import { TroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
 import { onAbort } from '../../call/aborts.ts'
+import { lossCheckOf } from '../warn.ts'
 import { Bus, type BusListener, type Delivery, type Place } from './bus.ts'
 import { pack, type Reply, type Request, unpack } from './format.ts'
 import { History, isRecoverable } from './history.ts'
@@ -35,6 +36,7 @@ interface Asked {
 }
 
 export class Hub implements BusListener {
+  readonly #losses = lossCheckOf('troupe/socket.io')
   readonly bus: Bus
   readonly namespaces: Map<string, Receiver> = new Map()
   /** Undefined without connection state recovery. */
@@ -73,7 +75,7 @@ export class Hub implements BusListener {
 
   /** Throws for a value that JSON cannot write, and reports other failures. */
   tell(request: Request): void {
-    const text = pack(request)
+    const text = pack(request, this.#losses)
     try {
       this.bus.send(text)
       if (!this.bus.isClosing && request.kind === 'broadcast' && isRecoverable(request.packet, request.flags)) {
@@ -90,7 +92,7 @@ export class Hub implements BusListener {
       if (this.bus.isClosing)
         throw new TroupeError('CLOSED', 'the adapter or its Troupe has closed, and gets no replies')
       const id = ++this.#lastId
-      this.bus.send(pack({ ...request, id }))
+      this.bus.send(pack({ ...request, id }, this.#losses))
       let isLate = false
       const timer = setTimeout(() => {
         isLate = true
@@ -177,7 +179,7 @@ export class Hub implements BusListener {
     const answer: Answer = (kind, values) => {
       if (id === undefined || this.bus.isClosing) return
       try {
-        this.bus.send(pack({ kind, to, id, values } satisfies Reply))
+        this.bus.send(pack({ kind, to, id, values } satisfies Reply, this.#losses))
       } catch (error) {
         this.report(error)
       }

@@ -11,6 +11,7 @@ import { isTransient } from '../../api/data/waiting.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
+import { lossCheckOf } from '../warn.ts'
 import type { Bus, Place } from './bus.ts'
 import { pack, unpack } from './format.ts'
 import { type History, readStamp, type Stamp } from './history.ts'
@@ -59,6 +60,7 @@ export interface SessionParts {
 }
 
 export class Sessions {
+  readonly #losses = lossCheckOf('troupe/socket.io')
   readonly #parts: SessionParts
   readonly #map: TroupeMap<Stored>
   /** The sessions by the ids of their sockets, until their final state is stored. */
@@ -235,7 +237,7 @@ export class Sessions {
 
   #stateOf({ rooms, data }: IoSocket): string {
     try {
-      const state = pack({ rooms: [...rooms], data })
+      const state = pack({ rooms: [...rooms], data }, this.#losses)
       if (state.length <= MOST_STATE) return state
       throw new TroupeError(
         'TOO_LARGE',

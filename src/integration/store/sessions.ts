@@ -3,6 +3,7 @@
 import { checkDurationOrInfinity } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Revision } from '../../contract/contract.ts'
+import { lossCheckOf } from '../warn.ts'
 import { lifetime, type StoreMap, type StoreOptions, storeMap, type TroupeWithMaps } from './store-map.ts'
 
 const DAY_MS = 86_400_000
@@ -23,6 +24,7 @@ export class Sessions<Session extends WithCookie> implements StoreMap<string> {
   readonly map: StoreMap<string>['map']
   readonly call: StoreMap<string>['call']
   readonly #ttl: Millis
+  readonly #losses = lossCheckOf('sessionStore')
 
   constructor(troupe: TroupeWithMaps, options: SessionStoreOptions, name: string) {
     const { map, call } = storeMap<string>(troupe, options, { maker: 'sessionStore', name, options: ['ttl'] })
@@ -35,8 +37,7 @@ export class Sessions<Session extends WithCookie> implements StoreMap<string> {
   /** Writes a session, or deletes it if its cookie has expired. Resolves with the revision of a written one. */
   async set(id: string, session: Session): Promise<Revision | undefined> {
     const left = this.timeLeft(session)
-    if (left > 0)
-      return (await this.map.set(id, JSON.stringify(session), { ...this.call, ttl: lifetime(left) })).revision
+    if (left > 0) return (await this.map.set(id, this.#textOf(session), { ...this.call, ttl: lifetime(left) })).revision
     await this.destroy(id)
     return undefined
   }
@@ -46,7 +47,7 @@ export class Sessions<Session extends WithCookie> implements StoreMap<string> {
    * with the new revision, or with undefined if it has written nothing.
    */
   async replace(id: string, session: Session, isSame?: (stored: Session) => boolean): Promise<Revision | undefined> {
-    const text = JSON.stringify(session)
+    const text = this.#textOf(session)
     const change = (stored: string | undefined): string => {
       if (stored === undefined || isSame?.(JSON.parse(stored)) === false) throw GONE
       return text
@@ -61,6 +62,11 @@ export class Sessions<Session extends WithCookie> implements StoreMap<string> {
 
   async destroy(id: string): Promise<void> {
     await this.map.delete(id, this.call)
+  }
+
+  /** The class of the session itself belongs to the framework, which restores it. */
+  #textOf(session: Session): string {
+    return this.#losses.stringify('toJSON' in session ? session : { ...session })
   }
 
   timeLeft({ cookie }: Session): Millis {

@@ -1,5 +1,6 @@
 /** Replays stored runs against the code of their workflows, without executing a step. */
 
+import { codecOf } from '../../api/data/values.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { WorkflowHandle } from '../../api/workflow/call/handle.ts'
 import { readRun, type StoredRun } from '../../api/workflow/call/inspect.ts'
@@ -89,7 +90,7 @@ async function replayOne(ports: TestPorts, definition: WorkflowDefinition, run: 
   const ignore = (): void => {}
   const replay = new Replay({
     definition,
-    values: new RunValues(),
+    values: new RunValues(codecOf()).within(definition),
     id: run.id,
     head: run.head,
     history,

@@ -1,6 +1,7 @@
 /** One round of a simulated workflow: a run from its start to its end, with at most one kill. */
 
 import { EngineClock } from '../../api/data/engine-clock.ts'
+import { codecOf } from '../../api/data/values.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import type { RunHandle } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
@@ -10,7 +11,6 @@ import { planCron } from '../../base/calendar/cron.ts'
 import { messageOf } from '../../base/error.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
-import { ValueCodec } from '../../base/value/codec.ts'
 import { pause } from '../../call/pause.ts'
 import type { TransactionEffect } from '../../contract/contract.ts'
 import { completeDriver } from '../../contract/middleware/complete.ts'
@@ -85,7 +85,7 @@ export class Round {
     this.#driver = memoryDriver({ shards: 1 }, { ...time, planCron })
     const driver = completeDriver(this.#driver)
     const engineClock = new EngineClock(time.clock, driver)
-    const parts = { ...time, driver, engineClock, codec: new ValueCodec(), random: this.#random }
+    const parts = { ...time, driver, engineClock, codec: codecOf(), random: this.#random }
     this.recorder = new Recorder(plan.workflows, parts, (value) => ports.show(value))
   }
 

@@ -2,6 +2,8 @@
 
 import { TroupeError } from '../../../base/error.ts'
 import { ValueCodec } from '../../../base/value/codec.ts'
+import { classOf } from '../../../base/value/hidden-content.ts'
+import { pathOf } from '../../../base/value/loss-check.ts'
 
 const JSON_TEXT = new TextDecoder('utf-8', { fatal: true })
 const ENCODER = new TextEncoder()
@@ -21,7 +23,7 @@ export class JsonValues {
    */
   toJson(payload: Uint8Array): Uint8Array {
     const value = this.#codec.decode(payload)
-    return ENCODER.encode(JSON.stringify(value === undefined ? null : value, refuseLoss))
+    return ENCODER.encode(JSON.stringify(value === undefined ? null : value, refusingLoss()))
   }
 
   /**
@@ -59,15 +61,28 @@ function withIntegers(value: unknown, quoted: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, exact(part, name)]))
 }
 
-/** Called by `JSON.stringify` for each part of a value, after `toJSON` of dates. */
-function refuseLoss(name: string, part: unknown): unknown {
-  const isNumber = typeof part === 'number'
-  const prototype: unknown = typeof part === 'object' && part !== null ? Object.getPrototypeOf(part) : null
-  const isPlain = prototype === null || prototype === Object.prototype || Array.isArray(part)
-  if (typeof part !== 'bigint' && isPlain && !(isNumber && !Number.isFinite(part))) return part
-  const place = name === '' ? 'the value' : `the property '${name}'`
-  throw new TroupeError(
-    'UNSERIALIZABLE',
-    `${place} has a type that JSON cannot represent: use texts, finite numbers, arrays and plain objects, or leave out \`codec: 'json'\``,
-  )
+/** Returns the function that `JSON.stringify` calls for each part of one value, after `toJSON` of dates. */
+function refusingLoss(): (this: object, name: string, part: unknown) => unknown {
+  const paths = new Map<unknown, string>()
+  return function (name, part) {
+    const lost = lostType(part)
+    if (lost === undefined && typeof part !== 'object') return part
+    const path = pathOf(paths.get(this), this, name)
+    paths.set(part, path)
+    if (lost === undefined) return part
+    throw new TroupeError(
+      'UNSERIALIZABLE',
+      `${path} has a type that JSON cannot represent (${lost}): use texts, finite numbers, arrays and plain objects, or leave out \`codec: 'json'\``,
+      { details: { path } },
+    )
+  }
+}
+
+function lostType(part: unknown): string | undefined {
+  if (typeof part === 'bigint') return 'BigInt'
+  if (typeof part === 'number') return Number.isFinite(part) ? undefined : `${part}`
+  if (typeof part !== 'object' || part === null) return undefined
+  if (Array.isArray(part)) return Object.values(part).length > part.length ? 'Array with named properties' : undefined
+  const prototype: unknown = Object.getPrototypeOf(part)
+  return prototype === null || prototype === Object.prototype ? undefined : classOf(part)
 }

@@ -4,8 +4,9 @@ import { badArgument } from '../../../base/argument.ts'
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { detached, type Millis } from '../../../base/time.ts'
-import { ValueCodec } from '../../../base/value/codec.ts'
+import type { ValueCodec } from '../../../base/value/codec.ts'
 import type { Membership, Peer, PeerHandler, Peers } from '../../../contract/contract.ts'
+import { codecOf } from '../../data/values.ts'
 import { censusOf, findActors } from '../inspect/census.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Call } from '../process/call.ts'
@@ -66,7 +67,7 @@ export class ActorPeers implements PeerHandler {
       standInFor: (value: object) => this.#addressOf(value),
       original: (address: string) => this.#referenceAt(address),
     }
-    this.codec = new ValueCodec(standIns, limit)
+    this.codec = codecOf(program.ports.log, standIns, limit)
     this.#ports = {
       world: program,
       codec: this.codec,

@@ -25,7 +25,7 @@ export class Wire extends PeerLink<Pending, Call> {
 
   constructor(codec: ValueCodec, program: string) {
     super()
-    this.#codec = codec
+    this.#codec = codec.lenient
     this.#program = program
   }
 

@@ -152,7 +152,7 @@ async function keep<Result>(
   name: string,
   result: Result,
 ): Promise<Result> {
-  const kept = isStorable(parts, { result }) ? { result } : {}
+  const kept = storable(parts, result)
   try {
     await retryOutages(parts, {}, (call) => map.set(name, kept, { ...call, ifRevision: 0n }))
     return result
@@ -164,12 +164,11 @@ async function keep<Result>(
   }
 }
 
-function isStorable({ codec }: HandleParts, value: unknown): boolean {
+function storable({ codec }: HandleParts, result: unknown): { readonly result?: unknown } {
   try {
-    codec.encode(value)
-    return true
+    return codec.decode(codec.lenient.encode({ result })) as object
   } catch {
-    return false
+    return {}
   }
 }
 

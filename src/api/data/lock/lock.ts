@@ -248,13 +248,12 @@ export async function openLease(
       checkCall('lease.set', setOptions, CALL_OPTIONS)
       checkValue(key, value)
       const { name, schema } = map
-      const encode = (valid: unknown): Uint8Array => parts.codec.encode(valid)
+      const codec = parts.codec.for(map)
+      const encode = (valid: unknown): Uint8Array => codec.encode(valid)
       const put = (bytes: Uint8Array, left: CallOptions): Promise<void> =>
         lease.set(name, key, bytes, left).finally(() => parts.trimmer.written(map))
       const bytes =
-        schema === undefined
-          ? encode(value)
-          : whenValid({ schema, codec: parts.codec }, value, `the value for '${key}'`, encode)
+        schema === undefined ? encode(value) : whenValid({ schema, codec }, value, `the value for '${key}'`, encode)
       return parts.writes.enter({ map: name, key, value: bytes, options: setOptions, hasSteps: true }, parts, put)
     },
     end,

@@ -102,7 +102,7 @@ abstract class Handle<Value, Input, Content extends object, Read> {
   constructor(definition: AnyDefinition<Value, Input>, parts: Parts) {
     this.name = definition.name
     this.definition = definition
-    this.codec = parts.codec
+    this.codec = parts.codec.for(definition)
     this.#parts = parts
     this.#maps = parts.driver.eventualMaps
   }
@@ -401,7 +401,7 @@ export class EventualHandle<Value, Input>
     const value = await run()
     const again = await run()
     if (value === undefined) throw this.#unmerged(key, 'has returned undefined')
-    if (!equalBytes(this.codec.encode(value), this.codec.encode(again)))
+    if (!equalBytes(this.codec.unchecked.encode(value), this.codec.unchecked.encode(again)))
       throw this.#unmerged(key, 'has returned two results for the same values')
     return value
   }

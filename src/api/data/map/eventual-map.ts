@@ -4,6 +4,7 @@ import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions, KeyRange, Receipt } from '../../../contract/contract.ts'
 import type { Crdt } from '../crdt/crdt.ts'
 import type { StandardSchema } from '../schema.ts'
+import type { ValuesOption } from '../values.ts'
 import type { ReceiptOption, WithReceipt } from './map-options.ts'
 
 /**
@@ -13,7 +14,7 @@ import type { ReceiptOption, WithReceipt } from './map-options.ts'
 export type MergeFunction<Value> = (values: readonly Value[]) => Value
 
 /** The parts that the definitions of all eventually consistent maps have. */
-export interface EventualDefinition<Value, Input> {
+export interface EventualDefinition<Value, Input> extends ValuesOption {
   /** Tells the definition of a map from that of a queue or topic. */
   readonly kind: 'map'
   /** The name of the map. */
@@ -59,7 +60,7 @@ export interface EventualMapOptions<Merge> {
 }
 
 /** Options of an eventually consistent map whose values have a schema. */
-export interface EventualSchemaOptions<Schema, Merge> extends EventualMapOptions<Merge> {
+export interface EventualSchemaOptions<Schema, Merge> extends EventualMapOptions<Merge>, ValuesOption {
   /** Checks values when they are written and when they are read. It must accept its own output. */
   readonly schema: Schema
 }

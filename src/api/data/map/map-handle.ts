@@ -126,7 +126,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     this.#schema = definition.schema
     this.#definition = definition
     this.#maps = driver.maps
-    this.#codec = codec
+    this.#codec = codec.for(definition)
     this.#parts = parts
     this.#ending = ending
   }

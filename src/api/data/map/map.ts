@@ -29,6 +29,7 @@ import { type CacheOptions, cacheOf } from '../cache/cache-options.ts'
 import { type Crdt, checkCrdt } from '../crdt/crdt.ts'
 import { checkName, checkSchema, placedName } from '../name.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../schema.ts'
+import { checkedValues, type Jsonified, type JsonOptions, type ValuesOption } from '../values.ts'
 import type {
   CrdtMapDefinition,
   EventualMapDefinition,
@@ -43,7 +44,7 @@ import type { LeaderWriteOptions, MapWriteOptions, ReceiptOption, WithReceipt } 
 /**
  * The name and the schema of a map. Made by {@link defineMap}; share one definition among all modules that use the map.
  */
-export interface MapDefinition<Value, Input = Value> extends Lifetime {
+export interface MapDefinition<Value, Input = Value> extends Lifetime, ValuesOption {
   /** Tells the definition of a map from that of a queue or topic. */
   readonly kind: 'map'
   /** The name with its placement, if it has one: `name@placement`. */
@@ -100,7 +101,7 @@ export interface MapOptions {
 }
 
 /** Options of a map whose values have a schema. */
-export interface MapSchemaOptions<Schema> extends MapOptions {
+export interface MapSchemaOptions<Schema> extends MapOptions, ValuesOption {
   /**
    * Checks values when they are written and when they are read. Troupe stores what the schema returns, so the schema
    * must accept its own output. Defaults and coercions do; a transformation into another type does not compile.
@@ -114,6 +115,7 @@ export type SelfFitting<Schema extends StandardSchema> =
 
 const DEFINITION_OPTIONS: ReadonlySet<string> = new Set([
   'schema',
+  'values',
   'consistency',
   'onPartition',
   'placement',
@@ -140,6 +142,22 @@ export function defineMap<Schema extends StandardSchema>(
   name: string,
   options: PaxosSchemaOptions<Schema & SelfFitting<Schema>>,
 ): PaxosMapDefinition<OutputOf<Schema>, InputOf<Schema>>
+export function defineMap<Value = unknown>(
+  name: string,
+  options: PaxosMapOptions & JsonOptions,
+): PaxosMapDefinition<Jsonified<Value>, Value | Jsonified<Value>>
+export function defineMap<Value = unknown>(
+  name: string,
+  options: EventualMapOptions<'keep-both'> & JsonOptions,
+): KeepBothMapDefinition<Jsonified<Value>, Value | Jsonified<Value>>
+export function defineMap<Value = unknown>(
+  name: string,
+  options: EventualMapOptions<'last-writer-wins' | MergeFunction<Jsonified<Value>>> & JsonOptions,
+): EventualMapDefinition<Jsonified<Value>, Value | Jsonified<Value>>
+export function defineMap<Value = unknown>(
+  name: string,
+  options: MapOptions & JsonOptions,
+): MapDefinition<Jsonified<Value>, Value | Jsonified<Value>>
 export function defineMap<Value = unknown>(name: string, options: PaxosMapOptions): PaxosMapDefinition<Value>
 export function defineMap<Schema extends StandardSchema>(
   name: string,
@@ -195,8 +213,8 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
       throw invalidArgument("`limit` needs `consistency: 'strong'`: leave it out, or let the keys expire with `ttl`")
     if (options.cache !== undefined)
       throw invalidArgument("`cache` needs `consistency: 'strong'`: leave it out, because every node answers alone")
-    checkMerge(merge, schema)
-    return { kind: 'map', name, consistency, schema, merge, ...checkedLifetime(options) }
+    checkMerge(options)
+    return { kind: 'map', name, consistency, schema, merge, ...checkedValues(options), ...checkedLifetime(options) }
   }
   if (merge !== undefined)
     throw invalidArgument("`merge` needs `consistency: 'eventual'`: add it, or leave out `merge`")
@@ -207,6 +225,7 @@ export function defineMap(name: string, options: AnyOptions = {}): object {
     consistency,
     onPartition: onPartition ?? 'refuse',
     schema,
+    ...checkedValues(options),
     ...checkedLifetime(options),
     ...cacheOf(options.cache),
   }
@@ -227,26 +246,29 @@ function fullName(name: string, sharding: Sharding, placement: string | undefine
 
 type Sharding = Required<MapOptions>['sharding']
 
-interface AnyOptions extends Lifetime {
+interface AnyOptions extends Lifetime, ValuesOption {
   readonly consistency?: 'strong' | 'eventual'
   readonly onPartition?: OnPartition
   readonly placement?: string
-  readonly schema?: StandardSchema
+  readonly schema?: StandardSchema | undefined
   readonly merge?: unknown
   readonly consensus?: 'paxos'
   readonly sharding?: Sharding
   readonly cache?: boolean | CacheOptions
 }
 
-function paxosDefinition(name: string, { consensus, schema, ...others }: AnyOptions): PaxosMapDefinition<unknown> {
+function paxosDefinition(
+  name: string,
+  { consensus, schema, values, ...others }: AnyOptions,
+): PaxosMapDefinition<unknown> {
   if (consensus !== 'paxos') throw badArgument('consensus', "'paxos', or nothing", consensus)
   const [other] = Object.keys(others).filter((option) => option !== 'consistency' || others.consistency !== 'strong')
   if (other !== undefined)
     throw invalidArgument(`\`${other}\` cannot be combined with \`consensus: 'paxos'\`: leave out one of them`)
-  return { kind: 'map', name, consensus, schema }
+  return { kind: 'map', name, consensus, schema, ...checkedValues({ values }) }
 }
 
-function checkMerge(merge: unknown, schema: StandardSchema | undefined): void {
+function checkMerge({ merge, schema, values }: AnyOptions): void {
   if (typeof merge === 'function') return
   if (typeof merge !== 'object' || merge === null) {
     const rule = "'last-writer-wins', 'keep-both', a function, or a type made by `crdt`"
@@ -256,6 +278,10 @@ function checkMerge(merge: unknown, schema: StandardSchema | undefined): void {
   checkCrdt('merge', merge as Crdt<unknown, unknown>)
   if (schema !== undefined)
     throw invalidArgument('`schema` cannot be combined with a type made by `crdt`, which checks its values itself')
+  if (values !== undefined)
+    throw invalidArgument(
+      '`values` cannot be combined with a type made by `crdt`, which has its own form: leave it out',
+    )
 }
 
 /** A value with the revision that it had when it was read or written. */
@@ -564,7 +590,7 @@ export interface TroupeMap<Value, Input = Value> {
 }
 
 /** The definition of a map whose keys are Paxos registers. Made by `defineMap` with `consensus: 'paxos'`. */
-export interface PaxosMapDefinition<Value, Input = Value> {
+export interface PaxosMapDefinition<Value, Input = Value> extends ValuesOption {
   readonly kind: 'map'
   readonly name: string
   readonly consensus: 'paxos'
@@ -583,7 +609,7 @@ export interface PaxosMapOptions {
 }
 
 /** Options of a map whose keys are Paxos registers, and whose values have a schema. */
-export interface PaxosSchemaOptions<Schema> extends PaxosMapOptions {
+export interface PaxosSchemaOptions<Schema> extends PaxosMapOptions, ValuesOption {
   /** Checks values when they are written and when they are read, as in `MapSchemaOptions`. */
   readonly schema: Schema
 }

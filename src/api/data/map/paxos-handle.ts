@@ -25,10 +25,10 @@ export class PaxosHandle<Value, Input> implements PaxosMap<Value, Input> {
   }
 
   constructor(definition: PaxosMapDefinition<Value, Input>, parts: HandleParts) {
-    const { name, schema } = definition
+    const { name, schema, values } = definition
     this.name = name
     this.#map = new MapHandle(
-      { kind: 'map', name, consistency: 'strong', onPartition: 'refuse', schema },
+      { kind: 'map', name, consistency: 'strong', onPartition: 'refuse', schema, ...(values && { values }) },
       partsFor(parts),
     )
   }

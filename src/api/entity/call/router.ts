@@ -19,7 +19,7 @@ import { PRESENT } from '../run/context.ts'
 import type { Request } from '../run/request.ts'
 import type { EntityRun } from '../run/run.ts'
 import { callSpan, traceOfCall } from '../run/trace.ts'
-import { Input } from '../state/copy.ts'
+import { argumentsFor, Input } from '../state/copy.ts'
 import { EntityCall, NO_SHARD, named, type Route } from './call.ts'
 import { type Caller, type HandleMaker, handleMaker } from './handle.ts'
 
@@ -78,7 +78,10 @@ export class EntityRouter implements Route, Caller, CallReceiver {
     if (this.parts.driver.isWithin?.() === true) return Promise.reject(outsideOnly('this call of an entity or a run'))
     let input: Input
     try {
-      input = asked.input.length === 0 ? this.#noInput : new Input(asked.input, this.parts.codec)
+      input =
+        asked.input.length === 0
+          ? this.#noInput
+          : new Input(argumentsFor(this.definition, asked.input, this.parts.codec), this.parts.codec)
     } catch (error) {
       return Promise.reject(named(error, this.entity, id))
     }

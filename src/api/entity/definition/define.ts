@@ -8,6 +8,7 @@ import {
 } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkName, placedName } from '../../data/name.ts'
+import { checkedValues, type JsonFitting, type ValuesOption } from '../../data/values.ts'
 import { defineQueue } from '../../message/queue.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { EntityDefinition, EntityHandlers, EntityView, TimerFailure, TimerMessage } from './entity.ts'
@@ -57,8 +58,16 @@ export interface EntityOptions<State, Handlers, Queries, Event = never> {
   readonly onTimerFailed?: (self: NoInfer<DefinedSelf<State, Event, Handlers>>, failure: TimerFailure) => unknown
 }
 
+/** The arguments and results of handlers. */
+export type HandlerValues<Handlers> = {
+  [Name in keyof Handlers]: Handlers[Name] extends (self: never, ...input: infer Input) => infer Result
+    ? { input: Input[number]; result: Awaited<Result> }
+    : never
+}
+
 const OPTIONS: ReadonlySet<string> = new Set([
   'state',
+  'values',
   'apply',
   'handlers',
   'queries',
@@ -103,7 +112,10 @@ export function defineEntity<
   name: string,
   options: EntityOptions<State, Handlers, Queries, Event> & {
     readonly handlers: { readonly [Name in Names]?: unknown } & { readonly [Name in keyof Known]: Known[Name] }
-  },
+  } & ValuesOption<
+      'json' &
+        JsonFitting<{ state: State; event: Event; handlers: HandlerValues<Handlers>; queries: HandlerValues<Queries> }>
+    >,
 ): EntityDefinition<Handlers, Queries> {
   checkName('the name of an entity', name)
   if (name.length > 96) throw badArgument('the name of an entity', 'at most 96 characters', name)
@@ -150,6 +162,7 @@ export function defineEntity<
     timerAttempts,
     onTimerFailed,
     idle,
+    ...checkedValues(options),
   }
 }
 

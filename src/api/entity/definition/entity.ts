@@ -1,6 +1,7 @@
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { CallOptions, ExpiryOptions } from '../../../contract/contract.ts'
 import type { MapDefinition } from '../../data/map/map.ts'
+import type { ValuesOption } from '../../data/values.ts'
 import type { FailureRecord } from '../../message/failure-record.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
@@ -25,7 +26,7 @@ export interface TimerMessage {
 export interface EntityDefinition<
   Handlers extends EntityHandlers<never> = EntityHandlers<never>,
   Queries extends EntityHandlers<never> = EntityHandlers<never>,
-> {
+> extends ValuesOption {
   /** Tells the definition of an entity from that of a map, queue or topic. */
   readonly kind: 'entity'
   /** The name of the kind of entity in the cluster. */

@@ -85,7 +85,7 @@ export class EntityNetwork implements PeerHandler {
     definitions: readonly EntityDefinition[],
     receiverOf: (definition: string) => CallReceiver | undefined,
   ) {
-    this.#parts = { ...parts, errorCodec: codecForErrors() }
+    this.#parts = { ...parts, errorCodec: codecForErrors(parts.codec) }
     this.id = randomId(parts.random).toString(36)
     this.#offers = definitions.map(({ name, version, map, handlers, queries }) => {
       const asking = Object.keys(queries)

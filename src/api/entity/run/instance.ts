@@ -211,7 +211,7 @@ export class Instance implements Before {
     try {
       const view = { id: this.id, state: this.#viewOf(record).state }
       const result = callable(definition.queries[request.handler])(view, ...request.input)
-      const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec)
+      const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec.for(definition))
       if (this.#shard.isHeld) pass(request, reply)
       else request.moved()
       return undefined
@@ -249,7 +249,7 @@ export class Instance implements Before {
       run.end()
       handlers?.ended('entity', name, clock.now() - began, false)
       began = undefined
-      const reply = copyFor(request, result, this.#shard.parts.codec)
+      const reply = copyFor(request, result, this.#shard.parts.codec.for(this.definition).lenient)
       const next = run.nextState()
       const emitted = run.hasEffects ? tracedEffects(this.#shard.parts.tracer, await run.effects()) : NO_EFFECTS
       const change = this.#change(run, next, emitted, reply)
@@ -523,7 +523,7 @@ export class Instance implements Before {
 
   firstState(): Uint8Array {
     const { definition, parts } = this.#shard
-    return parts.codec.encode(synchronous(definition.state(this.id), '`state`', definition.name))
+    return parts.codec.for(definition).encode(synchronous(definition.state(this.id), '`state`', definition.name))
   }
 }
 

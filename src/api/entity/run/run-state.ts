@@ -52,7 +52,7 @@ export class RunState {
 
   constructor(former: FormerState, codec: ValueCodec) {
     this.#former = former
-    this.#codec = codec
+    this.#codec = codec.for(former.definition)
   }
 
   read(): unknown {
@@ -82,7 +82,7 @@ export class RunState {
     this.revive()
     // Apply the decoded event, as loading the entity does later.
     const next = nextState(apply(this.read() as never, this.#codec.decode(encoded) as never), '`apply`', name)
-    this.#state = this.#former.frozen(next)
+    this.#state = this.#former.frozen(this.#codec.convert(next))
     this.#events ??= []
     this.#events.push(encoded)
   }
@@ -113,7 +113,7 @@ export class RunState {
     if (this.#isGone) return { state: NOTHING, view: undefined }
     if (!this.#hasState) return undefined
     if (this.#events !== undefined) {
-      const snapshot = (): Uint8Array => codec.encode(state)
+      const snapshot = (): Uint8Array => codec.lenient.encode(state)
       const bytes = this.isDestroyed ? snapshot() : withEvents(this.#former.encodedState, this.#events, snapshot)
       return { state: bytes, view: { state, isTree: false } }
     }
@@ -122,7 +122,8 @@ export class RunState {
     if (keepsEvents && !this.isDestroyed && !this.#isReplaced) return undefined
     const bytes = codec.encode(state)
     // If work that the handler left behind changes the state now, it throws, so no such change is lost or committed.
-    const view = seal(state, this.#given)
+    const sealed = seal(state, this.#given)
+    const view = this.#former.definition.values === undefined ? sealed : undefined
     return !this.isDestroyed && equalBytes(bytes, this.#former.encodedState) ? undefined : { state: bytes, view }
   }
 
@@ -133,7 +134,7 @@ export class RunState {
   /** A handler may destroy a state that cannot be stored. */
   #comparable(state: unknown): Uint8Array {
     try {
-      return this.#codec.encode(state)
+      return this.#codec.unchecked.encode(state)
     } catch {
       return NOTHING
     }

@@ -20,6 +20,7 @@ import type { MessageParts } from '../../message/parts.ts'
 import type { QueueDefinition, SendOptions } from '../../message/queue.ts'
 import type { PublishOptions, TopicDefinition } from '../../message/topic.ts'
 import type { EntityDefinition, EntityHandle, EntityHandlers, EntitySelf, TimerOptions } from '../definition/entity.ts'
+import { argumentsFor } from '../state/copy.ts'
 import type { StoredTimer } from '../state/record.ts'
 import type { AsyncContexts } from './context.ts'
 import type { Request } from './request.ts'
@@ -226,7 +227,7 @@ export class EntityRun implements EntitySelf<unknown> {
     const { cron, timeZone = '' } = options
     const repeated = cron === undefined ? {} : { cron: { cron, timeZone } }
     const slot = this.timersAfter.get(name)?.slot ?? 0
-    const timer = { handler, input: codec.encode([...input]), slot, ...repeated }
+    const timer = { handler, input: codec.encode(argumentsFor(this.definition, [...input], codec)), slot, ...repeated }
     this.#set(name, timer, this.#timeOf(options, engineClock.wallTime()))
     this.#state.revive()
   }

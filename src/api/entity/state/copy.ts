@@ -1,13 +1,23 @@
 /** Copies arguments and results, so that calls behave alike within a program and between programs. */
 
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import type { ValuesOption } from '../../data/values.ts'
 
 /** Longer texts go through the codec, so that its limit also holds within a program. */
 const SHORT_TEXT = 65_536
 
 /** Copies a value. Throws `UNSERIALIZABLE` if the value cannot be sent to another program. */
 export function copyOf(value: unknown, codec: ValueCodec): unknown {
-  return isPrimitive(value) ? value : codec.decode(codec.encode(value))
+  return isPrimitive(value) ? codec.convert(value) : codec.decode(codec.encode(value))
+}
+
+/** Converts each argument alone, because JSON would turn an undefined item of an array into null. */
+export function argumentsFor(
+  definition: ValuesOption,
+  input: readonly unknown[],
+  codec: ValueCodec,
+): readonly unknown[] {
+  return definition.values === undefined ? input : input.map((each) => codec.for(definition).convert(each))
 }
 
 /** The arguments of a call, as they were when it was made. Each access gives new copies. */

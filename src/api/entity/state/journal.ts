@@ -25,14 +25,15 @@ const MOST_BYTES = VALUE_LIMIT_BYTES / 2
 
 /** Turns a stored state into the state of the present version. */
 export function readState(
-  { name, version, upgrade, apply }: EntityDefinition,
+  { name, version, upgrade, apply, values }: EntityDefinition,
   stored: { readonly version: number; readonly state: Uint8Array },
   codec: ValueCodec,
 ): unknown {
   const [snapshot = stored.state, ...events] = partsOf(stored.state)
+  const rules = codec.for({ values })
   const first = codec.decode(snapshot)
   const isOld = stored.version < version && upgrade !== undefined
-  const state = isOld ? nextState(upgrade(first as never, stored.version), '`upgrade`', name) : first
+  const state = isOld ? rules.convert(nextState(upgrade(first as never, stored.version), '`upgrade`', name)) : first
   if (events.length === 0) return state
   if (apply === undefined)
     throw new TroupeError(
@@ -40,7 +41,7 @@ export function readState(
       `entity '${name}' has stored events: define it with \`apply\`, which reads them`,
     )
   const applied = (former: unknown, event: Uint8Array): unknown =>
-    nextState(apply(former as never, codec.decode(event) as never), '`apply`', name)
+    rules.convert(nextState(apply(former as never, codec.decode(event) as never), '`apply`', name))
   return events.reduce(applied, state)
 }
 

@@ -16,6 +16,7 @@ import { REQUEST_HEADER, withoutOrigin } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
+import type { Encoder } from '../../../base/value/codec.ts'
 import { DENIAL_MS } from '../../../call/denial.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { inSteps } from '../../../call/steps.ts'
@@ -94,13 +95,13 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   readonly #parts: MessageParts
   readonly #queue: NamedQueue
   /** The codec for messages that `send` sends, which may be larger than other values. */
-  readonly #largeCodec: { encode(value: unknown): Uint8Array }
+  readonly #largeCodec: Encoder
 
   constructor(definition: QueueDefinition<Value, Input, Result>, parts: MessageParts) {
     this.name = definition.name
     this.#definition = definition
     this.#parts = parts
-    this.#largeCodec = { encode: (value) => parts.codec.encode(value, PAYLOAD_LIMIT_BYTES, parts.pool) }
+    this.#largeCodec = parts.codec.for(definition).encoder(PAYLOAD_LIMIT_BYTES, parts.pool)
     this.#queue = { name: definition.name, rules: definition.rules }
     if (definition.history !== undefined) parts.histories.use(definition)
   }
@@ -140,7 +141,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     checkFunction('children', children)
     const list = new ChildList(this.#parts, sending.ttl)
     if (isPromise(children(list) as unknown)) throw isAsync('children')
-    const message = Promise.resolve(outgoingMessage(this.#definition, value, sending, codec))
+    const message = Promise.resolve(outgoingMessage(this.#definition, value, sending, codec.for(this.#definition)))
     const { flows } = driver
     return afterwards(
       this.#checked(Promise.all([message, list.all()])),

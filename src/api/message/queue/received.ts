@@ -93,7 +93,11 @@ export function receivedMessage<Value>(
       return delivered.extend(lease, checked('extend', options))
     },
     progress: async (value: unknown, options = NO_OPTIONS) =>
-      progress(delivered, codec.encode(value, PROGRESS_LIMIT_BYTES), checked('progress', options)),
+      progress(
+        delivered,
+        codec.for(parts.definition).encode(value, PROGRESS_LIMIT_BYTES),
+        checked('progress', options),
+      ),
   }
 }
 
@@ -167,7 +171,7 @@ function acknowledge(
   return effects.all().then((all) => commit(delivered, all, options))
 }
 
-function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: MessageParts): EffectBuffer {
+function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: ReceivedParts): EffectBuffer {
   checkFunction('effects', add)
   const effects = new EffectBuffer(parts)
   const returned: unknown = add({
@@ -175,7 +179,7 @@ function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: Message
     set: (map, key, value, options = NO_OPTIONS) => effects.set(map, key, value, options),
     delete: (map, key) => effects.delete(map, key),
     publish: (topic, value, options = NO_OPTIONS) => effects.publish(topic, value, options),
-    result: (value, options = NO_OPTIONS) => effects.result(value, options),
+    result: (value, options = NO_OPTIONS) => effects.result(parts.definition, value, options),
   })
   if (isPromise(returned)) throw isAsync('effects')
   return effects

@@ -131,10 +131,9 @@ export async function setSchedule<Value, Input>(
   const rule = ruleOf(time)
   const { name, rules, schema } = definition
   const { schedules } = parts.driver
-  const encode = (valid: unknown): Uint8Array => parts.codec.encode(valid)
-  const promised = Promise.resolve(
-    whenValid({ schema, codec: parts.codec }, value, `the value of schedule '${id}'`, encode),
-  )
+  const codec = parts.codec.for(definition)
+  const encode = (valid: unknown): Uint8Array => codec.encode(valid)
+  const promised = Promise.resolve(whenValid({ schema, codec }, value, `the value of schedule '${id}'`, encode))
   await afterwards({ promised, what: `the schema of '${name}'` }, call, parts, async (payload, left) => {
     const refusal = refusalOf(rule, until, parts.clock.wallTime())
     // A program sets its schedules at each start, also those that have ended since.

@@ -11,6 +11,7 @@ import {
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import type { Encoder } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import type {
   CallOptions,
@@ -69,13 +70,13 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   readonly #definition: TopicDefinition<Value, Input>
   readonly #parts: MessageParts
   readonly #topic: NamedTopic
-  readonly #codec: { encode(value: unknown): Uint8Array }
+  readonly #codec: Encoder
 
   constructor(definition: TopicDefinition<Value, Input>, parts: MessageParts) {
     this.name = definition.name
     this.#definition = definition
     this.#parts = parts
-    this.#codec = { encode: (value) => parts.codec.encode(value, undefined, parts.pool) }
+    this.#codec = parts.codec.for(definition).encoder(undefined, parts.pool)
     this.#topic = { name: definition.name, rules: definition.rules }
   }
 

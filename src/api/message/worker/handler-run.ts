@@ -13,6 +13,7 @@ import { FIRING_HEADER } from '../../../contract/model/rules.ts'
 import type { Span } from '../../../telemetry/trace/span.ts'
 import { committing } from '../../data/cache/followed-driver.ts'
 import { NO_OPTIONS } from '../../data/call.ts'
+import type { ValuesOption } from '../../data/values.ts'
 import { endOfCall, within } from '../../data/waiting.ts'
 import { EffectBuffer, idempotencyKeyOf } from '../effects.ts'
 import { outcomeOf } from '../flow.ts'
@@ -64,7 +65,7 @@ export class HandlerRun implements HandlerContext {
   /** The error that ends the attempt, once it has taken longer than its limit. */
   #overrun: Error | undefined
   readonly #parts: MessageParts
-  readonly #queue: string
+  readonly #queue: ValuesOption & { readonly name: string }
   readonly #renewEarlier: (at: Millis) => void
   #effects: EffectBuffer | undefined
   #controller: AbortController | undefined
@@ -72,7 +73,12 @@ export class HandlerRun implements HandlerContext {
   #committing: Promise<void> | undefined
 
   /** @param renewEarlier called when the lease must be extended earlier than `renewAt` said */
-  constructor(parts: MessageParts, queue: string, delivered: Delivery, renewEarlier: (at: Millis) => void) {
+  constructor(
+    parts: MessageParts,
+    queue: ValuesOption & { readonly name: string },
+    delivered: Delivery,
+    renewEarlier: (at: Millis) => void,
+  ) {
     this.delivered = delivered
     this.#queue = queue
     this.#parts = parts
@@ -92,7 +98,7 @@ export class HandlerRun implements HandlerContext {
 
   /** Notes that the handler has returned a value, which it may have meant as the result. */
   returned(): void {
-    if (this.#effects?.hasResult !== true) this.#parts.returned.returned(this.#queue, this.delivered.headers)
+    if (this.#effects?.hasResult !== true) this.#parts.returned.returned(this.#queue.name, this.delivered.headers)
   }
 
   get signal(): AbortSignal {
@@ -140,7 +146,8 @@ export class HandlerRun implements HandlerContext {
   // These getters return bound functions, because handlers destructure their context.
 
   get idempotencyKey(): HandlerContext['idempotencyKey'] {
-    return (effect) => idempotencyKeyOf(this.#queue, this.delivered.headers[ORIGIN_HEADER] ?? this.delivered.id, effect)
+    return (effect) =>
+      idempotencyKeyOf(this.#queue.name, this.delivered.headers[ORIGIN_HEADER] ?? this.delivered.id, effect)
   }
 
   get emit(): HandlerContext['emit'] {
@@ -160,7 +167,7 @@ export class HandlerRun implements HandlerContext {
   }
 
   get result(): HandlerContext['result'] {
-    return (value, options = NO_OPTIONS) => this.#open().result(value, options)
+    return (value, options = NO_OPTIONS) => this.#open().result(this.#queue, value, options)
   }
 
   get commit(): HandlerContext['commit'] {
@@ -170,7 +177,7 @@ export class HandlerRun implements HandlerContext {
   get children(): HandlerContext['children'] {
     return async () => {
       const { driver, codec } = this.#parts
-      const results = await driver.flows.children(this.#queue, this.delivered.id, {})
+      const results = await driver.flows.children(this.#queue.name, this.delivered.id, {})
       return results.map((result) => (result === undefined ? undefined : codec.decode(result)))
     }
   }
@@ -178,7 +185,7 @@ export class HandlerRun implements HandlerContext {
   get childOutcomes(): HandlerContext['childOutcomes'] {
     return async () => {
       const { driver, codec } = this.#parts
-      const ends = await driver.flows.outcomes?.(this.#queue, this.delivered.id, {})
+      const ends = await driver.flows.outcomes?.(this.#queue.name, this.delivered.id, {})
       if (ends === undefined)
         throw new TroupeError(
           'UNSUPPORTED',
@@ -189,7 +196,8 @@ export class HandlerRun implements HandlerContext {
   }
 
   get progress(): HandlerContext['progress'] {
-    return async (value) => progress(this.delivered, this.#parts.codec.encode(value, PROGRESS_LIMIT_BYTES), {})
+    return async (value) =>
+      progress(this.delivered, this.#parts.codec.for(this.#queue).encode(value, PROGRESS_LIMIT_BYTES), {})
   }
 
   get extend(): HandlerContext['extend'] {
@@ -235,7 +243,7 @@ export class HandlerRun implements HandlerContext {
   }
 
   #settlementSpan(): Span | undefined {
-    return this.isSampled ? settlementSpan(this.#parts.tracer, this.#queue) : undefined
+    return this.isSampled ? settlementSpan(this.#parts.tracer, this.#queue.name) : undefined
   }
 
   async #finish(settlement: Promise<void>): Promise<void> {

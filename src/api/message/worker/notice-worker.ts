@@ -131,7 +131,7 @@ export class NoticeWorker<Value> implements Worker {
     if (!(await this.#register(name))) return
     const retry = exponentialDelay({ jitter: 0.2 })
     const definition = { kind: 'queue', name, schema: undefined, rules: RULES, retry, history: false } as const
-    const parts = { ...this.#parts, codec: new LenientCodec() }
+    const parts = { ...this.#parts, codec: new NoticeCodec(undefined, undefined, this.#parts.codec.rules) }
     this.#worker = new QueueWorker(parts, definition, { handler: this.#handle }, options)
     await this.#worker.ended
   }
@@ -207,7 +207,7 @@ async function validated<Value>(
 }
 
 /** Reads a payload that is left out or damaged as undefined, so that its notice is handled nevertheless. */
-class LenientCodec extends ValueCodec {
+class NoticeCodec extends ValueCodec {
   override decode(bytes: Uint8Array): unknown {
     try {
       return super.decode(bytes)

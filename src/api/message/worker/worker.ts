@@ -243,7 +243,7 @@ export class QueueWorker<Value, Input> implements Worker {
       void this.#release(delivered)
       return
     }
-    const run = new HandlerRun(this.#parts, this.#definition.name, delivered, this.#scheduleRenewal)
+    const run = new HandlerRun(this.#parts, this.#definition, delivered, this.#scheduleRenewal)
     this.#scheduleRenewal(run.renewAt)
     this.#waiting.push(run)
     this.#start()

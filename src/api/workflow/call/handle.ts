@@ -89,10 +89,11 @@ export class WorkflowHandle implements TroupeWorkflow {
   }
 
   /** Encodes the value at once unless its schema is asynchronous, so that later changes of it do not count. */
-  async signalOf(name: string, value: unknown, options: RunSignalOptions): Promise<SentSignal> {
+  async signalOf(name: string, given: unknown, options: RunSignalOptions): Promise<SentSignal> {
     const { values } = this.commander.store
     checkLabel('the name of a signal', name)
     const number = this.numberOf(options)
+    const value = values.for(this.definition).convert(given)
     const valid = this.definition === undefined ? value : validSignal(this.definition, name, value)
     return {
       name,
@@ -103,7 +104,7 @@ export class WorkflowHandle implements TroupeWorkflow {
 
   async #start(
     named: string | undefined,
-    given: unknown,
+    raw: unknown,
     signal: SentSignal | undefined,
     options: StartOptions,
   ): Promise<RunHandle> {
@@ -111,8 +112,9 @@ export class WorkflowHandle implements TroupeWorkflow {
     let id = named === undefined ? this.newId() : named
     checkRunId(id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
+    const given = commander.store.values.for(definition).convert(raw)
     // The schema may accept a value that cannot be stored.
-    const givenHash = definition?.options.input && tried(() => fingerprintOf(commander.store.values.encode(given, '')))
+    const givenHash = definition?.options.input && tried(() => fingerprintOf(commander.store.values.encodeOwn(given)))
     const valid = definition === undefined ? given : validInput(definition, given)
     const input = commander.store.values.encode(
       valid !== given && isPromise(valid) ? await valid : valid,
@@ -188,7 +190,9 @@ class Run implements RunHandle {
       )
     const name = typeof request === 'string' ? request : request.name
     checkLabel(`the name of the ${type}`, name)
-    const value = this.#commander.store.values.encode(input, `the input of ${type} '${name}'`)
+    const value = this.#commander.store.values
+      .for(this.#workflow.definition)
+      .encode(input, `the input of ${type} '${name}'`)
     // A signal may have the same name and deduplication id.
     const number = derived(type, this.#workflow.numberOf(options))
     return this.#valueOf(

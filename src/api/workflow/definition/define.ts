@@ -12,6 +12,7 @@ import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import { checkName, checkSchema } from '../../data/name.ts'
 import { checkedRule } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
+import { type Converted, checkedValues, type JsonFitting, type ValuesOption } from '../../data/values.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
 import { CONCURRENCY_LIMIT, checkLabel, WORKFLOW_NAME_LIMIT } from './limits.ts'
 import type {
@@ -31,6 +32,7 @@ const OPTIONS: ReadonlySet<string> = new Set([
   'input',
   'signals',
   'result',
+  'values',
   'version',
   'errors',
   'timeout',
@@ -56,29 +58,56 @@ const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['concurrency', 'rate'])
  *   return held.parcel
  * })
  */
-export function defineWorkflow<Schema extends StandardSchema, Result, const Schemas extends SignalSchemas>(
+export function defineWorkflow<
+  Schema extends StandardSchema,
+  Result,
+  const Schemas extends SignalSchemas,
+  Rules extends 'json' | undefined = undefined,
+>(
   name: string,
-  code: (run: WorkflowRun<ReceivedSignals<Schemas>, InputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
-  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema; readonly signals: Schemas },
-): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, SentSignals<Schemas>>
+  code: (
+    run: WorkflowRun<ReceivedSignals<Schemas>, InputOf<Schema>, NoInfer<Rules>>,
+    input: OutputOf<Schema>,
+  ) => Promise<Result>,
+  options: WorkflowOptions<OutputOf<Schema>> & {
+    readonly input: Schema
+    readonly signals: Schemas
+  } & ValuesOption<Rules>,
+): WorkflowDefinition<InputOf<Schema>, Converted<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
 /** Defines a workflow with a schema for its input. */
-export function defineWorkflow<Schema extends StandardSchema, Result, Signals = AnySignals>(
+export function defineWorkflow<
+  Schema extends StandardSchema,
+  Result,
+  Signals = AnySignals,
+  Rules extends 'json' | undefined = undefined,
+>(
   name: string,
-  code: (run: WorkflowRun<Signals, InputOf<Schema>>, input: OutputOf<Schema>) => Promise<Result>,
-  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema },
-): WorkflowDefinition<InputOf<Schema>, Exclude<Result, Continuation>, Signals>
+  code: (run: WorkflowRun<Signals, InputOf<Schema>, NoInfer<Rules>>, input: OutputOf<Schema>) => Promise<Result>,
+  options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema } & ValuesOption<Rules> &
+    JsonFitting<Signals, Rules>,
+): WorkflowDefinition<InputOf<Schema>, Converted<Exclude<Result, Continuation>, Rules>, Signals>
 /** Defines a workflow with schemas for its signals. */
-export function defineWorkflow<const Schemas extends SignalSchemas, Result, Input = void>(
+export function defineWorkflow<
+  const Schemas extends SignalSchemas,
+  Result,
+  Input = void,
+  Rules extends 'json' | undefined = undefined,
+>(
   name: string,
-  code: (run: WorkflowRun<ReceivedSignals<Schemas>, NoInfer<Input>>, input: Input) => Promise<Result>,
-  options: WorkflowOptions<Input> & { readonly signals: Schemas },
-): WorkflowDefinition<Input, Exclude<Result, Continuation>, SentSignals<Schemas>>
+  code: (run: WorkflowRun<ReceivedSignals<Schemas>, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
+  options: WorkflowOptions<Input> & { readonly signals: Schemas } & ValuesOption<Rules> & JsonFitting<Input, Rules>,
+): WorkflowDefinition<Input, Converted<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
 /** Defines a workflow whose types come from the parameters of its function. */
-export function defineWorkflow<Input = void, Result = unknown, Signals = AnySignals>(
+export function defineWorkflow<
+  Input = void,
+  Result = unknown,
+  Signals = AnySignals,
+  Rules extends 'json' | undefined = undefined,
+>(
   name: string,
-  code: (run: WorkflowRun<Signals, NoInfer<Input>>, input: Input) => Promise<Result>,
-  options?: WorkflowOptions<Input>,
-): WorkflowDefinition<Input, Exclude<Result, Continuation>, Signals>
+  code: (run: WorkflowRun<Signals, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
+  options?: WorkflowOptions<Input> & ValuesOption<Rules> & JsonFitting<{ input: Input; signals: Signals }, Rules>,
+): WorkflowDefinition<Input, Converted<Exclude<Result, Continuation>, Rules>, Signals>
 export function defineWorkflow(
   name: string,
   code: WorkflowDefinition['code'],
@@ -99,7 +128,13 @@ export function defineWorkflow(
   if (key !== undefined) checkFunction('key', key)
   checkLimits('runs', options.runs, key !== undefined)
   checkLimits('steps', options.steps, key !== undefined)
-  return { kind: 'workflow', name, queue: startsOf(name), code, options: { ...options } }
+  return {
+    kind: 'workflow',
+    name,
+    queue: { ...startsOf(name), ...checkedValues(options) },
+    code,
+    options: { ...options },
+  }
 }
 
 export function checkWorkflowName(name: string): void {

@@ -3,6 +3,7 @@
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { RateLimitOptions } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
+import type { Converted, JsonFitting, ValuesOption } from '../../data/values.ts'
 import type { QueueDefinition } from '../../message/queue.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { Transaction } from '../../message/transaction-run.ts'
@@ -82,7 +83,8 @@ export interface WorkflowDefinition<Input = unknown, Result = unknown, Signals =
   /** The function of the workflow. */
   readonly code: (run: never, input: never) => Promise<Result>
   /** The options of the workflow. */
-  readonly options: WorkflowOptions & { readonly input?: StandardSchema; readonly signals?: SignalSchemas }
+  readonly options: WorkflowOptions &
+    ValuesOption<'json' | undefined> & { readonly input?: StandardSchema; readonly signals?: SignalSchemas }
   /** Carries the types of the signals. It has no value. */
   readonly signals?: Signals
 }
@@ -187,7 +189,7 @@ export interface Continuation {
  *
  * `Signals` has the values of the signals by their names, and `Input` is the input of `continueAsNew`.
  */
-export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
+export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = undefined> {
   /** The name of the run's workflow. */
   readonly workflow: string
   /** The id of the run. */
@@ -204,8 +206,8 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
     this: void,
     name: string,
     work: (context: StepContext) => Result | PromiseLike<Result>,
-    options?: StepOptions<NoInfer<Result>>,
-  ): Promise<Stored<Result>>
+    options?: StepOptions<NoInfer<Converted<Result, Rules>>>,
+  ): Promise<Stored<Converted<Result, Rules>>>
   /** Waits for this many milliseconds, or until a `Date`. The wait survives restarts. */
   sleep(this: void, time: Millis | { getTime(): WallMillis }): Promise<void>
   /**
@@ -230,14 +232,14 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
    */
   handle<Given, Answer>(
     this: void,
-    update: RunRequest<'update', Given, Answer>,
+    update: RunRequest<'update', Given, Answer> & JsonFitting<Given | Answer, Rules>,
     handler: (input: Given) => NoInfer<Answer> | PromiseLike<NoInfer<Answer>>,
     options?: { readonly validate?: (input: Given) => void },
   ): void
   /** Answers a query from now on, also after the end of the run. The handler must not be asynchronous or change anything. */
   handle<Given, Answer>(
     this: void,
-    query: RunRequest<'query', Given, Answer>,
+    query: RunRequest<'query', Given, Answer> & JsonFitting<Given | Answer, Rules>,
     handler: (input: Given) => NoInfer<Answer>,
   ): void
   /** How many handlers of updates have not ended. Their updates fail if the code returns before them. */
@@ -248,7 +250,7 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown> {
    */
   scope<Result>(
     this: void,
-    part: (run: WorkflowRun<Signals, never>) => PromiseLike<Result>,
+    part: (run: WorkflowRun<Signals, never, Rules>) => PromiseLike<Result>,
     options?: { readonly uncancellable?: boolean },
   ): RunScope<Result>
   /**

@@ -97,7 +97,7 @@ export function ask(draft: Draft, name: string, gates: readonly string[], values
   const ticket: Ticket = { run: draft.id, id: `${draft.head?.nonce.toString(36)} ${position}`, name, gates }
   if (draft.history.tickets.has(name)) return
   const number = name === RUN_TICKET ? 0 : position
-  draft.add({ type: 'ask', subject: name, number, value: values.encode(ticket, 'a ticket') })
+  draft.add({ type: 'ask', subject: name, number, value: values.encodeOwn(ticket) })
   draft.post(gates[0] ?? '', { type: 'enter', ticket })
 }
 

@@ -67,7 +67,7 @@ export class RunStore {
   /** The map of the heads, by the ids of their runs. */
   readonly map: string
   readonly parts: StoreParts
-  readonly values: RunValues = new RunValues()
+  readonly values: RunValues
   readonly #post: Post
   /** Each commit reuses these buffers, because allocating one costs more than filling it. */
   readonly #writer = new ByteWriter()
@@ -78,6 +78,7 @@ export class RunStore {
     this.workflow = workflow
     this.map = `troupe/workflow/run/${workflow}@${PLACEMENT}`
     this.parts = parts
+    this.values = new RunValues(parts.codec)
     this.#post = new Post(parts.codec)
   }
 

@@ -3,10 +3,10 @@
 import { equalBytes } from '../../../base/binary/bytes.ts'
 import { hashBytes } from '../../../base/binary/hash.ts'
 import { type ErrorCode, isTroupeError, TroupeError } from '../../../base/error.ts'
-import { codecForErrors, ValueCodec } from '../../../base/value/codec.ts'
+import { codecForErrors, type ValueCodec } from '../../../base/value/codec.ts'
 import { encodeFailure, failureRecord } from '../../message/failure-record.ts'
 import { RUN_VALUE_LIMIT_BYTES } from '../definition/limits.ts'
-import type { ErrorClass } from '../definition/workflow.ts'
+import type { ErrorClass, WorkflowDefinition } from '../definition/workflow.ts'
 import { storableFields } from './error-fields.ts'
 
 const ERROR_LIMIT_BYTES = 65_536
@@ -14,8 +14,35 @@ const ERROR_LIMIT_BYTES = 65_536
 const FIELDS_LIMIT_BYTES = 56_000
 
 export class RunValues {
-  readonly #values = new ValueCodec()
-  readonly #errors = codecForErrors()
+  readonly #base: ValueCodec
+  readonly #values: ValueCodec
+  readonly #errors: ValueCodec
+
+  constructor(base: ValueCodec, values: ValueCodec = base, errors: ValueCodec = codecForErrors(base)) {
+    this.#base = base
+    this.#values = values
+    this.#errors = errors
+  }
+
+  /** For the values that a caller gives to a workflow. */
+  for(definition: WorkflowDefinition | undefined): RunValues {
+    return new RunValues(this.#base, this.#base.for(definition?.options), this.#errors)
+  }
+
+  /** For the values that the code of a run makes. Refusing lost content would change the replay of a stored run. */
+  within(definition: WorkflowDefinition | undefined): RunValues {
+    return new RunValues(this.#base, this.#base.for(definition?.options).lenient, this.#errors)
+  }
+
+  /** Applies JSON's rules, if the workflow has them. */
+  convert(value: unknown): unknown {
+    return this.#values.convert(value)
+  }
+
+  /** Encodes without rules, for Troupe's own records and hashes. */
+  encodeOwn(value: unknown): Uint8Array {
+    return this.#base.unchecked.encode(value, RUN_VALUE_LIMIT_BYTES)
+  }
 
   /** @param what the subject of the error message, such as `the result of step 'charge'` */
   encode(value: unknown, what: string, limit: number = RUN_VALUE_LIMIT_BYTES): Uint8Array {
@@ -33,7 +60,7 @@ export class RunValues {
 
   /** Whether two values differ at most in the order of their properties. */
   isSame(one: Uint8Array, other: Uint8Array): boolean {
-    const sortedOf = (bytes: Uint8Array): Uint8Array => this.#values.encode(sorted(this.decode(bytes)))
+    const sortedOf = (bytes: Uint8Array): Uint8Array => this.#base.encode(sorted(this.decode(bytes)))
     return one.length === other.length && equalBytes(sortedOf(one), sortedOf(other))
   }
 

@@ -66,7 +66,7 @@ async function replayOf(host: RunHost, head: Head, { id, history }: Draft): Prom
   const ignore = (): void => {}
   const replay = new Replay({
     definition,
-    values: store.values,
+    values: store.values.within(definition),
     id,
     head,
     history,

@@ -283,7 +283,7 @@ export class RunAccess implements WorkflowRun {
     if (options.id !== undefined) checkRunId(options.id)
     const id = next.isAdopted ? next.id : (options.id ?? next.id)
     const labels = options.labels === undefined ? undefined : checkedLabels(options.labels)
-    const input = calls.values.encode(given, `the input of child '${definition.name}'`)
+    const input = calls.values.within(definition).encode(given, `the input of child '${definition.name}'`)
     const child = {
       definition,
       id,
@@ -306,7 +306,7 @@ export class RunAccess implements WorkflowRun {
     else checkDefinition('workflow', to, 'workflow')
     checkRunId(id)
     checkLabel('the name of a signal', name)
-    const value = this.#calls.values.encode(given, `signal '${name}'`)
+    const value = this.#calls.values.within(typeof to === 'string' ? undefined : to).encode(given, `signal '${name}'`)
     return this.#call('send', name, { message: { workflow: typeof to === 'string' ? to : to.name, id, value } })
   }
 }

@@ -83,7 +83,7 @@ export class Execution {
 
   constructor(host: RunHost, log: RunLog, head: Head, { isRecovery, rung, done, halted }: ExecutionPorts) {
     const { definition, store, parts } = host
-    const { values } = store
+    const values = store.values.within(definition)
     const { id, history } = log
     this.history = history
     this.#host = host

@@ -407,7 +407,10 @@ export class Replay implements Calls {
   #stored(result: unknown): Uint8Array {
     const { name, options } = this.definition
     const what = `the result of workflow '${name}'`
-    void synchronous(options.result && validate(options.result, result, what), `the schema for ${what}`)
+    void synchronous(
+      options.result && validate(options.result, this.values.convert(result), what),
+      `the schema for ${what}`,
+    )
     return this.values.encode(result, what)
   }
 

@@ -46,7 +46,7 @@ export class Requests {
     const handler = this.#handlers.get(title)
     if (handler === undefined) throw this.#unhandled(title)
     const what = `the input of ${title}`
-    const sent = values.decode(given)
+    const sent = values.convert(values.decode(given))
     const input = handler.input ? synchronous(validate(handler.input, sent, what), `the schema for ${what}`) : sent
     const look = (): Uint8Array => {
       if (kind === 'query')
@@ -54,7 +54,7 @@ export class Requests {
           synchronous(handler.answer(input as never), `the handler of ${title}`),
           `the answer to ${title}`,
         )
-      const stored = values.encode(input, what)
+      const stored = values.within(undefined).encode(input, what)
       if (synchronous(handler.validate?.(input as never), `the validator of ${title}`) === false)
         throw new TroupeError('VALIDATION', `the validator of ${title} has returned false: change the input`)
       return stored

@@ -19,7 +19,7 @@ const TO_TOPIC = { right: 'write', kind: 'topic', name: 'topic' } as const
 const MESSAGES: Words<SentAnswer> = { noun: 'messages', verb: 'send', participle: 'sent', item: 'id' }
 const RECORDS: Words<PublishedAnswer> = { noun: 'records', verb: 'publish', participle: 'published', item: 'partition' }
 const CODEC = new ValueCodec()
-const LARGE_CODEC = { encode: (value: unknown) => CODEC.encode(value, PAYLOAD_LIMIT_BYTES) }
+const LARGE_CODEC = CODEC.encoder(PAYLOAD_LIMIT_BYTES)
 
 export const readMessage: BodyReader<MessageBody> = members<'POST /api/messages'>('value', ...MESSAGE_OPTIONS)
 const readRecord = members<'POST /api/records'>('value', ...RECORD_OPTIONS)

@@ -1,0 +1,144 @@
+/** Finds the content of an object that is outside its enumerable fields. Calls none of its getters and methods. */
+
+import { isTroupeError } from '../error.ts'
+
+/** The fields of an error that every encoding of errors has. */
+export const ERROR_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'cause', 'errors', 'stack'])
+
+/** Matches the use of a private name, unless it is called. */
+const PRIVATE_NAME = /\bthis\.#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$(])/gu
+/** Matches private fields as TypeScript, Babel, SWC and esbuild compile them, and as people write them by hand. */
+const WEAK_MAP = /(?:\.set|private_?field_?(?:init|get)\w*\)?|__privateGet)\(this,/i
+/** Matches the same after a minifier, and some innocent calls. */
+const MINIFIED = /[^\w$.][\w$]{1,2}\(this,[\w$]{1,2}[,)]/
+/** Listing the fields of a typed array also lists each index. */
+const MOST_INDEXES = 256
+
+export interface Loss {
+  /** Such as "its private fields". */
+  readonly what: string
+  /** Whether nothing of use would arrive. */
+  readonly isTotal?: boolean
+}
+
+/** The facts about a class, with the classes that it extends. */
+interface Traits {
+  hasPrivateFields: boolean
+  hasMethods: boolean
+  /** The first member that may stand for content. */
+  member: string | undefined
+}
+
+export class HiddenContent {
+  readonly #classes = new WeakMap<object, Traits>()
+
+  /** @param keepsErrors whether the codec keeps the fields of errors */
+  lossOf(value: object, keepsErrors: boolean): Loss | undefined {
+    const kind = kindOf(value)
+    if (kind === 'Error' && keepsErrors && isTroupeError(value)) return undefined
+    const { hasPrivateFields, hasMethods, member } = this.#traitsOf(value)
+    const isInstance = kind === 'Object' && (hasMethods || hasPrivateFields)
+    if (isInstance && hasOnlyInternals(value)) return { what: 'the result of its `toJSON`', isTotal: true }
+    const isEmpty = isInstance && Object.keys(value).length === 0
+    if (hasPrivateFields) return { what: 'its private fields', isTotal: isEmpty }
+    const what = member ?? droppedProperty(value, kind, keepsErrors)
+    if (what !== undefined) return { what }
+    return isEmpty ? { what: 'any state that its methods keep elsewhere' } : undefined
+  }
+
+  /** @param value a result of `toJSON`, or an object without that method */
+  lossInJson(value: object): string | undefined {
+    const kind = kindOf(value)
+    if (['Array', 'Number', 'String', 'Boolean'].includes(kind) || ArrayBuffer.isView(value)) return undefined
+    if (kind === 'Error') return 'its message'
+    if (kind !== 'Object' && Object.keys(value).length === 0) return 'its content'
+    const { hasPrivateFields, member } = this.#traitsOf(value)
+    return hasPrivateFields ? 'its private fields' : member
+  }
+
+  #traitsOf(value: object): Traits {
+    const prototype = Reflect.getPrototypeOf(value) ?? Object.prototype
+    let traits = this.#classes.get(prototype)
+    if (traits === undefined) {
+      traits = { hasPrivateFields: false, hasMethods: false, member: undefined }
+      for (let level: object | null = prototype; level !== null; level = Reflect.getPrototypeOf(level))
+        addTraits(traits, level, kindOf(value) === 'Error')
+      this.#classes.set(prototype, traits)
+    }
+    return traits
+  }
+}
+
+/** The built-in type, also of an object of another realm. */
+export function kindOf(value: object): string {
+  if (value instanceof Error) return 'Error'
+  const tag = Object.prototype.toString.call(value)
+  return tag === '[object Object]' ? 'Object' : tag.slice('[object '.length, -1)
+}
+
+export function classOf(value: object): string {
+  // The published code of dayjs is minified.
+  if (isDayjs(value)) return 'Dayjs'
+  const name: unknown = typeof value.constructor === 'function' ? value.constructor.name : undefined
+  return typeof name === 'string' && name !== '' && name !== 'Object' ? name : kindOf(value)
+}
+
+function isDayjs(value: object): boolean {
+  return '$d' in value && '$ms' in value
+}
+
+/** Recognises the common classes whose enumerable fields are no part of their interface. */
+function hasOnlyInternals(value: object): boolean {
+  return (
+    ('_bsontype' in value && 'toHexString' in value && 'getTimestamp' in value) ||
+    'isLuxonDateTime' in value ||
+    isDayjs(value)
+  )
+}
+
+function addTraits(traits: Traits, prototype: object, isError: boolean): void {
+  const { constructor: maker, ...members }: Record<string, PropertyDescriptor> =
+    Object.getOwnPropertyDescriptors(prototype)
+  const source = typeof maker?.value === 'function' ? Function.prototype.toString.call(maker.value) : ''
+  if (/^function (?:Buffer\(|\w+\(\) \{\s*\[native code\])/.test(source) && !isAddon(prototype)) return
+  traits.hasPrivateFields ||= WEAK_MAP.test(source) || hasPrivateField(source)
+  if (Object.hasOwn(members, 'toJSON')) traits.member = 'the result of its `toJSON`'
+  for (const [name, found] of Object.entries(members)) {
+    if (isError && ERROR_FIELDS.has(name)) continue
+    if (typeof found.value === 'function') traits.hasMethods = true
+    else if (found.get !== undefined) traits.member ??= `its getter \`${name}\``
+    else if (found.enumerable === true) traits.member ??= `its inherited property \`${name}\``
+  }
+  if (MINIFIED.test(source)) traits.member ??= 'any private fields'
+}
+
+/** Whether a native class is none of the global ones. */
+function isAddon({ constructor: { name } }: object): boolean {
+  return name !== 'TypedArray' && !(name in globalThis)
+}
+
+/** JavaScript has no reflection for private fields, so this reads the source of the class. */
+function hasPrivateField(source: string): boolean {
+  const others = new Set(Array.from(source.matchAll(/\b(?:static|get)\s*#([\w$]+)/g), ([, name]) => name))
+  return Array.from(source.matchAll(PRIVATE_NAME)).some(([, name]) => !others.has(name))
+}
+
+function droppedProperty(value: object, kind: string, keepsErrors: boolean): string | undefined {
+  const name =
+    droppedName(value, kind, keepsErrors) ?? (kind === 'Error' ? undefined : Object.getOwnPropertySymbols(value)[0])
+  return name === undefined ? undefined : `its property \`${String(name)}\``
+}
+
+function droppedName(value: object, kind: string, keepsErrors: boolean): string | undefined {
+  if (Array.isArray(value)) return undefined
+  const indexes = ArrayBuffer.isView(value) && 'length' in value ? Number(value.length) : 0
+  if (indexes > MOST_INDEXES) return undefined
+  const fields = Object.keys(value)
+  if (kind === 'Error') {
+    const isAggregate = (value as Error).name === 'AggregateError'
+    return fields.find((name) => (name === 'errors' ? !isAggregate : !keepsErrors && !ERROR_FIELDS.has(name)))
+  }
+  if (kind !== 'Object') return fields[indexes]
+  const names = Object.getOwnPropertyNames(value)
+  return names.length === fields.length ? undefined : names.find((name, at) => name !== fields[at])
+}

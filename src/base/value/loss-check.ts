@@ -1,0 +1,152 @@
+/** Refuses objects that would lose all their content, and warns of those that may lose a part (decision 106). */
+
+import { RecentNames } from '../collection/recent-names.ts'
+import { messageOf, TroupeError } from '../error.ts'
+import { classOf, HiddenContent, kindOf } from './hidden-content.ts'
+
+/** How many objects of a shape are examined before sampling begins. */
+const FIRST_LOOKS = 1000
+/** A prime, so that the samples do not follow the rhythm of a program. */
+const SAMPLE_EVERY = 251
+const SHAPES = 1024
+
+interface LossRules {
+  /** Whether a total loss is only a warning, too. */
+  readonly isLenient: boolean
+  /** Says which objects are replaced. A codec that has this also keeps the fields of errors. */
+  readonly standIns: { standInFor(value: object): string | undefined } | undefined
+}
+
+type Replacer = (this: Record<string, unknown>, key: string, json: unknown) => unknown
+
+export class LossCheck {
+  readonly #warn: (message: string) => void
+  readonly #hidden = new HiddenContent()
+  readonly #warned = new RecentNames<true>()
+  readonly #looks = new Uint16Array(SHAPES)
+
+  /** @param warn is called once for each class and kind of loss */
+  constructor(warn: (message: string) => void) {
+    this.#warn = warn
+  }
+
+  /** Whether `report` would say anything about this object itself. */
+  doubts(value: object): boolean {
+    const loss = this.#hidden.lossOf(value, false)
+    return loss !== undefined && (loss.isTotal === true || !this.#warned.get(classOf(value) + loss.what))
+  }
+
+  /**
+   * The same for an object without a class of the application, which is never refused. Frequent shapes are sampled,
+   * because listing the symbols of each object would slow encoding by a sixth.
+   *
+   * @param name with `size`, tells shapes apart: the last key, or the type; undefined examines the object in any case
+   */
+  doubtsPlain(value: object, name: string | undefined, size = 0): boolean {
+    if (name === undefined) return this.doubts(value)
+    const shape = (size * 131 + name.length * 31 + name.charCodeAt(0)) & (SHAPES - 1)
+    const looks = (this.#looks[shape] ?? 0) + 1
+    this.#looks[shape] = looks < FIRST_LOOKS + SAMPLE_EVERY - 1 ? looks : FIRST_LOOKS - 1
+    return looks <= FIRST_LOOKS && this.doubts(value)
+  }
+
+  /** Examines all objects of a value that could be encoded. Throws `UNSERIALIZABLE`, or warns. */
+  report(root: unknown, { isLenient, standIns }: LossRules): void {
+    if (!isObject(root)) return
+    const found: [value: object, path: string, what: string][] = []
+    // The loop adds to the map while it runs.
+    const places = new Map([[root, 'value']])
+    for (const [value, path] of places) {
+      if (standIns?.standInFor(value) !== undefined) continue
+      const loss = this.#hidden.lossOf(value, standIns !== undefined)
+      if (loss?.isTotal === true && !isLenient) throw refusal(path, `would lose ${loss.what}`, { value, path })
+      if (loss !== undefined) found.push([value, path, loss.what])
+      if (loss?.isTotal === true) continue
+      for (const [step, part] of partsOf(value, standIns !== undefined))
+        if (isObject(part) && !places.has(part)) places.set(part, path + step)
+    }
+    for (const [value, path, what] of found) this.#note(value, path, what, remedyFor(value))
+  }
+
+  /** Does what `JSON.stringify` does, and warns of objects that it empties. */
+  stringify(root: unknown, replace?: Replacer): string {
+    const paths = new Map<object, string>()
+    const look = (holder: object, key: string, part: unknown): unknown => {
+      if (!isObject(part) && typeof part !== 'bigint') return part
+      const path = pathOf(paths.get(holder), holder, key)
+      if (typeof part === 'bigint') throw refusal(path, 'is a BigInt, which JSON does not have')
+      paths.set(part, path)
+      const what = this.#hidden.lossInJson(part)
+      if (what !== undefined)
+        this.#note(part, path, `${what} in JSON`, 'Replace it with plain data, or give it a `toJSON`')
+      return part
+    }
+    return JSON.stringify(root, function (this: Record<string, unknown>, key: string, json: unknown) {
+      return look(this, key, replace === undefined ? json : replace.call(this, key, json))
+    })
+  }
+
+  /** Returns the value as it comes back from JSON. One that has no JSON at all, such as undefined, stays as it is. */
+  throughJson(value: unknown): unknown {
+    try {
+      const text: string | undefined = this.stringify(value)
+      return text === undefined ? value : JSON.parse(text)
+    } catch (cause) {
+      if (cause instanceof TroupeError) throw cause
+      const remedy = "change the value, or leave out `values: 'json'`"
+      throw new TroupeError('UNSERIALIZABLE', `the value has no JSON (${messageOf(cause)}): ${remedy}`, { cause })
+    }
+  }
+
+  #note(value: object, path: string, what: string, remedy: string): void {
+    const name = classOf(value)
+    if (this.#warned.get(name + what)) return
+    this.#warned.set(name + what, true)
+    this.#warn(`${path}, of class ${name}, is stored or sent without ${what}. ${remedy}`)
+  }
+}
+
+/** The path of a part that `JSON.stringify` visits. @param above the path of the holder; undefined for the root */
+export function pathOf(above: string | undefined, holder: object, key: string): string {
+  return above === undefined ? 'value' : above + (Array.isArray(holder) ? `[${key}]` : `.${key}`)
+}
+
+/** @param owner the instance that is, or contains, the refused part */
+export function refusal(
+  path: string,
+  why: string,
+  owner?: { readonly value: object; readonly path: string },
+): TroupeError {
+  const subject = owner === undefined ? path : `${owner.path}, of class ${classOf(owner.value)},`
+  const part = owner === undefined || owner.path === path ? 'it' : path
+  const message = `${subject} cannot be stored or sent: ${part} ${why}. ${remedyFor(owner?.value ?? {})}`
+  return new TroupeError('UNSERIALIZABLE', message, { details: { path } })
+}
+
+function remedyFor(value: object): string {
+  return 'toJSON' in value
+    ? "Pass the result of its `toJSON()`, or give the map, queue, topic, entity or workflow the option `values: 'json'`"
+    : 'Leave it out, or replace it with plain data'
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
+
+function* partsOf(value: object, keepsErrors: boolean): Iterable<readonly [step: string, part: unknown]> {
+  const kind = kindOf(value)
+  if (kind === 'Map' && Symbol.iterator in value) {
+    for (const [key, part] of value as Map<unknown, unknown>) {
+      yield ['.keys()', key]
+      yield [typeof key === 'string' ? `.get('${key}')` : '.values()', part]
+    }
+  } else if (kind === 'Set' && Symbol.iterator in value) {
+    for (const part of value as Set<unknown>) yield ['.values()', part]
+  } else if (kind === 'Error') {
+    const { name, cause, errors } = value as AggregateError
+    yield ['.cause', cause]
+    if (name === 'AggregateError') yield ['.errors', errors]
+  }
+  if (kind === 'Object' || Array.isArray(value) || (kind === 'Error' && keepsErrors))
+    for (const [key, part] of Object.entries(value)) if (isObject(part)) yield [pathOf('', value, key), part]
+}
