@@ -119,7 +119,7 @@ export type { PaxosGetOptions, PaxosMap, PaxosScanOptions, PaxosWriteOptions } f
 export type { RateLimiter, RateLimitOptions, TakeOptions } from './api/data/rate-limit.ts'
 export type { InputOf, OutputOf, SchemaIssue, SchemaResult, StandardSchema } from './api/data/schema.ts'
 export type {
-  Converted,
+  AfterRules,
   JsonFitting,
   Jsonified,
   JsonifiedItem,

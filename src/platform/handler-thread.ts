@@ -40,9 +40,10 @@ class HandlerHost {
     }
   }
 
-  async #handle({ message: bytes, dueAt, key }: Job): Promise<void> {
+  async #handle({ message: bytes, values, dueAt, key }: Job): Promise<void> {
     const attempt = new AbortController()
     this.#attempt = attempt
+    this.#exchange.job = { values }
     const message = this.#exchange.values.decode(bytes) as QueueMessage<unknown>
     const [source = '', ...run] = key.split('/').slice(0, -1)
     const context: ThreadContext = {
@@ -65,7 +66,12 @@ class HandlerHost {
   #call<Answer>(attempt: AbortController, method: ContextCall['method'], value?: unknown): Promise<Answer> {
     const id = this.#calls++
     const answer = new Promise<Outcome>((resolve) => {
-      this.#post(attempt, { troupe: 'call', id, method, value: this.#exchange.values.encode(value) })
+      this.#post(attempt, {
+        troupe: 'call',
+        id,
+        method,
+        value: this.#exchange.values.for(this.#exchange.job).encode(value),
+      })
       this.#answers.set(id, resolve)
     }).then((outcome) => this.#exchange.unwrap(outcome) as Answer)
     // A loop that computes does not await its progress. A late failure must not end the attempt of another message.

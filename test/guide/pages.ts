@@ -348,6 +348,7 @@ export const PAGES: Readonly<Record<string, Page>> = {
     // After a pause of a second between two reads, the second one asks the leader too.
     prints: [expect.stringMatching(/^90 (cached|linearizable)$/), '<h1>/about</h1>'],
   },
+  'docs/guide/data/values.md': { end: CLOSE, prints: ['https://example.com/'] },
   'docs/guide/data/definitions.md': { end: CLOSE, prints: ['1 7'] },
   'docs/guide/frameworks/sessions.md': { reader: "const secret = 's'.repeat(32)", end: CLOSE },
   'docs/guide/frameworks/rate-limits.md': {

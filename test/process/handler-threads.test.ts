@@ -115,3 +115,9 @@ test('a relative path and a missing file are refused at once', () => {
   expect(() => inThread('./job.js')).toThrow('import.meta.url')
   expect(() => inThread(join(folder, 'job'))).toThrow('with its extension')
 })
+
+test("the result of a handler in a thread follows JSON's rules if its queue has them", async () => {
+  const queue = await queueOf({ values: 'json' } as QueueOptions)
+  queue.work(inThread(moduleOf("export default (_, { result }) => result([new URL('a:b')])")))
+  expect(await queue.request(1, PATIENT)).toEqual(['a:b'])
+})

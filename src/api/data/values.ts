@@ -50,7 +50,7 @@ export type JsonifiedParts<Value> = Value extends string | number | boolean
 export type JsonifiedItem<Item> = Item extends undefined ? null : Jsonified<Item>
 
 /** A value after the rules of its definition. */
-export type Converted<Value, Rules> = Rules extends 'json' ? Jsonified<Value> : Value
+export type AfterRules<Value, Rules> = Rules extends 'json' ? Jsonified<Value> : Value
 
 /** Allows anything, unless the rules are JSON's and would change `Value`. Then it explains the compiler's error. */
 export type JsonFitting<Value, Rules = 'json'> = Rules extends 'json'
@@ -68,7 +68,7 @@ export function checkedValues({ values }: ValuesOption<unknown>): ValuesOption {
 /** Returns a codec for the values of an application. */
 export function codecOf(log?: Log, standIns?: StandIns, limit?: number): ValueCodec {
   const losses = new LossCheck((message) =>
-    log?.add({ level: 'warn', module: 'values', code: 'CONTENT_DROPPED', message }),
+    log?.add({ level: 'warn', module: 'program', code: 'CONTENT_DROPPED', message }),
   )
   return new ValueCodec(standIns, limit, { losses })
 }

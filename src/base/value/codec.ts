@@ -128,7 +128,7 @@ export class ValueCodec {
     }
     const losses = this.rules?.losses
     if (isBytes(value)) {
-      if (losses?.doubtsPlain(value, value.constructor.name) === true) this.#report(value)
+      if (losses?.doubtsPlain(value, 'bytes') === true) this.#report(value)
       return tagged(RAW, value, limit, pool)
     }
     const check = new SimpleCheck(this.#own(), limit, this.#standIns !== undefined, losses)

@@ -8,9 +8,10 @@ export const ERROR_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'ca
 /** Matches the use of a private name, unless it is called. */
 const PRIVATE_NAME = /\bthis\.#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$(])/gu
 /** Matches private fields as TypeScript, Babel, SWC and esbuild compile them, and as people write them by hand. */
-const WEAK_MAP = /(?:\.set|private_?field_?(?:init|get)\w*\)?|__privateGet)\(this,/i
+const WEAK_MAP = /\.get\(this\)|(?:private_?field_?(?:init|get)\w*\)?|__privateGet)\(this,/i
 /** Matches the same after a minifier, and some innocent calls. */
-const MINIFIED = /[^\w$.][\w$]{1,2}\(this,[\w$]{1,2}[,)]/
+const MINIFIED = /(?<!Reflect)\.set\(this,|[^\w$.][\w$]{1,2}\(this,[\w$]{1,2}[,)]/
+const BUILT_IN = /^function (?:Buffer\(|\w+\(\) \{\s*\[native code\])/
 /** Listing the fields of a typed array also lists each index. */
 const MOST_INDEXES = 256
 
@@ -27,6 +28,8 @@ interface Traits {
   hasMethods: boolean
   /** The first member that may stand for content. */
   member: string | undefined
+  /** The names of the data that instances inherit. */
+  readonly inherited: string[]
 }
 
 export class HiddenContent {
@@ -36,13 +39,15 @@ export class HiddenContent {
   lossOf(value: object, keepsErrors: boolean): Loss | undefined {
     const kind = kindOf(value)
     if (kind === 'Error' && keepsErrors && isTroupeError(value)) return undefined
-    const { hasPrivateFields, hasMethods, member } = this.#traitsOf(value)
+    const { hasPrivateFields, hasMethods, member, inherited } = this.#traitsOf(value)
     const isInstance = kind === 'Object' && (hasMethods || hasPrivateFields)
     if (isInstance && hasOnlyInternals(value)) return { what: 'the result of its `toJSON`', isTotal: true }
     const isEmpty = isInstance && Object.keys(value).length === 0
     if (hasPrivateFields) return { what: 'its private fields', isTotal: isEmpty }
     const what = member ?? droppedProperty(value, kind, keepsErrors)
     if (what !== undefined) return { what }
+    const name = inherited.find((each) => !Object.hasOwn(value, each))
+    if (name !== undefined) return { what: `its inherited property \`${name}\`` }
     return isEmpty ? { what: 'any state that its methods keep elsewhere' } : undefined
   }
 
@@ -60,9 +65,9 @@ export class HiddenContent {
     const prototype = Reflect.getPrototypeOf(value) ?? Object.prototype
     let traits = this.#classes.get(prototype)
     if (traits === undefined) {
-      traits = { hasPrivateFields: false, hasMethods: false, member: undefined }
+      traits = { hasPrivateFields: false, hasMethods: false, member: undefined, inherited: [] }
       for (let level: object | null = prototype; level !== null; level = Reflect.getPrototypeOf(level))
-        addTraits(traits, level, kindOf(value) === 'Error')
+        addTraits(traits, level, kindOf(value))
       this.#classes.set(prototype, traits)
     }
     return traits
@@ -96,25 +101,21 @@ function hasOnlyInternals(value: object): boolean {
   )
 }
 
-function addTraits(traits: Traits, prototype: object, isError: boolean): void {
-  const { constructor: maker, ...members }: Record<string, PropertyDescriptor> =
-    Object.getOwnPropertyDescriptors(prototype)
-  const source = typeof maker?.value === 'function' ? Function.prototype.toString.call(maker.value) : ''
-  if (/^function (?:Buffer\(|\w+\(\) \{\s*\[native code\])/.test(source) && !isAddon(prototype)) return
+function addTraits(traits: Traits, prototype: object, kind: string): void {
+  const members = Object.getOwnPropertyDescriptors(prototype)
+  const maker: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value
+  const source = typeof maker === 'function' ? Function.prototype.toString.call(maker) : ''
+  // Any other native class of ordinary objects belongs to an addon.
+  if (kind === 'Object' ? source.startsWith('function Object(') : BUILT_IN.test(source)) return
   traits.hasPrivateFields ||= WEAK_MAP.test(source) || hasPrivateField(source)
   if (Object.hasOwn(members, 'toJSON')) traits.member = 'the result of its `toJSON`'
   for (const [name, found] of Object.entries(members)) {
-    if (isError && ERROR_FIELDS.has(name)) continue
+    if (name === 'constructor' || (kind === 'Error' && ERROR_FIELDS.has(name))) continue
     if (typeof found.value === 'function') traits.hasMethods = true
     else if (found.get !== undefined) traits.member ??= `its getter \`${name}\``
-    else if (found.enumerable === true) traits.member ??= `its inherited property \`${name}\``
+    else if (found.enumerable === true) traits.inherited.push(name)
   }
   if (MINIFIED.test(source)) traits.member ??= 'any private fields'
-}
-
-/** Whether a native class is none of the global ones. */
-function isAddon({ constructor: { name } }: object): boolean {
-  return name !== 'TypedArray' && !(name in globalThis)
 }
 
 /** JavaScript has no reflection for private fields, so this reads the source of the class. */

@@ -40,10 +40,9 @@ export class LossCheck {
    * The same for an object without a class of the application, which is never refused. Frequent shapes are sampled,
    * because listing the symbols of each object would slow encoding by a sixth.
    *
-   * @param name with `size`, tells shapes apart: the last key, or the type; undefined examines the object in any case
+   * @param name with `size`, tells shapes apart: a key, or the type
    */
-  doubtsPlain(value: object, name: string | undefined, size = 0): boolean {
-    if (name === undefined) return this.doubts(value)
+  doubtsPlain(value: object, name: string, size = 0): boolean {
     const shape = (size * 131 + name.length * 31 + name.charCodeAt(0)) & (SHAPES - 1)
     const looks = (this.#looks[shape] ?? 0) + 1
     this.#looks[shape] = looks < FIRST_LOOKS + SAMPLE_EVERY - 1 ? looks : FIRST_LOOKS - 1

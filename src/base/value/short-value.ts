@@ -87,7 +87,7 @@ export class ShortEncoder {
 
   #object(value: Readonly<Record<string, unknown>>): boolean {
     const keys = Object.keys(value)
-    if (this.#losses?.doubtsPlain(value, keys.at(-1), keys.length) === true) this.hasDoubts = true
+    if (this.#losses?.doubtsPlain(value, keys[0] ?? '{}', keys.length) === true) this.hasDoubts = true
     const records = this.#records
     let id = 0
     while (id < records.length && !areSame(records[id] ?? keys, keys)) id++
@@ -294,5 +294,5 @@ function areSame(keys: readonly string[], others: readonly string[]): boolean {
 
 /** The keys `__proto__` and `__keys__` need special care, which the other encodings have. */
 function isOrdinaryKey(key: string): boolean {
-  return !key.startsWith('__')
+  return key[0] !== '_' || key[1] !== '_'
 }

@@ -92,7 +92,7 @@ export class SimpleCheck {
   }
 
   #areFieldsKept(value: object, depth: number): boolean {
-    let last: string | undefined
+    let last = '{}'
     let size = 0
     for (const key in value) {
       last = key
@@ -118,7 +118,7 @@ export class SimpleCheck {
 
   #isBuiltInKept(value: object, depth: number): boolean {
     const shape =
-      value instanceof Error ? undefined : value instanceof Map || value instanceof Set ? 'collection' : 'other'
+      value instanceof Error ? 'error' : value instanceof Map || value instanceof Set ? 'collection' : 'other'
     if (this.#losses?.doubtsPlain(value, shape) === true) this.hasDoubts = true
     if (value instanceof Map) {
       for (const [key, item] of value)

@@ -2,6 +2,7 @@
 
 import { failureRecord } from '../../api/message/failure-record.ts'
 import { codecForErrors, ValueCodec } from '../../base/value/codec.ts'
+import { LossCheck } from '../../base/value/loss-check.ts'
 
 export interface HandlerThreadData {
   /** The URL of the module that exports the handler. */
@@ -17,6 +18,7 @@ export interface Outcome {
 export interface Job {
   readonly troupe: 'job'
   readonly message: Uint8Array
+  readonly values: 'json' | undefined
   readonly dueAt: number | undefined
   /** The idempotency key of any effect. Only its last part differs for the others. */
   readonly key: string
@@ -42,8 +44,11 @@ export type FromThread =
 
 /** Copies values by Troupe's rules, because `postMessage` would drop their hidden content in silence. */
 export class Exchange {
-  readonly values: ValueCodec = new ValueCodec(undefined, 2 ** 30)
-  readonly #errors = codecForErrors()
+  readonly #losses = new LossCheck((message) => process.emitWarning(message, { code: 'CONTENT_DROPPED' }))
+  readonly values: ValueCodec = new ValueCodec(undefined, 2 ** 30, { losses: this.#losses, isLenient: true })
+  readonly #errors = codecForErrors(this.values)
+  /** In a thread, the present job, whose rules apply to results. */
+  job: Pick<Job, 'values'> | undefined
 
   async outcomeOf(call: () => unknown): Promise<Outcome> {
     try {
@@ -55,7 +60,7 @@ export class Exchange {
 
   returned(value: unknown): Outcome {
     try {
-      return { bytes: this.values.encode(value) }
+      return { bytes: this.values.for(this.job).encode(value) }
     } catch (error) {
       return this.thrown(error)
     }

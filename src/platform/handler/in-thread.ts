@@ -6,6 +6,7 @@ import { isAbsolute } from 'node:path'
 import { clearTimeout, setTimeout } from 'node:timers'
 import { pathToFileURL } from 'node:url'
 import { type Worker, workerData } from 'node:worker_threads'
+import type { ValuesOption } from '../../api/data/values.ts'
 import type { QueueMessage } from '../../api/message/queue.ts'
 import type { HandlerContext } from '../../api/message/worker/handler.ts'
 import { badArgument, invalidArgument } from '../../base/argument.ts'
@@ -84,12 +85,12 @@ class HandlerThreads {
     this.#module = module
   }
 
-  async run(message: QueueMessage<unknown>, context: HandlerContext): Promise<unknown> {
-    const { signal, dueAt } = context
+  async run(message: QueueMessage<unknown>, context: HandlerContext & ValuesOption): Promise<unknown> {
+    const { signal, dueAt, values } = context
     signal.throwIfAborted()
     const bytes = this.#exchange.values.encode(message)
     const thread = this.#take()
-    post(thread, { troupe: 'job', message: bytes, dueAt, key: context.idempotencyKey('any') })
+    post(thread, { troupe: 'job', message: bytes, values, dueAt, key: context.idempotencyKey('any') })
     const outcome = await this.#follow(thread, context).catch((error: unknown) => {
       const reason: unknown = signal.aborted ? signal.reason : error
       post(thread, { troupe: 'abort', outcome: this.#exchange.thrown(reason) })

@@ -22,7 +22,7 @@ const ACKNOWLEDGE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'effe
 const RETRY_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'delay'])
 
 export interface ReceivedParts extends MessageParts {
-  readonly definition: Pick<QueueDefinition<unknown>, 'name' | 'retry'>
+  readonly definition: Pick<QueueDefinition<unknown>, 'name' | 'retry' | 'values'>
   /** How long the message may stay unsettled; undefined or Infinity for no limit. */
   readonly attemptMs: Millis | undefined
   readonly unsettled: Unsettled

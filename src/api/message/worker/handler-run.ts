@@ -88,6 +88,11 @@ export class HandlerRun implements HandlerContext {
     delivered.onLost((error) => this.end(error))
   }
 
+  /** The rules of the queue, for a handler in a thread. */
+  get values(): ValuesOption['values'] {
+    return this.#queue.values
+  }
+
   get attempt(): number {
     return this.delivered.attempt
   }

@@ -12,7 +12,7 @@ import { TTL_LIMIT_MS } from '../../../base/limit.ts'
 import { checkName, checkSchema } from '../../data/name.ts'
 import { checkedRule } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
-import { type Converted, checkedValues, type JsonFitting, type ValuesOption } from '../../data/values.ts'
+import { type AfterRules, checkedValues, type JsonFitting, type ValuesOption } from '../../data/values.ts'
 import { defineQueue, type QueueDefinition } from '../../message/queue.ts'
 import { CONCURRENCY_LIMIT, checkLabel, WORKFLOW_NAME_LIMIT } from './limits.ts'
 import type {
@@ -73,7 +73,7 @@ export function defineWorkflow<
     readonly input: Schema
     readonly signals: Schemas
   } & ValuesOption<Rules>,
-): WorkflowDefinition<InputOf<Schema>, Converted<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
+): WorkflowDefinition<InputOf<Schema>, AfterRules<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
 /** Defines a workflow with a schema for its input. */
 export function defineWorkflow<
   Schema extends StandardSchema,
@@ -85,7 +85,7 @@ export function defineWorkflow<
   code: (run: WorkflowRun<Signals, InputOf<Schema>, NoInfer<Rules>>, input: OutputOf<Schema>) => Promise<Result>,
   options: WorkflowOptions<OutputOf<Schema>> & { readonly input: Schema } & ValuesOption<Rules> &
     JsonFitting<Signals, Rules>,
-): WorkflowDefinition<InputOf<Schema>, Converted<Exclude<Result, Continuation>, Rules>, Signals>
+): WorkflowDefinition<InputOf<Schema>, AfterRules<Exclude<Result, Continuation>, Rules>, Signals>
 /** Defines a workflow with schemas for its signals. */
 export function defineWorkflow<
   const Schemas extends SignalSchemas,
@@ -96,7 +96,7 @@ export function defineWorkflow<
   name: string,
   code: (run: WorkflowRun<ReceivedSignals<Schemas>, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
   options: WorkflowOptions<Input> & { readonly signals: Schemas } & ValuesOption<Rules> & JsonFitting<Input, Rules>,
-): WorkflowDefinition<Input, Converted<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
+): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, Rules>, SentSignals<Schemas>>
 /** Defines a workflow whose types come from the parameters of its function. */
 export function defineWorkflow<
   Input = void,
@@ -107,7 +107,7 @@ export function defineWorkflow<
   name: string,
   code: (run: WorkflowRun<Signals, NoInfer<Input>, NoInfer<Rules>>, input: Input) => Promise<Result>,
   options?: WorkflowOptions<Input> & ValuesOption<Rules> & JsonFitting<{ input: Input; signals: Signals }, Rules>,
-): WorkflowDefinition<Input, Converted<Exclude<Result, Continuation>, Rules>, Signals>
+): WorkflowDefinition<Input, AfterRules<Exclude<Result, Continuation>, Rules>, Signals>
 export function defineWorkflow(
   name: string,
   code: WorkflowDefinition['code'],

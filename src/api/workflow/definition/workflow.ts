@@ -3,7 +3,7 @@
 import type { Millis, WallMillis } from '../../../base/time.ts'
 import type { RateLimitOptions } from '../../data/rate-limit.ts'
 import type { InputOf, OutputOf, StandardSchema } from '../../data/schema.ts'
-import type { Converted, JsonFitting, ValuesOption } from '../../data/values.ts'
+import type { AfterRules, JsonFitting, ValuesOption } from '../../data/values.ts'
 import type { QueueDefinition } from '../../message/queue.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { Transaction } from '../../message/transaction-run.ts'
@@ -206,8 +206,8 @@ export interface WorkflowRun<Signals = AnySignals, Input = unknown, Rules = unde
     this: void,
     name: string,
     work: (context: StepContext) => Result | PromiseLike<Result>,
-    options?: StepOptions<NoInfer<Converted<Result, Rules>>>,
-  ): Promise<Stored<Converted<Result, Rules>>>
+    options?: StepOptions<NoInfer<AfterRules<Result, Rules>>>,
+  ): Promise<Stored<AfterRules<Result, Rules>>>
   /** Waits for this many milliseconds, or until a `Date`. The wait survives restarts. */
   sleep(this: void, time: Millis | { getTime(): WallMillis }): Promise<void>
   /**

@@ -8,6 +8,7 @@ import { defineMap } from '../../../../src/api/data/map/map.ts'
 import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
+import { Money } from '../../base/value/money.ts'
 import { type Opened, openRemoteWorld, type RemoteWorld } from './remote-world.ts'
 
 const counter = defineActor('counter', {
@@ -276,4 +277,9 @@ test('two actors of different programs that call each other get an error that na
   const cycle = [one.id, two.id, one.id]
   expect(ends).toContainEqual(expect.objectContaining({ reason: expect.objectContaining({ code: 'DEADLOCK' }) }))
   expect(ends[0]).toMatchObject({ reason: { code: 'DEADLOCK', details: { cycle } } })
+})
+
+test('a call to another program refuses an object that would arrive empty', async () => {
+  const { remote, settled } = await scene()
+  await expect(settled(remote.call.give(new Money()))).rejects.toThrow('of class Money')
 })

@@ -2,6 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import * as z from 'zod'
+import { codecOf } from '../../../../src/api/data/values.ts'
 import { HISTORY_LIMIT_BYTES } from '../../../../src/api/workflow/definition/limits.ts'
 import { newHead } from '../../../../src/api/workflow/history/changes.ts'
 import { changeFor } from '../../../../src/api/workflow/history/commands.ts'
@@ -153,7 +154,7 @@ test('a full history stores no further results of children', () => {
   const history = Object.assign(new History(), { bytes: HISTORY_LIMIT_BYTES })
   const head = newHead(0, 1)
   const draft = new Draft({ workflow: 'w', id: 'a', head, history }, 0)
-  const values = new RunValues()
+  const values = new RunValues(codecOf())
   const parent = { workflow: 'w', id: 'a', nonce: head.nonce, call: 'child 1 c' }
   const outcome = { type: 'outcome', parent, isDone: true, value: values.encode('large', 'a result') } as const
   changeFor(outcome, { values } as RunStore, () => {}).plan(draft)

@@ -38,7 +38,7 @@ test('a result that is too large for the flow that waits for it stays with its m
     },
   } as unknown as Delivered
   const parts = { driver, codec, clock: time, scheduler: time } as unknown as MessageParts
-  const run = new HandlerRun(parts, 'q', delivered, () => {})
+  const run = new HandlerRun(parts, { name: 'q' }, delivered, () => {})
   run.message = { headers: { [PARENT_HEADER]: '0.q.f.0' } } as unknown as QueueMessage<unknown>
   const report = 'x'.repeat(100_000)
   run.result(report)

@@ -1,0 +1,118 @@
+import { runInNewContext, runInThisContext } from 'node:vm'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { JsonValues } from '../../../../src/adapter/shared/value/json-value.ts'
+import { ValueCodec } from '../../../../src/base/value/codec.ts'
+import { LossCheck } from '../../../../src/base/value/loss-check.ts'
+import { pack, unpack } from '../../../../src/integration/socket.io/format.ts'
+import { Sessions } from '../../../../src/integration/store/sessions.ts'
+import { openWorld } from '../../api/entity/world.ts'
+import { Money } from './money.ts'
+
+let warnings: string[]
+let losses: LossCheck
+let codec: ValueCodec
+beforeEach(() => {
+  warnings = []
+  losses = new LossCheck((message) => warnings.push(message))
+  codec = new ValueCodec(undefined, undefined, { losses })
+})
+
+describe.each([
+  ['a short value', runInThisContext, 1],
+  ['a long value', runInThisContext, Buffer.alloc(600)],
+  ['a value that needs a table', runInThisContext, -0],
+  ['a value of another realm', runInNewContext, 1],
+])('in %s', (_, run: (code: string) => unknown, beside) => {
+  const around = (code: string) => ({ list: [run(`(${code})`)], beside })
+
+  test.each([
+    'new class A { #a = 1; a() { return this.#a } }',
+    'new class A extends class { #ä = 1; get a() { return this.#ä } } {}',
+    'new class A { a() { return secrets.get(this) } }',
+    'new class A { a() { return __classPrivateFieldGet(this, _A_a, "f") } }',
+    'new class A { a() { return __privateGet(this, _a) } }',
+    'new class A { a = { b() {} } }',
+  ])('`%s` is refused with its path, its class and a remedy', (code) => {
+    expect(() => codec.encode(around(code))).toThrow(/^value.list\[0\], of class A, .* plain data/)
+  })
+
+  test.each([
+    ['new class A { b = 1; #a = 1; a() { return this.#a } }', 'private fields'],
+    ['new class{b=1;a(){return e(this,t)}}', 'private fields'],
+    ['new class A { b = 1; toJSON() { throw 1 } }', 'toJSON'],
+    ['new class A { get a() { throw 1 } }', 'getter `a`'],
+    ['new class A { a() {} }', 'any state'],
+    ['{ a: 1, [Symbol("gt")]: 5 }', 'Symbol(gt)'],
+    ['Object.assign([], { [Symbol("gt")]: 5 })', 'Symbol(gt)'],
+    ['Object.defineProperty({ a: 1 }, "b", { value: 1 })', '`b`'],
+    ['Object.create({ a: 1 })', 'inherited property `a`'],
+    ['Object.assign(new Error("m"), { code: 1 })', '`code`'],
+    ['Object.assign(new Map(), { b: 1 })', '`b`'],
+    ['new class A extends Date { zone = 1 }', '`zone`'],
+    ['new class A extends Uint8Array { b = 1 }(2)', '`b`'],
+    ['new class A extends Array { #a; a() { return this.#a } }', 'private fields'],
+  ])('`%s` keeps its bytes, and causes one warning', (code, what) => {
+    const value = around(code)
+    for (const _time of [1, 2]) expect(codec.encode(value)).toEqual(codec.unchecked.encode(value))
+    expect(warnings).toEqual([expect.stringContaining(what)])
+    expect(warnings[0]).toContain('value.list[0], of class')
+  })
+
+  test.each([
+    'new class A {}',
+    'new class A { a = "#fff"; static #n; static n() { return this.#n } #b() {} b() { this.#b() } }',
+    'new class A { constructor() { Reflect.set(this, "a", 1) } }',
+    '{ get a() { return 1 } }',
+    '[new Date(5), /a/, new Set([{}]), new class extends Map {}, new TypeError("m"), new Int8Array(2), Object.create(null)]',
+  ])('`%s` keeps its bytes without a warning', (code) => {
+    expect([codec.encode(around(code)), warnings]).toEqual([codec.unchecked.encode(around(code)), []])
+  })
+})
+
+test.each([
+  [new Map([['a', new Set([new Money()])]]), "value.get('a').values()"],
+  [new Error('m', { cause: new Money() }), 'value.cause'],
+  [[new URL('a:b')], 'value[0]'],
+  [new URLSearchParams('a=b'), 'value'],
+  [new AbortController(), 'value'],
+])('%s is refused at %s', (value, path) => {
+  expect(() => codec.encode(value)).toThrow(expect.objectContaining({ code: 'UNSERIALIZABLE', details: { path } }))
+})
+
+test('a warning does not prevent a later refusal', () => {
+  codec.lenient.encode(new Money())
+  expect(() => codec.encode(new Money())).toThrow("values: 'json'")
+})
+
+test('symbols are still found in a frequent shape', () => {
+  for (let n = 0; n < 2000; n++) codec.encode({ n })
+  for (let n = 0; n < 251; n++) codec.encode({ n, [Symbol('s')]: 1 })
+  expect(warnings).toHaveLength(1)
+})
+
+test("JSON's rules refuse bigints and cycles, and warn of an emptied set", () => {
+  const json = codec.for({ values: 'json' })
+  const cycle: unknown[] = []
+  cycle.push(cycle)
+  expect(() => json.encode({ a: [1n] })).toThrow('value.a[0]')
+  expect(() => json.encode(cycle)).toThrow(expect.objectContaining({ code: 'UNSERIALIZABLE' }))
+  expect(json.decode(json.encode({ a: new Set([1]), b: undefined }))).toStrictEqual({ a: {} })
+  expect(warnings).toEqual([expect.stringContaining('value.a, of class Set')])
+})
+
+test.each([new Map(), Object.assign([1], { total: 7 })])('the JSON of drivers refuses %o with its path', (part) => {
+  expect(() => new JsonValues().toJson(codec.encode({ a: [part] }))).toThrow(/^value.a\[0\] .*\((Map|Array)/)
+})
+
+test('Socket.IO keeps dates and bytes of another realm, and warns of an emptied set', () => {
+  const sent: unknown = runInNewContext('[new Date(5), new ArrayBuffer(1), new Set([1])]')
+  expect([unpack(pack(sent, losses)), warnings.length]).toEqual([[new Date(5), Buffer.of(0), {}], 1])
+})
+
+test('a store of sessions warns of an emptied set', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warn.mockRestore())
+  const session = { cookie: {}, roles: new Set([1]), price: new Money() }
+  await new Sessions(openWorld().open(), {}, 'sessions').set('a', session)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('value.roles'), { code: 'CONTENT_DROPPED' }]])
+})
