@@ -12,8 +12,8 @@ const WEAK_MAP = /\.get\(this\)|(?:private_?field_?(?:init|get)\w*\)?|__privateG
 /** Matches the same after a minifier, and some innocent calls. */
 const MINIFIED = /(?<!Reflect)\.set\(this,|[^\w$.][\w$]{1,2}\(this,[\w$]{1,2}[,)]/
 const BUILT_IN = /^function (?:Buffer\(|\w+\(\) \{\s*\[native code\])/
-/** Listing the fields of a typed array also lists each index. */
-const MOST_INDEXES = 256
+/** Listing the fields of a typed array also lists each index, so only short ones of subclasses are examined. */
+const MOST_INDEXES = 4096
 
 export interface Loss {
   /** Such as "its private fields". */
@@ -133,7 +133,7 @@ function droppedProperty(value: object, kind: string, keepsErrors: boolean): str
 function droppedName(value: object, kind: string, keepsErrors: boolean): string | undefined {
   if (Array.isArray(value)) return undefined
   const indexes = ArrayBuffer.isView(value) && 'length' in value ? Number(value.length) : 0
-  if (indexes > MOST_INDEXES) return undefined
+  if (indexes > MOST_INDEXES || (indexes > 0 && [kind, 'Buffer'].includes(classOf(value)))) return undefined
   const fields = Object.keys(value)
   if (kind === 'Error') {
     const isAggregate = (value as Error).name === 'AggregateError'

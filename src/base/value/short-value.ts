@@ -97,16 +97,21 @@ export class ShortEncoder {
       this.#bytes[this.#length++] = RECORD[0]
       this.#bytes[this.#length++] = RECORD[1]
       this.#bytes[this.#length++] = FIRST_RECORD + id
-      if (!keys.every(isOrdinaryKey) || !this.#array(keys)) return false
+      this.#arrayHead(keys.length)
+      for (const key of keys) if (this.#length >= MOST_BYTES || !isOrdinaryKey(key) || !this.#text(key)) return false
     }
     for (const key of keys) if (!this.#item(value[key])) return false
     return true
   }
 
-  #array(items: readonly unknown[]): boolean {
-    const { length } = items
+  #arrayHead(length: number): void {
     if (length < 16) this.#bytes[this.#length++] = 0x90 | length
     else this.#integer(0xdc, 2, length)
+  }
+
+  #array(items: readonly unknown[]): boolean {
+    const { length } = items
+    this.#arrayHead(length)
     for (let at = 0; at < length; at++) if (!this.#item(items[at])) return false
     return true
   }
@@ -294,5 +299,5 @@ function areSame(keys: readonly string[], others: readonly string[]): boolean {
 
 /** The keys `__proto__` and `__keys__` need special care, which the other encodings have. */
 function isOrdinaryKey(key: string): boolean {
-  return key[0] !== '_' || key[1] !== '_'
+  return !key.startsWith('__')
 }

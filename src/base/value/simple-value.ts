@@ -85,10 +85,10 @@ export class SimpleCheck {
       this.#first = value
       return false
     }
-    if (value === this.#first || this.#others?.has(value) === true) return true
+    if (value === this.#first) return true
     this.#others ??= new Set()
-    this.#others.add(value)
-    return false
+    const { size } = this.#others
+    return this.#others.add(value).size === size
   }
 
   #areFieldsKept(value: object, depth: number): boolean {

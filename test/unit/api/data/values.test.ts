@@ -65,7 +65,7 @@ function scene(options: object) {
     transaction: () => troupe.transaction((t) => t.set(map, 'k', sent)).then(stored),
     emit: () => troupe.transaction((t) => t.emit(queue, sent)).then(job),
     send: () => jobs.send(sent).then(job),
-    schedule: () => troupe.schedule('s', { queue, value: sent, every: 1000 }).then(job),
+    schedule: () => troupe.schedule(queue, 's', { every: 1000 }, { value: sent }).then(job),
     publish: async () => {
       await troupe.topic(topic).publish(sent)
       for await (const { records } of troupe.topic(topic).subscribe({ from: 'earliest' })) return records[0]?.value
