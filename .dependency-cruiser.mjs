@@ -1,5 +1,11 @@
 /** Enforces the layers of `src/`: a file imports its own folder and lower layers only. Type imports count. */
 
+import { readFileSync } from 'node:fs'
+
+const PEERS = Object.keys(
+  JSON.parse(readFileSync(new URL('package.json', import.meta.url), 'utf8')).peerDependenciesMeta,
+)
+
 /** The subfolders of each folder, from the lowest layer to the highest. Folders of one layer do not see each other. */
 const LAYERS = {
   src: ['base', 'telemetry', 'call', 'contract', 'api native', 'testing', 'platform', 'adapter', 'tool', 'integration'],
@@ -80,8 +86,8 @@ export default {
       { path: '^src/' },
       {
         dependencyTypes: ['npm-no-pkg', 'npm-unknown', 'npm-dev'],
-        dependencyTypesNot: ['type-only', 'npm-peer'],
-        pathNot: 'node_modules/(@platformatic/kafka|age-encryption|croner|csv-parse|msgpackr|string-width)/',
+        dependencyTypesNot: ['type-only'],
+        pathNot: `node_modules/(@platformatic/kafka|age-encryption|croner|csv-parse|msgpackr|string-width|${PEERS.join('|')})/`,
       },
     ),
     {

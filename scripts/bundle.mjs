@@ -15,8 +15,8 @@ import { kafkaClient } from './bundle/kafka-client.mjs'
 import { onDemand } from './bundle/on-demand.mjs'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-/** @type {{ exports: Record<string, string | { default: string }>, peerDependencies: Record<string, string> }} */
-const { exports, peerDependencies } = JSON.parse(read('package.json'))
+/** @type {{ exports: Record<string, string | { default: string }>, peerDependenciesMeta: object }} */
+const { exports, peerDependenciesMeta } = JSON.parse(read('package.json'))
 const libraries = Object.values(exports).flatMap((entry) =>
   typeof entry === 'string' ? [] : [posix.basename(entry.default, '.js')],
 )
@@ -166,7 +166,7 @@ function writeModules(entries, plugins, output) {
   return build({
     ...INPUT,
     input: Object.fromEntries(Object.entries(entries).map(([name, source]) => [name, `src/${source}.ts`])),
-    external: Object.keys(peerDependencies),
+    external: Object.keys(peerDependenciesMeta),
     plugins: [plainMsgpackr, kafkaClient, forBundlers, ...plugins],
     preserveEntrySignatures: 'allow-extension',
     output: {
@@ -186,7 +186,7 @@ function writeModules(entries, plugins, output) {
  * @param {import('rolldown').OutputChunk} entry
  */
 function writeWrapper({ name, imports, exports: names }) {
-  const packages = imports.filter((id) => id in peerDependencies).map((id) => `import '${id}'\n`)
+  const packages = imports.filter((id) => id in peerDependenciesMeta).map((id) => `import '${id}'\n`)
   const code = `import entry from './${posix.basename(name)}.cjs'\nexport const { ${names.join(', ')} } = entry\n`
   write(`bundle/${name}.js`, packages.join('') + code)
 }
@@ -204,7 +204,7 @@ async function writeEngineSource() {
   const { output } = await build({
     ...INPUT,
     input: 'src/platform/engine-thread.ts',
-    external: Object.keys(peerDependencies),
+    external: Object.keys(peerDependenciesMeta),
     plugins: [plainMsgpackr],
     write: false,
     output: { format: 'cjs', comments: false, minify: true, codeSplitting: false },

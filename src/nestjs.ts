@@ -1,5 +1,7 @@
 /** The entry `troupe/nestjs` has the module, the decorators and the health indicator for NestJS. */
 
+import { checkVersion } from './platform/library/versions.ts'
+
 export type { TroupeHealthResult } from './integration/nestjs/health.ts'
 export { TroupeHealthIndicator } from './integration/nestjs/health.ts'
 export type { HandleDefinition } from './integration/nestjs/injection.ts'
@@ -13,3 +15,6 @@ export type {
 export { TroupeModule } from './integration/nestjs/module.ts'
 export type { WorkDecorator } from './integration/nestjs/work.ts'
 export { Work } from './integration/nestjs/work.ts'
+
+checkVersion('@nestjs/common')
+checkVersion('@nestjs/core')

@@ -355,6 +355,17 @@ export const PAGES: Readonly<Record<string, Page>> = {
     end: `console.log((await fastify.inject().post('/login')).headers['x-ratelimit-remaining']); ${CLOSE}`,
     prints: ['4'],
   },
+  'docs/guide/frameworks/nestjs-throttler.md': {
+    reader: `
+      import { NestFactory } from '@nestjs/core'
+      import { getStorageToken } from '@nestjs/throttler'`,
+    end: `
+      const app = await NestFactory.createApplicationContext(AppModule, { logger: false })
+      console.log((await app.get(getStorageToken()).increment('ann', 1000, 1, 0, 'default')).totalHits)
+      await app.close()`,
+    prints: ['1'],
+  },
+  'docs/guide/frameworks/rate-limiter-flexible.md': { end: CLOSE, prints: ['4 attempts left'] },
   'docs/guide/frameworks/keyv.md': { end: CLOSE, prints: ['90 250'] },
   'docs/guide/frameworks/unstorage.md': { end: `await unwatch(); ${CLOSE}`, prints: ["[ 'users:ann' ]"] },
   'docs/guide/frameworks/server-sent-events.md': {

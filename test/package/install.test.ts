@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { SUPPORTED } from '../../src/platform/library/versions.ts'
 import { freePorts, root } from '../process/os-process.ts'
 import { command, PRINTED, Project, usePackedFile } from './project.ts'
 
@@ -17,12 +18,45 @@ test('npm installs one package of at most 12 MB and 1,500 files, without a warni
   expect(files.reduce((bytes, { size }) => bytes + size, 0)).toBeLessThanOrEqual(12_000_000)
 })
 
+/** Gives a project a stand-in for each peer, as a prerelease of an unsupported version. */
+async function addPeers(project: Project): Promise<void> {
+  const names = Object.keys(SUPPORTED)
+  for (const [at, name] of names.entries()) {
+    project.write('package/package.json', JSON.stringify({ name, version: '0.1.0-rc.1', exports: './index.js' }))
+    project.write(
+      'package/index.js',
+      'exports.Store = exports.Adapter = exports.RateLimiterRedis = class extends Map {}',
+    )
+    await project.run(`tar -czf peer-${at}.tgz package && rm -r package`)
+  }
+  const dependencies = Object.fromEntries(names.map((name, at) => [name, `file:./peer-${at}.tgz`]))
+  project.write('package.json', JSON.stringify({ private: true, dependencies }))
+}
+
+/** Loads all entries, each of which must find its stand-in and warn of it. */
+async function expectWarnings(project: Project, start: string): Promise<void> {
+  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const entries = Object.keys(exports).filter((entry) => entry !== './package.json')
+  project.write('app.mjs', entries.map((entry) => `import 'troupe${entry.slice(1)}'\n`).join(''))
+  const named = (await project.run(start)).stderr.match(/(?<=supports )\S+(?= .*found 0\.1\.0-rc\.1: run)/g)
+  // These two have no entry.
+  expect([...(named ?? []), '@aws-sdk/client-s3', '@opentelemetry/api'].sort()).toEqual(Object.keys(SUPPORTED))
+}
+
+test('npm installs the package beside any version of its peers, and only their entries warn', async () => {
+  const project = await Project.empty()
+  await addPeers(project)
+  expect((await project.run(`${command('npm install')} --no-audit --strict-peer-deps`)).stderr).toBe('')
+  expect(await project.runProgram('node app.mjs')).toMatchObject(PRINTED)
+  await expectWarnings(project, 'node app.mjs')
+})
+
 test.each([
   ['pnpm', 'pnpm', 'pnpm add', 'node app.mjs'],
   ['Yarn 1', 'yarn', 'yarn add', 'node app.mjs'],
   ["Yarn with Plug'n'Play", '@yarnpkg/cli-dist', 'yarn add', 'yarn node app.mjs'],
 ] as const)(
-  '%s installs the package with its default settings, and with no word of install scripts',
+  '%s installs the package beside any version of its peers, and with no word of install scripts',
   async (_, tool, add, start) => {
     const [tools, project] = await Promise.all([Project.with(tool), Project.empty()])
     // These tools keep their stores in the home directory.
@@ -33,9 +67,11 @@ test.each([
       PATH: `${tools.folder}/node_modules/.bin:${process.env.PATH}`,
     })
     if (tool === 'yarn') tools.write('.yarnrc', 'disable-self-update-check true\n')
-    const { stdout, stderr } = await project.run(command(add))
+    await addPeers(project)
+    const { stdout, stderr } = await project.run(command(add) + (tool === 'pnpm' ? ' --strict-peer-dependencies' : ''))
     expect(stdout + stderr).not.toMatch(/\bwarn(ing)?\b|script|must be built/i)
     expect(await project.runProgram(start)).toMatchObject(PRINTED)
+    await expectWarnings(project, start)
   },
 )
 

@@ -92,10 +92,19 @@ export class Project {
 
   /** Makes a project in which npm has installed Troupe and these tools. */
   static async with(...tools: (keyof typeof VERSIONS)[]): Promise<Project> {
+    return (await Project.empty()).install(`./${packed}`, ...tools.map((tool) => `${tool}@${VERSIONS[tool]}`))
+  }
+
+  /** Makes an application that has these packages, and then adds Troupe. */
+  static async beside(...packages: string[]): Promise<Project> {
     const project = await Project.empty()
-    const exact = tools.map((tool) => `${tool}@${VERSIONS[tool]}`).join(' ')
-    await project.run(`npm install --prefer-offline --no-audit --no-fund ./${packed} ${exact}`)
-    return project
+    await project.install('--ignore-scripts', ...packages)
+    return project.install('--strict-peer-deps', `./${packed}`)
+  }
+
+  async install(...words: string[]): Promise<this> {
+    await this.run(`npm install --prefer-offline --no-audit --no-fund ${words.join(' ')}`)
+    return this
   }
 
   write(file: string, text: string = recipe(file)): this {

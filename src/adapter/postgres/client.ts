@@ -4,6 +4,7 @@ import { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
 import { missingClient } from '../../contract/errors.ts'
+import { tooOld } from '../../platform/library/versions.ts'
 import type { Secret } from '../shared/secret.ts'
 import { warn } from '../shared/warning.ts'
 import { type Address, addTlsFiles, type Host } from './address.ts'
@@ -85,6 +86,8 @@ function prepare(PgClient: typeof Client, { address, password }: Login, route: R
   const tls = address.tls && { ...(address.tls.acceptsAnyName === true && ANY_NAME), ...address.tls }
   const socket = new AimedSocket()
   const client = new PgClient({ ...configOf(address, route, tls), stream: () => socket }) as Prepared['client']
+  // Before version 8.9, `pg` takes the function for a socket.
+  if (typeof client.connection?.stream === 'function') throw tooOld('pg')
   // `pg` gives the address and its global defaults priority over its options, so set these afterwards.
   Object.assign(client, route.host, { binary: false }, password === undefined ? {} : { password })
   Object.assign(Reflect.get(client, 'connectionParameters'), { query_timeout: false })

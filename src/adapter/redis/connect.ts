@@ -5,6 +5,7 @@ import { type ConnectionOptions, checkServerIdentity } from 'node:tls'
 import type { Redis } from 'ioredis'
 import type { Millis } from '../../base/time.ts'
 import { missingClient } from '../../contract/errors.ts'
+import { tooOld } from '../../platform/library/versions.ts'
 import type { Calls } from '../shared/calls.ts'
 import { serverName } from '../shared/dial.ts'
 import { secretOf } from '../shared/secret.ts'
@@ -47,6 +48,7 @@ export async function openConnection({ host, port }: Place, access: Access, call
   const { Redis: Single } = await import('ioredis').catch((cause: unknown) => {
     throw missingClient('Redis', 'ioredis@6', cause)
   })
+  if (typeof Single !== 'function') throw tooOld('ioredis')
   const { url, silenceMs } = access
   const usual = loginOf(url)
   const { username = usual.username, password = usual.password } = access

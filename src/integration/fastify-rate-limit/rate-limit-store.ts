@@ -45,8 +45,8 @@ class TroupeRateLimitStore implements FastifyRateLimitStore {
     this.#windows = new Windows(store, nameOf(limiter))
   }
 
-  incr(key: string, callback: Callback, timeWindow: Millis, max: number): void {
-    answer(this.#count(key, timeWindow, max), callback)
+  incr(key: string, callback: Callback, first: number, second = -1): void {
+    answer(this.#count(key, ...ruleOf(this.#limiter, first, second)), callback)
   }
 
   read(key: string, callback: Callback): void {
@@ -81,6 +81,15 @@ class TroupeRateLimitStore implements FastifyRateLimitStore {
     }
     return { current: count.current, ttl }
   }
+}
+
+/** From version 10, the plugin passes `timeWindow` and `max` to `incr`. Those for Fastify 4 pass `max` and `ban`. */
+function ruleOf(limiter: Limiter, first: number, second: number): [timeWindow: Millis, max: number] {
+  const { timeWindow, max } = limiter
+  // Only later versions have these settings.
+  if ('exponentialBackoff' in limiter || typeof timeWindow !== 'number') return [first, second]
+  if (first !== timeWindow || second < 0) return [timeWindow, first]
+  return [timeWindow, typeof max === 'number' ? max : second]
 }
 
 /** A name that a limiter has in all programs. */

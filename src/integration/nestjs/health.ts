@@ -1,5 +1,6 @@
 /** The health of the Troupe in the form that Terminus expects. */
 
+import type { DiscoveryService } from '@nestjs/core'
 import type { Health } from '../../api/runtime/health.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 
@@ -28,4 +29,28 @@ export class TroupeHealthIndicator {
     const health = await this.#troupe.health()
     return { [key]: { status: health[condition] ? 'up' : 'down', ...health } }
   }
+}
+
+/** Returns the indicator that fits the application's Terminus. Version 11 added `HealthIndicatorService`. */
+export function indicatorFor(troupe: Troupe, discovery: DiscoveryService): TroupeHealthIndicator {
+  const has = (provider: string): boolean =>
+    discovery.getProviders().some(({ name }) => String(name).includes(provider))
+  const isOld = has('HealthCheckExecutor') && !has('HealthIndicatorService')
+  return isOld ? new ThrowingIndicator(troupe) : new TroupeHealthIndicator(troupe)
+}
+
+/** Terminus 10 takes each result as a success, whatever its status. */
+class ThrowingIndicator extends TroupeHealthIndicator {
+  override isReady(key?: string): Promise<TroupeHealthResult> {
+    return super.isReady(key).then(throwIfDown)
+  }
+
+  override isWritable(key?: string): Promise<TroupeHealthResult> {
+    return super.isWritable(key).then(throwIfDown)
+  }
+}
+
+function throwIfDown(result: TroupeHealthResult): TroupeHealthResult {
+  if (Object.values(result).every(({ status }) => status === 'up')) return result
+  throw Object.assign(new Error('the Troupe is down: see `causes`'), { isHealthCheckError: true, causes: result })
 }

@@ -3,7 +3,7 @@
 import type { Server } from 'node:http'
 import { performance } from 'node:perf_hooks'
 import type { DynamicModule, FactoryProvider, ModuleMetadata, Type } from '@nestjs/common'
-import { DiscoveryModule, DiscoveryService, HttpAdapterHost, ModuleRef } from '@nestjs/core'
+import { DiscoveryModule, DiscoveryService, HttpAdapterHost, ModuleRef, ModulesContainer } from '@nestjs/core'
 import type { Worker } from '../../api/message/worker/handler.ts'
 import type { DriverOptions, DriversOptions, OpenOptions } from '../../api/runtime/options.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
@@ -11,7 +11,7 @@ import { badArgument, checkDuration, checkFunction, refuseUnknownOptions } from 
 import { DEFAULT_DRAIN_MS, type Millis } from '../../base/time.ts'
 import { open } from '../../tool/open.ts'
 import { OpenRequests } from '../http/open-requests.ts'
-import { TroupeHealthIndicator } from './health.ts'
+import { indicatorFor, TroupeHealthIndicator } from './health.ts'
 import { type HandleDefinition, handleProvider, TROUPE } from './injection.ts'
 import { findHandlers } from './work.ts'
 
@@ -69,18 +69,36 @@ function forRootAsync(options: TroupeModuleAsyncOptions): DynamicModule {
   checkDuration('timeout', timeout)
   const lifecycle = (troupe: Troupe, host: HttpAdapterHost, discovery: DiscoveryService, modules: ModuleRef) =>
     new Lifecycle(troupe, host, () => findHandlers(discovery, modules), timeout)
+  const token = Symbol('the lifecycle of Troupe')
   return {
     module: TroupeModule,
     // NestJS calls the shutdown hooks of global modules last.
     global: true,
-    imports: [DiscoveryModule, ...imports],
+    imports: [DiscoveryModule, starterOf(token), ...imports],
     providers: [
       { provide: TROUPE, inject, useFactory: async (...given: unknown[]) => troupeOf(await useFactory(...given)) },
-      { provide: TroupeHealthIndicator, inject: [TROUPE], useFactory: (troupe) => new TroupeHealthIndicator(troupe) },
-      { provide: Lifecycle, inject: [TROUPE, HttpAdapterHost, DiscoveryService, ModuleRef], useFactory: lifecycle },
+      { provide: TroupeHealthIndicator, inject: [TROUPE, DiscoveryService], useFactory: indicatorFor },
+      { provide: token, inject: [TROUPE, HttpAdapterHost, DiscoveryService, ModuleRef], useFactory: lifecycle },
     ],
-    exports: [TROUPE, TroupeHealthIndicator],
+    exports: [TROUPE, TroupeHealthIndicator, token],
   }
+}
+
+/**
+ * The workers must start before the hooks of other modules, and the Troupe must close after them. NestJS 10 calls all
+ * hooks in the same order, by falling `distance`, so the start needs a module of its own.
+ */
+function starterOf(token: symbol): DynamicModule {
+  class TroupeStarter {}
+  const useFactory = (lifecycle: Lifecycle, modules: ModulesContainer) => {
+    for (const module of modules.values()) {
+      if (module.metatype === TroupeStarter) module.distance = Number.MAX_VALUE
+      // Later versions give global modules this distance, and reverse the order for the shutdown.
+      else if (module.providers.has(token) && module.distance !== Number.MAX_VALUE) module.distance = -1
+    }
+    return { onApplicationBootstrap: () => lifecycle.start() }
+  }
+  return { module: TroupeStarter, providers: [{ provide: Lifecycle, inject: [token, ModulesContainer], useFactory }] }
 }
 
 function forFeature(definitions: readonly HandleDefinition[]): DynamicModule {
@@ -95,7 +113,7 @@ async function troupeOf(source: TroupeSource): Promise<object> {
   return 'drain' in source ? source : open(source as OpenOptions)
 }
 
-/** NestJS calls these hooks in the order in which they stand here. */
+/** The methods run in the order in which they stand here. */
 class Lifecycle {
   readonly #troupe: Troupe
   readonly #host: HttpAdapterHost
@@ -112,7 +130,7 @@ class Lifecycle {
     this.#timeout = timeout
   }
 
-  onApplicationBootstrap(): void {
+  start(): void {
     // An application context and a microservice have no HTTP server.
     const server: Server | undefined = this.#host.httpAdapter?.getHttpServer()
     if (server !== undefined) {

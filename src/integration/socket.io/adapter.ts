@@ -4,12 +4,17 @@ import { Adapter, type BroadcastOptions, type Session } from 'socket.io-adapter'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
+import { checkVersion, tooOld } from '../../platform/library/versions.ts'
 import { detach } from '../../platform/system/async-context.ts'
 import type { Packet, Request, Target } from './format.ts'
 import { isRecoverable, stamped } from './history.ts'
 import { type Answer, Hub, type Receiver } from './hub.ts'
 import { type AdapterOptions, settingsOf } from './options.ts'
 import type { IoNamespace, IoServer, IoSocket } from './server.ts'
+
+// The entry would check too late, because this module extends the class.
+if (typeof Adapter !== 'function') throw tooOld('socket.io-adapter')
+checkVersion('socket.io-adapter')
 
 /** How long `serverSideEmit` waits for acknowledgements, as with Socket.IO's own adapters. */
 const EMIT_MS: Millis = 5000

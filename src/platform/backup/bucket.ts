@@ -5,6 +5,7 @@ import type { CompletedPart, S3, S3ServiceException } from '@aws-sdk/client-s3'
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
+import { checkVersion } from '../library/versions.ts'
 import { type Ask, PART_BYTES, type Store } from './store.ts'
 
 const MOST_PARTS = 10_000
@@ -30,6 +31,7 @@ const REFUSALS: readonly (readonly [RegExp, ErrorCode, string])[] = [
 ]
 
 export async function openBucket({ target, endpoint, region }: BackupSettings, ask: Ask): Promise<Store> {
+  checkVersion('@aws-sdk/client-s3')
   const sdk = await import('@aws-sdk/client-s3').catch((cause: unknown) => {
     const message = `${target} needs the package @aws-sdk/client-s3: install it beside troupe, with \`npm install @aws-sdk/client-s3\``
     throw new TroupeError('UNSUPPORTED', message, { cause })

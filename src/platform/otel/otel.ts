@@ -4,6 +4,7 @@ import type { Span as ApiSpan, Tracer as ApiTracer, Context, SpanContext, Tracer
 import { required } from '../../base/assert.ts'
 import { contextOf, flagsOf, type SpanKind, type SpanRecord, type TraceContext } from '../../telemetry/span.ts'
 import { type Sdk, type SdkSpan, SharedScope, type SpanStart, type TraceScope } from '../../telemetry/trace/scope.ts'
+import { warnOfVersion } from '../library/versions.ts'
 import { requireApi } from './require-api.ts'
 
 export type OpenTelemetry = typeof import('@opentelemetry/api')
@@ -12,15 +13,17 @@ export type OpenTelemetry = typeof import('@opentelemetry/api')
 const PROVIDERS = Symbol.for('opentelemetry.js.api.1')
 
 let api: OpenTelemetry | undefined
-/** Loads the API once it has providers. Undefined after that, and where modules cannot be loaded synchronously. */
-let loadLater = requireApi
+/** Loads the API once it has providers. Null after that, and undefined where modules cannot be loaded synchronously. */
+let loadLater: typeof requireApi | null = requireApi
 
 /** Loads the API of OpenTelemetry if the application has installed it, unless `openTelemetry` can do that later. */
 export async function loadOpenTelemetry(): Promise<void> {
   if (requireApi !== undefined) return
   // Bundlers accept a missing package only within `try`.
   try {
-    api ??= await import('@opentelemetry/api')
+    const loaded = await import('@opentelemetry/api')
+    if (isSupported(loaded)) api = loaded
+    else if (loadLater === undefined) loadLater = () => loaded
   } catch {
     // The application does not use OpenTelemetry.
   }
@@ -28,12 +31,19 @@ export async function loadOpenTelemetry(): Promise<void> {
 
 /** Returns the API of OpenTelemetry. May be undefined until the application registers a provider. */
 export function openTelemetry(): OpenTelemetry | undefined {
-  if (loadLater !== undefined && PROVIDERS in globalThis) {
+  if (loadLater && PROVIDERS in globalThis) {
     const load = loadLater
-    loadLater = undefined
-    api = load()
+    loadLater = null
+    const loaded = load()
+    if (loaded === undefined || isSupported(loaded)) api = loaded
+    else warnOfVersion('@opentelemetry/api')
   }
   return api
+}
+
+/** Another package may have installed a version before 1.3. Troupe ignores it, and warns once it has providers. */
+function isSupported(loaded: OpenTelemetry): boolean {
+  return Reflect.has(loaded, 'createNoopMeter')
 }
 
 /** Whether the application has set up its own tracing by now. */

@@ -10,7 +10,8 @@ async function site(troupe: Troupe | undefined, settings: RateLimitPluginOptions
   const app = fastify()
   const store = troupe && { store: rateLimitStore(troupe) }
   await app.register(rateLimit, { max: 2, timeWindow: 10_000, ...settings, ...store })
-  const attempts = app.createRateLimit({ max: 5 })
+  // The versions for Fastify 4 lack this call.
+  const attempts = app.createRateLimit?.({ max: 5 })
   app.get('/', () => '')
   for (const path of ['/login', '/search']) app.get(path, { config: { rateLimit: { max: 1 } } }, () => '')
   for (const path of ['/send', '/resend']) app.get(path, { config: { rateLimit: { groupId: 'otp' } } }, () => '')
@@ -30,6 +31,8 @@ const STORIES: [string, RateLimitPluginOptions, Step[]][] = [
   ['`continueExceeding`', { continueExceeding: true }, ['/', 4000, '/', '/', 9000, '/', 9000, '/', 10_001, '/']],
   ['`exponentialBackoff`', { exponentialBackoff: true }, ['/', '/', '/', '/', '/', 40_001, '/']],
   ['reads and refunds', {}, ['/read', '/refund', '/count', 3000, '/count', '/read', '/refund', '/read', '/']],
+  ['a limit that equals the window', { max: 3, timeWindow: 3, ban: 1, continueExceeding: true }, ['/', 2, '/', 2, '/']],
+  ['a limit from a function', { max: () => 2, continueExceeding: true }, ['/', 4000, '/', '/', 9000, '/']],
   ['a long key', { keyGenerator: () => 'x'.repeat(5000) }, ['/', '/', '/']],
 ]
 

@@ -4,7 +4,7 @@ import { get } from 'node:http'
 import { All, Controller, Get, Inject, Module, type ModuleMetadata, Req, Res, type Type } from '@nestjs/common'
 import { NestFactory, REQUEST } from '@nestjs/core'
 import { HealthCheckService, TerminusModule } from '@nestjs/terminus'
-import { afterEach, describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { createHandler } from '../../../src/http.ts'
 import {
   defineMap,
@@ -32,9 +32,6 @@ const emails = defineQueue<string>('emails')
 const visits = defineMap<number>('visits')
 const QUIET = { logger: false, abortOnError: false } as const
 
-let close: (() => Promise<void>) | undefined
-afterEach(() => close?.())
-
 function moduleOf(metadata: ModuleMetadata): Type {
   const type = class {}
   Module(metadata)(type)
@@ -49,9 +46,11 @@ function decorate(type: Type, method: string, ...decorators: readonly CallableFu
 async function start({ imports = [], ...rest }: ModuleMetadata, options = {}) {
   const root = TroupeModule.forRoot({ driver: memoryDriver() }, options)
   const app = await NestFactory.create(moduleOf({ imports: [root, ...imports], ...rest }), QUIET)
-  close = () => app.close()
+  const troupe = app.get<Troupe>(TROUPE)
+  // Before version 12, a second `close` runs all hooks again.
+  onTestFinished(() => (troupe.signal.aborted ? undefined : app.close()))
   await app.listen(0, '127.0.0.1')
-  return { app, troupe: app.get<Troupe>(TROUPE), url: await app.getUrl() }
+  return { app, troupe, url: await app.getUrl() }
 }
 
 class Mailer {
@@ -178,6 +177,19 @@ describe('TroupeModule', { tags: 'long' }, () => {
     expect(troupe.signal.aborted).toBe(true)
   })
 
+  test('a deeply imported module can await a worker at its start, and use the Troupe at its end', async () => {
+    const events: unknown[] = []
+    const troupe = await open({ driver: memoryDriver() })
+    const hooks = {
+      onApplicationBootstrap: async () => events.push(await troupe.queue(emails).request('ann')),
+      onApplicationShutdown: () => events.push(troupe.signal.aborted),
+    }
+    const deep = moduleOf({ imports: [moduleOf({ providers: [Mailer, { provide: 'hooks', useValue: hooks }] })] })
+    const root = moduleOf({ imports: [moduleOf({ imports: [deep] }), TroupeModule.forRoot(troupe)] })
+    await (await NestFactory.createApplicationContext(root, QUIET)).close()
+    expect(events).toEqual(['hello ann', false])
+  })
+
   test("a controller serves the HTTP API behind NestJS's body parser, and its stream delays no shutdown", async () => {
     class Operations {
       serve(...given: Parameters<typeof handler>): void {
@@ -186,7 +198,7 @@ describe('TroupeModule', { tags: 'long' }, () => {
     }
     Controller('ops')(Operations)
     for (const [at, parameter] of [Req(), Res()].entries()) parameter(Operations.prototype, 'serve', at)
-    decorate(Operations, 'serve', All(['', '*rest']))
+    decorate(Operations, 'serve', All(['', ':a/:b']))
     const { app, troupe, url } = await start({ controllers: [Operations] }, { timeout: 2 ** 31 })
     const handler = createHandler(troupe, { path: '/ops', authorize: () => ({ name: 'ann', grants: ['admin'] }) })
     const headers = { 'content-type': 'application/json' }

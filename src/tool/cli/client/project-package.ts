@@ -3,6 +3,7 @@
 import module from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { checkVersion, type Library } from '../../../platform/library/versions.ts'
 
 interface Context {
   readonly parentURL?: string | undefined
@@ -15,10 +16,12 @@ interface WithHooks {
   readonly registerHooks?: (hooks: { resolve(specifier: string, context: Context, next: Resolve): unknown }) => void
 }
 
-/** Makes `import(name)` load the package of the working directory, if there is none beside Troupe. */
-export function findInProject(name: string): void {
+/** Makes `import(name)` load the package of the working directory, if there is none beside Troupe. Checks its version. */
+export function findInProject(name: Library): void {
   const parentURL = pathToFileURL(join(process.cwd(), 'package.json')).href
-  if (hasPackage(import.meta.url, name) || !hasPackage(parentURL, name)) return
+  const isBeside = hasPackage(import.meta.url, name)
+  checkVersion(name, isBeside ? import.meta.url : parentURL)
+  if (isBeside || !hasPackage(parentURL, name)) return
   const { registerHooks } = module as WithHooks
   if (registerHooks !== undefined) {
     registerHooks({
