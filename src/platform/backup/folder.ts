@@ -1,9 +1,12 @@
 /** Keeps backups in a folder. A file gets its name when it is complete and durable. */
 
-import { type FileHandle, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { messageOf, TroupeError } from '../../base/error.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
+import { whenFree } from '../disk/busy-file.ts'
+import { makePrivate } from '../disk/private-file.ts'
+import { syncDirectory } from '../disk/sync-directory.ts'
 import type { Ask, Store } from './store.ts'
 
 const PARTIAL = '.partial'
@@ -22,7 +25,7 @@ export class FolderStore implements Store {
     return this.#ask('list', async () => {
       const files: StoredFile[] = []
       for (const name of (await readdir(this.#folder).catch(ignore('ENOENT'))) ?? []) {
-        const found = await stat(join(this.#folder, name)).catch(ignore('ENOENT'))
+        const found = await whenFree(() => stat(join(this.#folder, name))).catch(ignore('ENOENT'))
         if (found?.isFile() === true) files.push({ name, bytes: found.size })
       }
       return files
@@ -42,14 +45,15 @@ export class FolderStore implements Store {
     const path = join(this.#folder, name)
     await this.#ask('create', () => createFolder(this.#folder))
     try {
+      await this.#ask('write to', () => createFile(path + PARTIAL))
       // A sync for each part keeps the one of a whole backup from delaying a log on the same disk.
       for await (const part of parts)
         await this.#ask('write to', () =>
           withFile(path + PARTIAL, 'a', (file) => file.appendFile(part).then(() => file.sync())),
         )
       await this.#ask('write to', async () => {
-        await rename(path + PARTIAL, path)
-        if (process.platform !== 'win32') await withFile(this.#folder, 'r', (folder) => folder.sync())
+        await whenFree(() => rename(path + PARTIAL, path))
+        await syncDirectory(this.#folder)
       })
     } catch (error) {
       // The next backup removes the file if this fails too.
@@ -59,7 +63,7 @@ export class FolderStore implements Store {
   }
 
   remove(name: string): Promise<void> {
-    return this.#ask(`delete ${name} in`, () => rm(join(this.#folder, name), { force: true }))
+    return this.#ask(`delete ${name} in`, () => whenFree(() => rm(join(this.#folder, name), { force: true })))
   }
 
   async sweep(isAbandoned: (name: string) => boolean): Promise<void> {
@@ -95,12 +99,17 @@ async function withFile<Result>(
   flags: string,
   use: (file: FileHandle) => Promise<Result>,
 ): Promise<Result> {
-  const file = await open(path, flags, 0o600)
+  const file = await whenFree(() => open(path, flags, 0o600))
   try {
     return await use(file)
   } finally {
     await file.close()
   }
+}
+
+async function createFile(path: string): Promise<void> {
+  await writeFile(path, '', { mode: 0o600 })
+  makePrivate(path)
 }
 
 /** Like `makeDirectory`, but it does not block the thread, whose timers must notice a mount that hangs. */

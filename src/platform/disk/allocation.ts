@@ -4,7 +4,9 @@ import { constants } from 'node:fs'
 import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { whenFree } from './busy-file.ts'
 import { DIRECT, isRefused } from './direct-file.ts'
+import { syncDirectory } from './sync-directory.ts'
 
 /** How many zeros one write has. A commit of the log may have to wait for one such write. */
 const STEP_BYTES = 256 * 1024
@@ -23,7 +25,7 @@ export interface Allocation {
 
 /** Creates a file of zeros unless it exists with this size, and makes its name durable. Removes a file that is incomplete. */
 export async function allocate(wanted: Allocation): Promise<void> {
-  const existing = await open(wanted.path, 'r+').catch(() => undefined)
+  const existing = await whenFree(() => open(wanted.path, 'r+')).catch(() => undefined)
   const isThere = (await existing?.stat())?.size === wanted.bytes
   await existing?.close()
   if (!isThere) await create(wanted)
@@ -37,14 +39,14 @@ async function create(wanted: Allocation): Promise<void> {
       return fill(wanted, 0)
     })
   } catch (error) {
-    await unlink(wanted.path)
+    await whenFree(() => unlink(wanted.path))
     throw error
   }
 }
 
 async function fill({ path, bytes, zeros, dueBytes, isGivenUp }: Allocation, flags: number): Promise<void> {
   const { O_WRONLY, O_CREAT, O_TRUNC } = constants
-  const file = await open(path, O_WRONLY | O_CREAT | O_TRUNC | flags, 0o600)
+  const file = await whenFree(() => open(path, O_WRONLY | O_CREAT | O_TRUNC | flags, 0o600))
   try {
     for (let at = 0; at < bytes; ) {
       if (isGivenUp()) throw new Error('the directory is being closed')
@@ -65,15 +67,5 @@ async function fill({ path, bytes, zeros, dueBytes, isGivenUp }: Allocation, fla
 async function writeAll(file: FileHandle, position: number, bytes: Uint8Array): Promise<void> {
   for (let at = 0; at < bytes.length; ) {
     at += (await file.write(bytes, at, bytes.length - at, position + at)).bytesWritten
-  }
-}
-
-async function syncDirectory(directory: string): Promise<void> {
-  if (process.platform === 'win32') return
-  const handle = await open(directory, 'r')
-  try {
-    await handle.sync()
-  } finally {
-    await handle.close()
   }
 }

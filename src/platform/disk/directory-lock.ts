@@ -20,11 +20,13 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
-import { isNativeError } from 'node:util/types'
 import { threadId } from 'node:worker_threads'
 import { messageOf, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
-import { directoryUnusable, diskFailed } from './disk-error.ts'
+import { blockThread, whenFreeSync } from './busy-file.ts'
+import { directoryUnusable, diskFailed, hasCode, tolerate } from './disk-error.ts'
+import { hasKernelLocks, type KernelLock, takeKernelLock } from './kernel-lock.ts'
+import { writePrivateFile } from './private-file.ts'
 
 /** The owner of a directory. A process id with its start time is unique until the next boot. */
 interface Owner {
@@ -35,6 +37,8 @@ interface Owner {
   readonly host: string
   /** The namespace of process ids. Process ids of different namespaces (containers) cannot be compared. */
   readonly namespace: string
+  /** The system whose kernel lock the owner holds. Absent on Linux, and up to version 0.3.0. */
+  readonly kernel?: string | undefined
   /** A random text, so that no two locks are equal. */
   readonly id: string
   /** Absent if the owner does not share its node. */
@@ -50,6 +54,10 @@ export interface Invitation {
 }
 
 const NAME = 'lock'
+const KERNEL_NAME = 'lock.kernel'
+/** How often a process asks for the kernel's lock: if the lock file names a running process, and if it does not. */
+const [FEW_ASKS, MOST_ASKS] = [10, 300]
+const ASK_MS: Millis = 10
 const TOUCH_MS: Millis = 2_000
 /** How long an owner uses the directory without checking its lock. After that time it checks the lock first. */
 const TRUST_MS: Millis = 4_000
@@ -108,19 +116,19 @@ export async function watchLock(
 }
 
 /**
- * Node has no file lock that the kernel releases, so the lock file names its owner by process id, start time and boot.
- * The lock is stale once that process is gone. For an owner in another container or on another machine, `watchLock`
- * decides. An owner that was suspended checks its lock before it uses the directory again, and stops if another process
- * has taken over.
- * Limits: On systems without /proc, a reused process id keeps a stale lock alive. Of three processes that start on a
- * stale lock within microseconds, two may get it. A process that is suspended between its check and a write can write
- * once after it lost the lock.
+ * The lock file names its owner, and is stale once that process is gone. On macOS and Windows, the owner also holds a
+ * lock of the kernel, which shows that. On Linux, Node has no such lock: process id, start time and boot identify the
+ * owner. For an owner in another container or on another machine, `watchLock` decides. An owner that was suspended checks
+ * its lock before it uses the directory again, and stops if another process has taken over.
+ * Limits without the kernel's lock: Of three processes that start on a stale lock within microseconds, two may get it. A
+ * process that is suspended between its check and a write can write once after it lost the lock.
  */
 export class DirectoryLock {
   readonly #directory: string
   readonly #path: string
   readonly #text: string
   readonly #touching: NodeJS.Timeout
+  #kernel: KernelLock | undefined
   #seenAt = performance.now()
   #isReleased = false
   /** Called once when another process has taken over the directory. */
@@ -128,13 +136,18 @@ export class DirectoryLock {
 
   /** Takes the lock of a directory. Throws `DIRECTORY_IN_USE` if another process has it. */
   static acquire(directory: string, abandoned?: Abandoned, invitation?: Invitation): DirectoryLock {
-    const path = join(directory, NAME)
-    const mine = `${path}.${process.pid}.${threadId}`
-    const text = JSON.stringify({ ...self(), invitation })
+    const mine = join(directory, `${NAME}.${process.pid}.${threadId}`)
+    let kernel: KernelLock | undefined
     try {
-      writeFileSync(mine, text, { mode: 0o600 })
-      claim(directory, mine, abandoned)
+      // This comes first, because Windows reports a missing permission like a taken lock.
+      writePrivateFile(mine, '')
+      kernel = awaitKernelLock(directory)
+      const text = JSON.stringify({ ...self(), kernel: kernel && process.platform, invitation })
+      whenFreeSync(() => writeFileSync(mine, text, { flag: 'r+' }))
+      claim(directory, mine, abandoned, kernel)
+      return new DirectoryLock(directory, text, kernel)
     } catch (error) {
+      kernel?.close()
       if (error instanceof TroupeError || hasCode(error, 'ENOSPC', 'EDQUOT')) throw diskFailed(NAME, error)
       throw new TroupeError(
         'DIRECTORY_UNUSABLE',
@@ -142,14 +155,14 @@ export class DirectoryLock {
         { details: { directory }, cause: error },
       )
     } finally {
-      removeIfThere(mine)
+      tolerate(() => removeIfThere(mine))
     }
-    return new DirectoryLock(directory, path, text)
   }
 
-  private constructor(directory: string, path: string, text: string) {
+  private constructor(directory: string, text: string, kernel: KernelLock | undefined) {
     this.#directory = directory
-    this.#path = path
+    this.#path = join(directory, NAME)
+    this.#kernel = kernel
     this.#text = text
     this.#touching = setInterval(() => this.#touch(), TOUCH_MS)
     this.#touching.unref()
@@ -178,6 +191,8 @@ export class DirectoryLock {
     } catch {
       // The disk is gone. The lock file stays, and the next process finds that its owner has ended.
     }
+    this.#kernel?.close()
+    this.#kernel = undefined
   }
 
   #touch(): void {
@@ -198,20 +213,36 @@ export class DirectoryLock {
   }
 }
 
+/** Asks several times, because a process holds the lock for a moment while it checks the owner, starts or ends. */
+function awaitKernelLock(directory: string): KernelLock | undefined {
+  for (let asks = 1; ; asks++) {
+    const lock = takeKernelLock(join(directory, KERNEL_NAME))
+    if (lock !== 'taken') return lock
+    const pid = readLockIn(directory)?.owner?.pid
+    if (asks >= (pid !== undefined && exists(pid) ? FEW_ASKS : MOST_ASKS)) throw inUse(directory, pid)
+    blockThread(ASK_MS)
+  }
+}
+
 /**
  * Creates the lock as a hard link: that is atomic, and fails if the lock exists. The lock has its whole content from
  * the start.
  */
-function claim(directory: string, mine: string, abandoned: Abandoned | undefined): void {
+function claim(
+  directory: string,
+  mine: string,
+  abandoned: Abandoned | undefined,
+  kernel: KernelLock | undefined,
+): void {
   const path = join(directory, NAME)
   for (let attempt = 0; attempt < 3; attempt++) {
     if (linkUnlessThere(mine, path)) return
     const found = readLock(path)
     if (found === undefined) continue
-    const state = found.fingerprint === abandoned ? 'gone' : ownerStateOf(found, directory)
+    const state = found.fingerprint === abandoned ? 'gone' : ownerStateOf(found, directory, kernel)
     if (state !== 'gone') throw inUse(directory, found.owner?.pid)
     const aside = `${mine}.stale`
-    renameSync(path, aside)
+    whenFreeSync(() => renameSync(path, aside))
     // If another process replaced the stale lock meanwhile, or its owner woke up, the renamed lock is valid: put it
     // back.
     if (readLock(aside)?.fingerprint !== found.fingerprint) linkUnlessThere(aside, path)
@@ -239,7 +270,7 @@ interface LockContent {
 function readLock(path: string): LockContent | undefined {
   let descriptor: number
   try {
-    descriptor = openSync(path, 'r')
+    descriptor = whenFreeSync(() => openSync(path, 'r'))
   } catch (error) {
     if (hasCode(error, 'ENOENT', 'ENOTDIR')) return
     throw error
@@ -275,16 +306,45 @@ function self(): Owner {
   return {
     pid: process.pid,
     started: processAt(process.pid)?.started ?? '',
-    boot: readIfThere('/proc/sys/kernel/random/boot_id')?.trim() ?? '',
+    boot: readProc('sys/kernel/random/boot_id')?.trim() ?? '',
     host: hostname(),
     namespace: namespace(),
     id: randomBytes(8).toString('hex'),
   }
 }
 
-/** The state of a lock's owner, as far as one look at the lock tells. */
-function ownerStateOf({ owner }: LockContent, directory: string): 'alive' | 'gone' | 'unknown' {
+/**
+ * The state of a lock's owner, as far as one look at the lock tells.
+ *
+ * @param kernel the kernel's lock, if the caller has it
+ */
+function ownerStateOf({ owner }: LockContent, directory: string, kernel?: KernelLock): 'alive' | 'gone' | 'unknown' {
   if (owner === undefined) return 'gone'
+  if (owner.kernel === undefined) return processStateOf(owner, directory)
+  if (!hasSameKernel(owner, directory)) return 'unknown'
+  return kernel === undefined && exists(owner.pid) && !isKernelLockFree(directory) ? 'alive' : 'gone'
+}
+
+/**
+ * A network file system may hide the kernel locks of other machines. A Mac changes its name with the network, so there it
+ * is enough that the directory is on the same kind of file system as macOS itself.
+ */
+function hasSameKernel(owner: Owner, directory: string): boolean {
+  if (owner.kernel !== process.platform) return false
+  return (
+    owner.namespace === namespace() ||
+    (owner.kernel === 'darwin' && statfsSync(directory).type === statfsSync('/').type)
+  )
+}
+
+function isKernelLockFree(directory: string): boolean {
+  const lock = takeKernelLock(join(directory, KERNEL_NAME))
+  if (typeof lock !== 'object') return false
+  lock.close()
+  return true
+}
+
+function processStateOf(owner: Owner, directory: string): 'alive' | 'gone' | 'unknown' {
   const me = self()
   if (owner.boot !== me.boot) return isLocal(directory) ? 'gone' : 'unknown'
   if (owner.namespace !== me.namespace) return 'unknown'
@@ -302,11 +362,16 @@ function isLocal(directory: string): boolean {
  * zombie has ended with all its threads, but its parent has not asked for its exit code yet.
  */
 function processAt(pid: number): { readonly started: string; readonly isZombie: boolean } | undefined {
-  const stat = readIfThere(`/proc/${pid}/stat`)
+  const stat = readProc(`${pid}/stat`)
   // The process name in parentheses may contain spaces. The state, the number of threads and the start time are the
   // 1st, 18th and 20th fields after it (proc(5)).
   const fields = stat?.slice(stat.lastIndexOf(')') + 2).split(' ')
   return fields && { started: fields[19] ?? '', isZombie: fields[0] === 'Z' && fields[17] === '1' }
+}
+
+/** On Windows, /proc would be an ordinary folder. */
+function readProc(name: string): string | undefined {
+  return hasKernelLocks() ? undefined : readIfThere(`/proc/${name}`)
 }
 
 function exists(pid: number): boolean {
@@ -320,7 +385,7 @@ function exists(pid: number): boolean {
 
 function namespace(): string {
   try {
-    return readlinkSync('/proc/self/ns/pid')
+    return hasKernelLocks() ? hostname() : readlinkSync('/proc/self/ns/pid')
   } catch {
     return hostname()
   }
@@ -338,7 +403,7 @@ function parse(text: string): Owner | undefined {
 
 function linkUnlessThere(from: string, to: string): boolean {
   try {
-    linkSync(from, to)
+    whenFreeSync(() => linkSync(from, to))
     return true
   } catch (error) {
     if (hasCode(error, 'EEXIST')) return false
@@ -348,7 +413,7 @@ function linkUnlessThere(from: string, to: string): boolean {
 
 function readIfThere(path: string): string | undefined {
   try {
-    return readFileSync(path, 'utf8')
+    return whenFreeSync(() => readFileSync(path, 'utf8'))
   } catch (error) {
     if (hasCode(error, 'ENOENT', 'ESRCH')) return
     throw error
@@ -357,7 +422,7 @@ function readIfThere(path: string): string | undefined {
 
 function touchIfThere(path: string): void {
   try {
-    utimesSync(path, new Date(), new Date())
+    whenFreeSync(() => utimesSync(path, new Date(), new Date()))
   } catch (error) {
     if (!hasCode(error, 'ENOENT')) throw error
   }
@@ -365,13 +430,8 @@ function touchIfThere(path: string): void {
 
 function removeIfThere(path: string): void {
   try {
-    unlinkSync(path)
+    whenFreeSync(() => unlinkSync(path))
   } catch (error) {
     if (!hasCode(error, 'ENOENT')) throw error
   }
-}
-
-function hasCode(error: unknown, ...codes: string[]): boolean {
-  // Under jest, the errors of Node are no instances of `Error`.
-  return isNativeError(error) && 'code' in error && codes.some((code) => code === error.code)
 }

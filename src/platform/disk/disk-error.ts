@@ -3,12 +3,22 @@
 import { isNativeError } from 'node:util/types'
 import { isTroupeError, messageOf, TroupeError } from '../../base/error.ts'
 
-/** The codes for a full disk, or an exhausted quota. */
-const FULL: ReadonlySet<unknown> = new Set(['ENOSPC', 'EDQUOT'])
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  // Under jest, the errors of Node are no instances of `Error`.
+  return isNativeError(error) && 'code' in error && codes.some((code) => code === error.code)
+}
+
+export function tolerate(task: () => unknown): void {
+  try {
+    task()
+  } catch {
+    // The caller does not depend on the result.
+  }
+}
 
 export function diskFailed(file: string, error: unknown): TroupeError {
   if (isTroupeError(error)) return error
-  if (isNativeError(error) && 'code' in error && FULL.has(error.code)) return diskFull(file, error)
+  if (hasCode(error, 'ENOSPC', 'EDQUOT')) return diskFull(file, error)
   return new TroupeError(
     'DISK_FAILED',
     `the disk operation on ${file} failed: ${messageOf(error)}. Check the disk, then start the node again.`,
@@ -16,10 +26,10 @@ export function diskFailed(file: string, error: unknown): TroupeError {
   )
 }
 
-function diskFull(file: string, error: Error): TroupeError {
+function diskFull(file: string, error: unknown): TroupeError {
   return new TroupeError(
     'DISK_FAILED',
-    `the disk has no room for ${file} (${error.message}). Make room, then start the node again: it continues with ` +
+    `the disk has no room for ${file} (${messageOf(error)}). Make room, then start the node again: it continues with ` +
       'everything that was acknowledged.',
     { details: { file, isFull: true }, cause: error },
   )

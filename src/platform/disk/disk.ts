@@ -11,11 +11,9 @@ import {
   openSync,
   readdirSync,
   readSync,
-  renameSync,
   statfsSync,
   statSync,
   truncateSync,
-  unlinkSync,
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -27,11 +25,14 @@ import { RESERVE_NAME } from '../../native/engine/host/reserve.ts'
 import { checksumOf } from '../system/checksum.ts'
 import { allocate } from './allocation.ts'
 import { AppendedFile } from './appended-file.ts'
+import { whenFreeSync } from './busy-file.ts'
 import { allocatePages, DirectFile } from './direct-file.ts'
 import { type Abandoned, DirectoryLock, type Invitation, isLockFile } from './directory-lock.ts'
 import { directoryUnusable, diskFailed } from './disk-error.ts'
 import { Fetches } from './fetches.ts'
+import { deleteFile, isDiscarded, recoverNames, renameFile } from './file-names.ts'
 import { makeDirectory } from './make-directory.ts'
+import { syncDirectorySync } from './sync-directory.ts'
 import { type SyncPlace, Syncs } from './syncs.ts'
 
 export interface DiskOptions {
@@ -68,10 +69,20 @@ export function openDirectory(directory: string, options: DiskOptions = {}): Dir
   } catch (error) {
     throw directoryUnusable(directory, error)
   }
+  const lock = lockDirectory(directory, options)
+  try {
+    recoverNames(directory)
+  } catch (error) {
+    lock.release()
+    throw directoryUnusable(directory, error)
+  }
+  return new DirectoryDisk(directory, lock, options)
+}
+
+function lockDirectory(directory: string, { abandoned, invitation }: DiskOptions): DirectoryLock {
   for (let attempt = 1; ; attempt++) {
     try {
-      const lock = DirectoryLock.acquire(directory, options.abandoned, options.invitation)
-      return new DirectoryDisk(directory, lock, options)
+      return DirectoryLock.acquire(directory, abandoned, invitation)
     } catch (error) {
       if (!isDiskFull(error) || attempt === LOCK_ATTEMPTS || !makeRoomForLock(directory)) throw error
     }
@@ -118,7 +129,7 @@ export class DirectoryDisk implements Disk {
   list(): readonly string[] {
     return this.#attempt(this.#directory, () =>
       readdirSync(this.#directory, { withFileTypes: true })
-        .filter((file) => file.isFile() && !isLockFile(file.name))
+        .filter((file) => file.isFile() && !isLockFile(file.name) && !isDiscarded(file.name))
         .map((file) => file.name)
         .sort(),
     )
@@ -136,7 +147,7 @@ export class DirectoryDisk implements Disk {
 
   open(name: string, createBytes?: number): DiskFile {
     return this.#attempt(name, () => {
-      const descriptor = openSync(this.#path(name), createBytes === undefined ? 'r+' : 'w+', 0o600)
+      const descriptor = whenFreeSync(() => openSync(this.#path(name), createBytes === undefined ? 'r+' : 'w+', 0o600))
       const file = new DirectoryFile({ name, syncs: this.#syncs, fetches: this.#fetches, lock: this.#lock }, descriptor)
       if (createBytes === undefined) return file
       try {
@@ -146,7 +157,7 @@ export class DirectoryDisk implements Disk {
       } catch (error) {
         file.close()
         // Delete the unfinished file, which would occupy the last free space of a full disk.
-        unlinkSync(this.#path(name))
+        deleteFile(this.#path(name))
         throw error
       }
       return file
@@ -170,25 +181,16 @@ export class DirectoryDisk implements Disk {
   }
 
   rename(from: string, to: string): void {
-    this.#attempt(from, () => renameSync(this.#path(from), this.#path(to)))
+    this.#attempt(from, () => renameFile(this.#path(from), this.#path(to)))
   }
 
   remove(name: string, freeing: 'now' | 'later' = 'now'): void {
-    const remove = freeing === 'later' ? removeFile : unlinkSync
+    const remove = freeing === 'later' ? removeFile : deleteFile
     this.#attempt(name, () => remove(this.#path(name)))
   }
 
   syncDirectory(): void {
-    // Do nothing on Windows, which cannot sync a directory and need not: NTFS journals directory entries.
-    if (process.platform === 'win32') return
-    this.#attempt(this.#directory, () => {
-      const descriptor = openSync(this.#directory, 'r')
-      try {
-        fsyncSync(descriptor)
-      } finally {
-        closeSync(descriptor)
-      }
-    })
+    this.#attempt(this.#directory, () => syncDirectorySync(this.#directory))
   }
 
   prepare(name: string, bytes: number, ready: Done, dueBytes = (): number => bytes): void {
@@ -368,13 +370,12 @@ const LARGE_BYTES = 4 * 1024 * 1024
 /**
  * Deletes a file without waiting until the file system has freed its blocks.
  *
- * The name is gone when this returns. A large file keeps its blocks until another thread has closed it. Windows may keep
- * the name of an open file, so there the caller waits.
+ * The name is gone when this returns. A large file keeps its blocks until another thread has closed it.
  */
 export function removeFile(path: string): void {
-  const descriptor = process.platform === 'win32' ? undefined : openIfLarge(path)
+  const descriptor = openIfLarge(path)
   try {
-    unlinkSync(path)
+    deleteFile(path)
   } finally {
     if (descriptor !== undefined) close(descriptor, () => {})
   }

@@ -4,6 +4,7 @@ import { mkdirSync, rmdirSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { DirectoryLock, watchLock } from './directory-lock.ts'
+import { tolerate } from './disk-error.ts'
 
 export interface FileLock {
   /** Throws `CONFLICT` if this process was suspended, and another one has taken the lock. */
@@ -44,12 +45,4 @@ export async function lockFile(path: string): Promise<FileLock | undefined> {
 
 function inUse(path: string): TroupeError {
   return new TroupeError('CONFLICT', `another process writes ${path}: wait until it has ended, or name another file`)
-}
-
-function tolerate(task: () => void): void {
-  try {
-    task()
-  } catch {
-    // The caller does not depend on the result.
-  }
 }

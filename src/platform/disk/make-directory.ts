@@ -2,6 +2,7 @@
 
 import { mkdirSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { makePrivate } from './private-file.ts'
 
 /**
  * Creates a directory. Node's own `recursive` option never returns where the system allows no directories, for example
@@ -12,6 +13,7 @@ export function makeDirectory(path: string): void {
   if (dirname(path) !== path) makeDirectory(dirname(path))
   try {
     mkdirSync(path, { mode: 0o700 })
+    makePrivate(path, 'directory')
   } catch (error) {
     // Ignore the error if another process has created the directory meanwhile.
     if (!isDirectory(path)) throw error

@@ -1,8 +1,11 @@
 /** The note file in the data directory. The thread in which handlers run writes it. */
 
-import { openSync, readFileSync, renameSync, writeSync } from 'node:fs'
+import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NoteFile } from '../../native/client/queue/notes.ts'
+import { whenFreeSync } from './busy-file.ts'
+import { tolerate } from './disk-error.ts'
+import { renameFile } from './file-names.ts'
 
 const NAME = 'begun'
 const BYTES = 256 * 1024
@@ -13,15 +16,17 @@ const BYTES = 256 * 1024
  * the old one.
  */
 export function openNoteFile(directory: string, failed: (error: unknown) => void): NoteFile | undefined {
+  let descriptor: number | undefined
   try {
     const name = join(directory, NAME)
     const content = new Uint8Array(BYTES)
     content.set(contentOf(name).subarray(0, BYTES))
-    const descriptor = openSync(`${name}.new`, 'w', 0o600)
+    descriptor = openSync(`${name}.new`, 'w', 0o600)
     writeSync(descriptor, content, 0, BYTES, 0)
-    renameSync(`${name}.new`, name)
+    renameFile(`${name}.new`, name)
     return new WrittenNotes(descriptor, content, failed)
   } catch (error) {
+    tolerate(() => descriptor !== undefined && closeSync(descriptor))
     failed(error)
     return undefined
   }
@@ -29,7 +34,7 @@ export function openNoteFile(directory: string, failed: (error: unknown) => void
 
 function contentOf(name: string): Uint8Array {
   try {
-    return readFileSync(name)
+    return whenFreeSync(() => readFileSync(name))
   } catch {
     return new Uint8Array(0)
   }
@@ -60,5 +65,9 @@ class WrittenNotes implements NoteFile {
       this.#hasFailed = true
       this.#failed(error)
     }
+  }
+
+  close(): void {
+    tolerate(() => closeSync(this.#descriptor))
   }
 }

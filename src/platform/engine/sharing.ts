@@ -18,6 +18,7 @@ import type { SharedNotes } from '../../native/client/queue/notes.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
+import { takeKernelLock } from '../disk/kernel-lock.ts'
 import { FREES_SOCKETS, listenLocally, passDoor, socketPath } from '../network/door.ts'
 import { processWide } from '../system/process-wide.ts'
 
@@ -137,8 +138,8 @@ async function visit(key: string, directory: string): Promise<{ readonly channel
 }
 
 /**
- * Starts the node. Undefined if another program comes first. Programs take turns by the name of a local socket, because
- * all guests of a killed node find its stale lock at the same moment.
+ * Starts the node. Undefined if another program comes first. Programs take turns by the name of a local socket, or on
+ * macOS by a lock, because all guests of a killed node find its stale lock at the same moment.
  */
 async function startAlone<Node>(
   directory: string,
@@ -146,7 +147,9 @@ async function startAlone<Node>(
   start: (invitation: Invitation) => Promise<Node>,
 ): Promise<{ readonly own: Node } | undefined> {
   const name = socketPath(`start ${realPathOf(directory)}`)
-  const turn = FREES_SOCKETS ? await listenLocally(name, (socket) => socket.destroy()).catch(takenOrNot) : undefined
+  const turn = FREES_SOCKETS
+    ? await listenLocally(name, (socket) => socket.destroy()).catch(takenOrNot)
+    : takeKernelLock(name)
   if (turn === 'taken') return undefined
   try {
     return keyOfHost(directory, invitation) === undefined ? { own: await start(invitation) } : undefined

@@ -67,11 +67,15 @@ export function passDoor(key: string): Promise<Channel> {
 /** Whether the system frees the name of a local socket when its process ends. Elsewhere a socket is a file. */
 export const FREES_SOCKETS: boolean = process.platform === 'linux' || process.platform === 'win32'
 
+/** The limit of macOS for the path of a socket. */
+const LONGEST_PATH_BYTES = 103
+
 /** Names a local socket after a text, which the name does not reveal. */
 export function socketPath(text: string): string {
   const name = `troupe-${createHash('sha256').update(text).digest('hex').slice(0, 32)}`
-  if (!FREES_SOCKETS) return join(tmpdir(), name)
-  return process.platform === 'linux' ? `\0${name}` : `\\\\.\\pipe\\${name}`
+  if (FREES_SOCKETS) return process.platform === 'linux' ? `\0${name}` : `\\\\.\\pipe\\${name}`
+  const path = join(tmpdir(), name)
+  return Buffer.byteLength(path) <= LONGEST_PATH_BYTES ? path : join('/tmp', name)
 }
 
 /** Listens on a local socket, which does not keep the process alive. Rejects with the error of the system. */

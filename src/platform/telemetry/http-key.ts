@@ -1,11 +1,13 @@
 /** The key that signs the tokens of the HTTP API. All nodes of a cluster have the same one. */
 
 import { createHmac, randomBytes } from 'node:crypto'
-import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { linkSync, readFileSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Settings } from '../../api/runtime/options.ts'
 import { messageOf } from '../../base/error.ts'
+import { whenFreeSync } from '../disk/busy-file.ts'
+import { writePrivateFile } from '../disk/private-file.ts'
 import { secretOf } from '../network/secret-file.ts'
 
 /** The text that separates this use of the secret from all others. */
@@ -58,13 +60,13 @@ function readKey(path: string): Uint8Array | undefined {
  */
 function createKey(path: string): Uint8Array {
   const draft = `${path}.${process.pid}`
-  writeFileSync(draft, randomBytes(KEY_BYTES), { mode: 0o600 })
+  writePrivateFile(draft, randomBytes(KEY_BYTES))
   try {
-    linkSync(draft, path)
+    whenFreeSync(() => linkSync(draft, path))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
   } finally {
-    rmSync(draft, { force: true })
+    whenFreeSync(() => rmSync(draft, { force: true }))
   }
   return readKey(path) ?? randomBytes(KEY_BYTES)
 }

@@ -117,7 +117,7 @@ function interruption(): AbortSignal {
     if (controller.signal.aborted) process.exit(130)
     controller.abort(signal)
   }
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK'] as const) process.on(signal, stop)
   process.once('disconnect', () => controller.abort('SIGTERM'))
   // Listening for the end of the parent process must not keep this process alive.
   process.channel?.unref()

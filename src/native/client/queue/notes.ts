@@ -18,6 +18,8 @@ export interface NoteFile {
   read(): Uint8Array
   /** Writes a note. Never throws: a process that cannot write notes continues without them. */
   write(position: number, bytes: Uint8Array): void
+  /** Called once, after the last write. */
+  close?(): void
 }
 
 /** A delivery whose handler has begun. */
@@ -103,6 +105,7 @@ export class Notes {
     for (const begun of this.#begun) if (!earlier.has(begun)) this.#begun.remove(begun.noted)
     this.#rewrite()
     this.#isClosed = true
+    this.#file.close?.()
   }
 
   #rewrite(): void {

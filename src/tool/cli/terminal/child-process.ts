@@ -1,14 +1,16 @@
 /** Runs another program: for a message, or while a lock is held. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { StringDecoder } from 'node:string_decoder'
+import { runSystemProgram } from '../../../platform/system/windows.ts'
+import { findBatchFile, spawnBatchFile } from './batch-file.ts'
 
 export interface ChildOptions {
   readonly environment: Readonly<Record<string, string | undefined>>
   /** The standard input of the program; undefined: that of this process. */
   readonly input: string | Uint8Array | undefined
-  /** Aborts to end the program: with SIGTERM, and after 5 s with SIGKILL. */
+  /** Aborts to end the program: with SIGTERM, and after 5 s with SIGKILL. Windows kills it at once. */
   readonly signal: AbortSignal
   /** Whether the program stays in this process's group, so that Ctrl-C at the terminal reaches it too. */
   readonly isForeground: boolean
@@ -40,11 +42,8 @@ const COMPLAINT_LIMIT = 300
 /** Runs a program to its end. Rejects with {@link CommandNotRunnable} when it cannot be started. */
 export async function runChild(words: readonly string[], options: ChildOptions): Promise<ChildEnding> {
   const [file = '', ...rest] = words
-  const child = spawn(file, rest, {
-    detached: !options.isForeground,
-    env: options.environment,
-    stdio: [options.input === undefined ? 'inherit' : 'pipe', 'inherit', options.isForeground ? 'inherit' : 'pipe'],
-  })
+  const child = start(file, rest, spawnOptions(options))
+  child.stdout?.on('data', (chunk: Buffer) => process.stdout.write(chunk))
   const errorOutput = forwardErrors(child)
   feed(child, options.input)
   const kill = killer(child, options.isForeground)
@@ -68,6 +67,27 @@ export async function runChild(words: readonly string[], options: ChildOptions):
   }
 }
 
+function spawnOptions({ environment: env, input, isForeground }: ChildOptions): SpawnOptions {
+  const isWindows = process.platform === 'win32'
+  // Windows has no process groups. A hidden console keeps Ctrl-C away, and a program gets one if it inherits no stream.
+  if (isWindows && !isForeground && input !== undefined) return { env, stdio: 'pipe', windowsHide: true }
+  return {
+    env,
+    detached: !isForeground && !isWindows,
+    stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', isForeground ? 'inherit' : 'pipe'],
+  }
+}
+
+function start(file: string, words: readonly string[], options: SpawnOptions): ChildProcess {
+  const batchFile = findBatchFile(file)
+  if (batchFile === undefined) return spawn(file, words, options)
+  if (words.some((word) => /[\r\n]/.test(word)))
+    throw new CommandNotRunnable(
+      `'${file}' cannot be run: a batch file takes no line break in an argument, so remove it`,
+    )
+  return spawnBatchFile(batchFile, words, options)
+}
+
 function ending(child: ChildProcess, file: string): Promise<Omit<ChildEnding, 'errorOutput'>> {
   return new Promise((resolve, reject) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
@@ -89,11 +109,20 @@ function killer(child: ChildProcess, isForeground: boolean): (signal: NodeJS.Sig
     const { pid } = child
     if (pid === undefined) return
     try {
-      process.kill(isForeground ? pid : -pid, signal)
+      if (process.platform === 'win32') killTree(child)
+      else process.kill(isForeground ? pid : -pid, signal)
     } catch {
       // Ignore the failure: the program has ended already.
     }
   }
+}
+
+/** Kills a program on Windows, with the programs that it has started. */
+function killTree(child: ChildProcess): void {
+  // The id of a program that has ended may belong to another one.
+  if (child.exitCode !== null || child.signalCode !== null) return
+  runSystemProgram('taskkill', ['/pid', String(child.pid), '/t', '/f'])
+  child.kill('SIGKILL')
 }
 
 function feed(child: ChildProcess, input: string | Uint8Array | undefined): void {

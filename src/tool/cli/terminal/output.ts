@@ -1,6 +1,5 @@
 /** Writes the output of commands. A command ends when its output cannot be written. */
 
-import { constants } from 'node:os'
 import { safeLines } from './text.ts'
 
 /** The error when an output cannot be written: its disk is full, or the program that reads it has ended. */
@@ -16,8 +15,9 @@ export class OutputError extends Error {
 
   constructor(cause: NodeJS.ErrnoException, name = 'standard output') {
     super(`${name} cannot be written (${cause.code ?? cause.message}): the output is incomplete`, { cause })
-    this.isReaderGone = cause.code === 'EPIPE'
-    this.exitCode = this.isReaderGone ? 128 + constants.signals.SIGPIPE : 1
+    // Windows has two codes for a closed pipe.
+    this.isReaderGone = cause.code === 'EPIPE' || cause.code === 'EOF'
+    this.exitCode = this.isReaderGone ? 141 : 1
   }
 }
 

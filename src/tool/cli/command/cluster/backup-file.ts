@@ -1,13 +1,16 @@
 /** The file of a backup. It gets its name when it is complete; before that, it can be continued. */
 
 import { randomUUID } from 'node:crypto'
-import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { constants, type FileHandle, open, rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { isTroupeError, TroupeError } from '../../../../base/error.ts'
 import type { BackupPosition } from '../../../../native/client/backup/backup.ts'
 import { checkBackup } from '../../../../native/client/backup/check.ts'
 import { type BackupBlock, BackupDecoder, BackupEncoder, TITLE } from '../../../../native/client/backup/format.ts'
+import { whenFree } from '../../../../platform/disk/busy-file.ts'
 import { type FileLock, lockFile } from '../../../../platform/disk/file-lock.ts'
+import { makePrivate } from '../../../../platform/disk/private-file.ts'
+import { syncDirectory } from '../../../../platform/disk/sync-directory.ts'
 import { OutputError } from '../../terminal/output.ts'
 
 const CHUNK_BYTES = 1024 * 1024
@@ -56,7 +59,9 @@ export async function openBackupFile(path: string): Promise<BackupTarget> {
   const partial = lock === undefined ? `${path}.${randomUUID()}.partial` : `${path}.partial`
   let file: FileHandle | undefined
   try {
-    file = await attempt(path, () => open(partial, 'a+', 0o600))
+    // Windows cannot truncate a file that is open for appending.
+    file = await attempt(path, () => whenFree(() => open(partial, constants.O_RDWR | constants.O_CREAT, 0o600)))
+    makePrivate(partial)
     return await fileTarget(file, { path, partial, lock })
   } catch (error) {
     await file?.close()
@@ -77,7 +82,7 @@ async function fileTarget(file: FileHandle, place: Place): Promise<BackupTarget>
   const encoder = new BackupEncoder(known.checksum)
   let bytes = known.end
   const put = async (part: Uint8Array): Promise<void> => {
-    await file.appendFile(part)
+    for (let at = 0; at < part.length; ) at += (await file.write(part, at, part.length - at, bytes + at)).bytesWritten
     bytes += part.length
   }
   await attempt(path, () => file.truncate(bytes))
@@ -101,7 +106,7 @@ async function fileTarget(file: FileHandle, place: Place): Promise<BackupTarget>
     close: async () => {
       try {
         await file.close()
-        if (lock === undefined || bytes <= TITLE.length) await rm(partial, { force: true })
+        if (lock === undefined || bytes <= TITLE.length) await whenFree(() => rm(partial, { force: true }))
       } finally {
         lock?.release()
       }
@@ -119,10 +124,8 @@ async function publish(file: FileHandle, { path, partial, lock }: Place): Promis
   })
   await file.close()
   lock?.check()
-  await rename(partial, path)
-  const directory = await open(dirname(path))
-  await directory.sync()
-  await directory.close()
+  await whenFree(() => rename(partial, path))
+  await syncDirectory(dirname(path))
 }
 
 interface Known {

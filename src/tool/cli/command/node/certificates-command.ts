@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { formatAddress, parseAddress } from '../../../../api/runtime/address.ts'
 import { messageOf, TroupeError } from '../../../../base/error.ts'
 import { makeDirectory } from '../../../../platform/disk/make-directory.ts'
+import { writePrivateFile } from '../../../../platform/disk/private-file.ts'
 import { HELP_FLAG } from '../../client/client-command.ts'
 import type { Command } from '../../line/command.ts'
 import type { CommandLine } from '../../line/command-line.ts'
@@ -101,7 +102,7 @@ function openAuthority(directory: string, from: Date): Issued {
 
 function write(directory: string, name: string, { certificate, key }: Issued): Omit<Written, 'hosts'> {
   const files = { certificate: join(directory, `${name}.pem`), key: join(directory, `${name}-key.pem`) }
-  writeFileSync(files.key, key, { mode: 0o600 })
+  writePrivateFile(files.key, key)
   writeFileSync(files.certificate, certificate)
   return files
 }

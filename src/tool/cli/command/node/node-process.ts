@@ -26,6 +26,7 @@ export class NodeProcess {
   readonly #join: readonly string[]
   readonly #terminal: Pick<Terminal, 'program' | 'printError'>
   #child: ChildProcess | undefined
+  #hasStarted = false
   #ended: Promise<Ending> = Promise.resolve({ exitCode: 0, how: 'was not started' })
 
   constructor(place: NodePlace, join: readonly string[], terminal: Pick<Terminal, 'program' | 'printError'>) {
@@ -56,13 +57,18 @@ export class NodeProcess {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     })
     this.#child = child
+    this.#hasStarted = false
     this.#ended = new Promise((resolve) => {
       child.once('error', (error) => resolve({ exitCode: undefined, how: `could not be started: ${error.message}` }))
       child.once('exit', (code, signal) => resolve(endingOf(code, signal)))
     })
     if (child.stderr !== null) createInterface(child.stderr).on('line', (line) => printError(`${name}: ${line}`))
     const ready = new Promise<undefined>((resolve) => {
-      if (child.stdout !== null) createInterface(child.stdout).once('line', () => resolve(undefined))
+      if (child.stdout !== null)
+        createInterface(child.stdout).once('line', () => {
+          this.#hasStarted = true
+          resolve(undefined)
+        })
     })
     return Promise.race([ready, this.#ended])
   }
@@ -71,7 +77,9 @@ export class NodeProcess {
   async stop(patienceMs: number): Promise<void> {
     const child = this.#child
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
-    child.kill('SIGTERM')
+    // On Windows, every signal kills. A node that has started also drains when its channel closes.
+    if (process.platform === 'win32' && this.#hasStarted && child.connected) child.disconnect()
+    else child.kill('SIGTERM')
     const killTimer = setTimeout(() => child.kill('SIGKILL'), patienceMs)
     await this.#ended
     clearTimeout(killTimer)
