@@ -42,6 +42,7 @@ export default {
     'etcd',
     'etcdctl',
     'java',
+    'ld',
     'mount',
     'promtool',
     'redis-cli',

@@ -86,6 +86,11 @@ const REAL_NODES = {
     title: 'kills of a leader',
     size: { counts: 'kills', default: 30 },
   },
+  wine: {
+    checks: 'all quick tests pass with Node for Windows, under Wine',
+    files: ['test/process/system/windows.test.ts'],
+    title: 'the quick tests pass',
+  },
   'deploy-pauses': {
     checks: 'no kind of work pauses for more than 0.5 s when a replica stops, or 1.5 s when it is killed',
     files: ['test/process/deploy-pauses.test.ts'],

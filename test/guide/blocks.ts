@@ -7,7 +7,7 @@ import { root } from '../process/os-process.ts'
 /** The paths of the files in a folder and its subfolders. */
 export function filesBelow(folder: string): readonly string[] {
   const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-  return names.filter((name) => /\.\w+$/.test(name)).map((name) => join(folder, name))
+  return names.filter((name) => /\.\w+$/.test(name)).map((name) => join(folder, name).replaceAll('\\', '/'))
 }
 
 /** All Markdown pages. */

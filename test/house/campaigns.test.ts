@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import ts from 'typescript'
 import { expect, test } from 'vitest'
 import { CAMPAIGNS, type Campaign } from '../../scripts/campaign/table.mjs'
+import { filesBelow } from '../guide/blocks.ts'
 import { root } from '../process/os-process.ts'
 
 /** The variables of the machine and of the product. Every test may read them. */
@@ -11,9 +12,7 @@ const PUBLIC_VARIABLES = /^(PATH|CI|CHROME_PATH|TROUPE_\w+)$/
 
 const campaigns: readonly (readonly [string, Campaign])[] = Object.entries(CAMPAIGNS)
 const testCampaigns = campaigns.flatMap(([name, campaign]) => ('files' in campaign ? [{ name, ...campaign }] : []))
-const testFiles = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-  .filter((file) => file.endsWith('.ts'))
-  .map((file) => `test/${file}`)
+const testFiles = filesBelow('test').filter((file) => file.endsWith('.ts'))
 
 function read(file: string): string {
   return readFileSync(join(root, file), 'utf8')

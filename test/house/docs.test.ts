@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join, posix } from 'node:path'
 import { expect, test } from 'vitest'
 import { documents, filesBelow, textOf } from '../guide/blocks.ts'
 import { root } from '../process/os-process.ts'
@@ -17,7 +17,7 @@ function proseOf(document: string): string {
 function linksOf(document: string): readonly Link[] {
   return Array.from(proseOf(document).matchAll(/\]\(([^)\s:]+)\)/g), ([, link = '']) => {
     const [path = '', anchor] = link.split('#')
-    return { target: path === '' ? document : join(dirname(document), path), anchor }
+    return { target: path === '' ? document : posix.join(posix.dirname(document), path), anchor }
   })
 }
 

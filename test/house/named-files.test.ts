@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { filesBelow } from '../guide/blocks.ts'
 import { root } from '../process/os-process.ts'
 
 const decisions = readdirSync(join(root, 'docs/decisions'))
@@ -17,11 +18,9 @@ test.each(['ARCHITECTURE.md', ...decisions])('every file that %s names exists', 
 })
 
 test('every TypeScript file that a comment in src/ names exists', () => {
-  const files = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' }).filter((file) =>
-    file.endsWith('.ts'),
-  )
+  const files = filesBelow('src').filter((file) => file.endsWith('.ts'))
   const missing = files.flatMap((file) => {
-    const named = readFileSync(join(root, 'src', file), 'utf8').matchAll(/`(?<path>[a-z/-]+\.ts)`/g)
+    const named = readFileSync(join(root, file), 'utf8').matchAll(/`(?<path>[a-z/-]+\.ts)`/g)
     const paths = Array.from(named, ({ groups }) => groups?.path ?? '')
     return paths
       .filter((path) => !files.some((other) => `/${other}`.endsWith(`/${path}`)))

@@ -284,7 +284,7 @@ beforeAll(() => {
   cpSync(join(root, 'package.json'), join(project, 'package.json'))
   cpSync(join(root, '.gitignore'), join(project, '.gitignore'))
   cpSync(join(root, 'scripts', 'lint'), join(project, 'scripts', 'lint'), { recursive: true })
-  symlinkSync(tools, join(project, 'node_modules'))
+  symlinkSync(tools, join(project, 'node_modules'), 'junction')
 })
 
 afterAll(() => rmSync(project, { recursive: true, force: true }))

@@ -22,7 +22,7 @@ const FLAGS =
 
 beforeAll(() => {
   mkdirSync(join(project, 'node_modules'), { recursive: true })
-  symlinkSync(root, join(project, 'node_modules', 'troupe'))
+  symlinkSync(root, join(project, 'node_modules', 'troupe'), 'junction')
   for (const name of ['main.mts', 'main.cts']) writeFileSync(join(project, name), PROGRAM)
 })
 afterAll(() => rmSync(project, { recursive: true, force: true }))

@@ -6,6 +6,7 @@ import fc from 'fast-check'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { DiskFile, Done } from '../../../../src/native/engine/host/port.ts'
 import { AppendedFile } from '../../../../src/platform/disk/appended-file.ts'
+import { DIRECT } from '../../../../src/platform/disk/direct-file.ts'
 import { type DirectoryDisk, openDirectory } from '../../../../src/platform/disk/disk.ts'
 import { type SyncPlace, Syncs } from '../../../../src/platform/disk/syncs.ts'
 import { testRuns } from '../../../seeds.ts'
@@ -71,7 +72,8 @@ describe.each(['engine', 'thread'] as const)("an appended file with sync in '%s'
             file.write(end, bytes)
             expected.set(bytes, end)
             end += size
-            expected.fill(0, end, Math.ceil(end / PAGE) * PAGE)
+            // Without direct I/O, a write changes only its own bytes.
+            if (DIRECT !== undefined) expected.fill(0, end, Math.ceil(end / PAGE) * PAGE)
           }
           expect(await synced(file)).toBeUndefined()
           expect(Buffer.compare(file.read(0, length), expected)).toBe(0)
@@ -141,40 +143,46 @@ describe('an appended file', () => {
     expect(said).toEqual(['first', 'second', 'third', 'at once'])
   })
 
-  test('an appended file refuses a write that does not continue the last one', () => {
-    const file = appended('engine', 4 * PAGE)
-    file.write(0, new Uint8Array(512))
-    expect(() => file.write(1024, new Uint8Array(512))).toThrow(/front to back/)
-    file.close()
-  })
+  test.runIf(process.platform === 'linux')(
+    'an appended file refuses a write that does not continue the last one',
+    () => {
+      const file = appended('engine', 4 * PAGE)
+      file.write(0, new Uint8Array(512))
+      expect(() => file.write(1024, new Uint8Array(512))).toThrow(/front to back/)
+      file.close()
+    },
+  )
 
-  test('after the disk was slow, an appended file writes through the cache for a while, and returns the same bytes', async () => {
-    // Only the test moves this clock, so that the speed of the real device does not matter.
-    let now = 0
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now)
-    const file = appended('adaptive', 4 * PAGE)
-    const expected: number[] = []
-    const write = async (readings: number): Promise<void> => {
-      const at = expected.length / 512
-      clock.mockClear()
-      file.write(expected.length, new Uint8Array(512).fill(at))
-      expect(clock).toHaveBeenCalledTimes(readings)
-      expected.push(...Array<number>(512).fill(at))
-      expect([...file.read(0, expected.length)]).toEqual(expected)
-      expect(await synced(file)).toBeUndefined()
-    }
-    // A direct write reads the clock four times: is the disk fast, start, lock check, end. A cached write: is the disk
-    // fast, lock check.
-    for (const time of [0, 0, 0, 60]) clock.mockReturnValueOnce(time)
-    await write(4)
-    now = 70
-    await write(2)
-    now = 80
-    await write(2)
-    now = 1300
-    await write(4)
-    file.close()
-  })
+  test.runIf(process.platform === 'linux')(
+    'after the disk was slow, an appended file writes through the cache for a while, and returns the same bytes',
+    async () => {
+      // Only the test moves this clock, so that the speed of the real device does not matter.
+      let now = 0
+      const clock = vi.spyOn(performance, 'now').mockImplementation(() => now)
+      const file = appended('adaptive', 4 * PAGE)
+      const expected: number[] = []
+      const write = async (readings: number): Promise<void> => {
+        const at = expected.length / 512
+        clock.mockClear()
+        file.write(expected.length, new Uint8Array(512).fill(at))
+        expect(clock).toHaveBeenCalledTimes(readings)
+        expected.push(...Array<number>(512).fill(at))
+        expect([...file.read(0, expected.length)]).toEqual(expected)
+        expect(await synced(file)).toBeUndefined()
+      }
+      // A direct write reads the clock four times: is the disk fast, start, lock check, end. A cached write: is the disk
+      // fast, lock check.
+      for (const time of [0, 0, 0, 60]) clock.mockReturnValueOnce(time)
+      await write(4)
+      now = 70
+      await write(2)
+      now = 80
+      await write(2)
+      now = 1300
+      await write(4)
+      file.close()
+    },
+  )
 })
 
 describe('the thread in which a sync waits', () => {

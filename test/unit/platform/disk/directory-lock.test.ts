@@ -37,7 +37,7 @@ async function watch(between: () => void = () => {}): Promise<{ abandoned: strin
   return { abandoned: await watchLock(directory, pause, () => {}), waitedMs }
 }
 
-const CONTAINER = { pid: 1, namespace: 'pid:[1]' }
+const CONTAINER = { pid: 1, namespace: 'pid:[1]', kernel: undefined }
 const IN_USE = { code: 'DIRECTORY_IN_USE' }
 
 describe('the lock of a process in another container', () => {

@@ -65,7 +65,9 @@ describe.each(['engine', 'thread', 'pool', 'adaptive'] as const)("a data directo
     expect(file.read(4095, 10)).toHaveLength(1)
     file.close()
     disk?.close()
-    expect(opened(sync).open('a').read(100, 3)).toEqual(new Uint8Array([1, 2, 3]))
+    const again = opened(sync).open('a')
+    expect(again.read(100, 3)).toEqual(new Uint8Array([1, 2, 3]))
+    again.close()
   })
 
   test('the disk can sync several files at the same time', async () => {
@@ -75,7 +77,7 @@ describe.each(['engine', 'thread', 'pool', 'adaptive'] as const)("a data directo
     for (const file of files) file.close()
   })
 
-  test('a failed sync is reported as DISK_FAILED', async () => {
+  test.runIf(process.platform === 'linux')('a failed sync is reported as DISK_FAILED', async () => {
     opened(sync)
     symlinkSync('/dev/null', join(directory, 'a'))
     const file = current(sync).open('a')
@@ -104,7 +106,7 @@ test('after a disk was closed, none of its waiting callbacks is called', async (
 })
 
 describe('a data directory', () => {
-  test('only the owner of a data directory may access it and its files', () => {
+  test.skipIf(process.platform === 'win32')('only the owner of a data directory may access it and its files', () => {
     opened().open('a', 10).close()
     expect(statSync(directory).mode & 0o777).toBe(0o700)
     expect(statSync(join(directory, 'a')).mode & 0o777).toBe(0o600)
@@ -145,7 +147,7 @@ describe('a data directory', () => {
 
   test('a data directory that another container has locked is refused, and one whose lock file has no valid content is opened', () => {
     opened().close()
-    writeFileSync(join(directory, 'lock'), lockOf({ pid: 1, namespace: 'pid:[1]' }))
+    writeFileSync(join(directory, 'lock'), lockOf({ pid: 1, namespace: 'pid:[1]', kernel: undefined }))
     expect(isTroupeError(caught(opened), 'DIRECTORY_IN_USE')).toBe(true)
     writeFileSync(join(directory, 'lock'), 'garbage')
     opened()
@@ -179,19 +181,22 @@ describe('a data directory', () => {
     ).toBe(true)
   })
 
-  test('a directory without write permission is refused with DIRECTORY_UNUSABLE', () => {
-    opened().close()
-    chmodSync(directory, 0o500)
-    // Permissions do not stop root, but the kernel's own file system does.
-    const sealed = process.getuid?.() === 0 ? '/proc/self/fd' : directory
-    expect(
-      isTroupeError(
-        caught(() => openDirectory(sealed)),
-        'DIRECTORY_UNUSABLE',
-      ),
-    ).toBe(true)
-    chmodSync(directory, 0o700)
-  })
+  test.skipIf(process.platform === 'win32')(
+    'a directory without write permission is refused with DIRECTORY_UNUSABLE',
+    () => {
+      opened().close()
+      chmodSync(directory, 0o500)
+      // Permissions do not stop root, but the kernel's own file system does.
+      const sealed = process.getuid?.() === 0 ? '/proc/self/fd' : directory
+      expect(
+        isTroupeError(
+          caught(() => openDirectory(sealed)),
+          'DIRECTORY_UNUSABLE',
+        ),
+      ).toBe(true)
+      chmodSync(directory, 0o700)
+    },
+  )
 
   test('`prepare` of a disk creates a file of zeros, and does not change a file of this size that exists', async () => {
     const prepare = (name: string, bytes: number) =>
@@ -225,19 +230,22 @@ describe('a data directory', () => {
     expect(statSync(join(directory, 'a')).size).toBe(8 * step)
   })
 
-  test('on a full disk, a file that could not be allocated is removed', async () => {
-    opened()
-    for (const name of ['a', 'b']) symlinkSync('/dev/full', join(directory, name))
-    const refused = await new Promise((resolve) => current().prepare('a', 4096, resolve))
-    expect(isTroupeError(refused, 'DISK_FAILED')).toBe(true)
-    expect(
-      isTroupeError(
-        caught(() => current().open('b', 4096)),
-        'DISK_FAILED',
-      ),
-    ).toBe(true)
-    expect(readdirSync(directory)).toEqual(['lock'])
-  })
+  test.runIf(process.platform === 'linux')(
+    'on a full disk, a file that could not be allocated is removed',
+    async () => {
+      opened()
+      for (const name of ['a', 'b']) symlinkSync('/dev/full', join(directory, name))
+      const refused = await new Promise((resolve) => current().prepare('a', 4096, resolve))
+      expect(isTroupeError(refused, 'DISK_FAILED')).toBe(true)
+      expect(
+        isTroupeError(
+          caught(() => current().open('b', 4096)),
+          'DISK_FAILED',
+        ),
+      ).toBe(true)
+      expect(readdirSync(directory)).toEqual(['lock'])
+    },
+  )
 
   test('a closed data directory stays locked while a file is still being prepared', async () => {
     current().prepare('a', 1024 ** 3, () => {})

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { TLSSocket } from 'node:tls'
@@ -21,9 +22,10 @@ beforeEach(() => {
   log = []
   changes = 0
 })
-afterEach(() => {
+afterEach(async () => {
   for (const cleanup of cleanups.splice(0)) cleanup()
-  folder.remove()
+  // A refused start may still read its other files, and Windows keeps them until then.
+  await rm(folder.path, { recursive: true, maxRetries: 20 })
 })
 
 async function load(settings: Partial<CredentialSettings>): Promise<CredentialFiles> {
@@ -68,29 +70,32 @@ describe('certificates', () => {
     expect(events()).toEqual(['info CERTIFICATE_CHANGED'])
   })
 
-  test('each switch of a symbolic link is noticed, as Kubernetes renews certificates', async () => {
-    const link = join(folder.path, 'current')
-    const folders = [new CertificateFolder(), new CertificateFolder()]
-    cleanups.push(() => folders.map((each) => each.remove()))
-    const point = (at: number): void => {
-      rmSync(link, { force: true })
-      symlinkSync(folders[at % 2]?.path ?? '', link)
-    }
-    for (const each of folders) each.write('n1')
-    point(0)
-    const file = (name: string): string => join(link, name)
-    const credentials = await load({
-      tlsCertificate: file('n1.pem'),
-      tlsKey: file('n1-key.pem'),
-      tlsAuthority: file('n1-authority.pem'),
-    })
-    for (let at = 1; at <= 10; at++) {
-      point(at)
-      await credentials.review()
-    }
-    expect(events()).toEqual(Array.from({ length: 10 }, () => 'info CERTIFICATE_CHANGED'))
-    expect(changes).toBe(10)
-  })
+  test.skipIf(process.platform === 'win32')(
+    'each switch of a symbolic link is noticed, as Kubernetes renews certificates',
+    async () => {
+      const link = join(folder.path, 'current')
+      const folders = [new CertificateFolder(), new CertificateFolder()]
+      cleanups.push(() => folders.map((each) => each.remove()))
+      const point = (at: number): void => {
+        rmSync(link, { force: true })
+        symlinkSync(folders[at % 2]?.path ?? '', link)
+      }
+      for (const each of folders) each.write('n1')
+      point(0)
+      const file = (name: string): string => join(link, name)
+      const credentials = await load({
+        tlsCertificate: file('n1.pem'),
+        tlsKey: file('n1-key.pem'),
+        tlsAuthority: file('n1-authority.pem'),
+      })
+      for (let at = 1; at <= 10; at++) {
+        point(at)
+        await credentials.review()
+      }
+      expect(events()).toEqual(Array.from({ length: 10 }, () => 'info CERTIFICATE_CHANGED'))
+      expect(changes).toBe(10)
+    },
+  )
 
   test('the log warns once before a certificate or its authority expires, and once when it has expired', async () => {
     folder.authority = newAuthority('ours', [-300, 10])
@@ -123,7 +128,7 @@ describe('certificates', () => {
       /`tlsCertificate` must be a file with certificates.*text\.pem/,
     )
     expect(await refuse({ tlsAuthority: '/no/such' })).toMatch(
-      /`tlsAuthority` must be a file .* can read: .*\/no\/such/,
+      /`tlsAuthority` must be a file .* can read: .*no[\\/]such/,
     )
   })
 })

@@ -312,7 +312,8 @@ describe('the listening socket', () => {
     },
   )
 
-  test('the socket listens only on the requested host', async () => {
+  // macOS has only one loopback address.
+  test.skipIf(process.platform === 'darwin')('the socket listens only on the requested host', async () => {
     const { address } = await startNode('a')
     const elsewhere = connect(Number(address.split(':')[1]), '127.0.0.2')
     await expect(once(elsewhere, 'connect')).rejects.toMatchObject({ code: 'ECONNREFUSED' })

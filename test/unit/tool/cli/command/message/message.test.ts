@@ -485,7 +485,8 @@ describe('lock', () => {
     const ended = run(['lock', 'nightly', '--', NODE, '-e', 'setTimeout(() => {}, 60000)'], terminal, '')
     await expect.poll(async () => (await terminal.troupe.cluster.locks())[0]?.holders.length).toBe(1)
     terminal.interrupt()
-    expect(await ended).toBe(143)
+    // On Windows, the code tells whether taskkill or Node has ended the command.
+    expect(await ended).toBeOneOf(process.platform === 'win32' ? [1, 137] : [143])
     expect((await terminal.troupe.cluster.locks())[0]?.holders ?? []).toEqual([])
   })
 

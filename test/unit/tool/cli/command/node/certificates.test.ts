@@ -28,7 +28,7 @@ test('`troupe certificates` makes an authority, and certificates for nodes on th
   expect([node.ca, node.checkIssued(authority), node.verify(authority.publicKey)]).toEqual([false, true, true])
   expect([node.checkHost('localhost'), node.checkIP('127.0.0.1'), node.checkIP('::1')]).not.toContain(undefined)
   expect(certificateIn('client.pem').keyUsage).toEqual(['1.3.6.1.5.5.7.3.2'])
-  expect(statSync(join(directory, 'localhost-key.pem')).mode & 0o777).toBe(0o600)
+  expect(statSync(join(directory, 'localhost-key.pem')).mode & 0o777).toBe(process.platform === 'win32' ? 0o666 : 0o600)
   expect(terminal.out.join('\n')).toContain(`TROUPE_TLS_CERTIFICATE=${join(directory, 'localhost.pem')}`)
 })
 
