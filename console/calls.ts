@@ -100,6 +100,19 @@ function signalWaits(events: readonly RunEventItem[]): ReadonlyMap<RunEventItem,
   return waits
 }
 
+/** A fork begins at a step that came before any cancellation, and whose earlier steps were not undone later. */
+export function mayFork({ kind, events: [first] }: Call, events: readonly RunEventItem[]): boolean {
+  if (kind !== 'step' || first === undefined) return false
+  const undos = new Map<string | undefined, number[]>()
+  return events.toReversed().every(({ type, kind, name, index }) => {
+    if (type !== 'done') return type !== 'cancel' || index > first.index
+    const later = undos.get(name) ?? []
+    undos.set(name, later)
+    if (kind === 'undo') later.push(index)
+    return kind !== 'step' || (later.pop() ?? 0) <= first.index || index >= first.index
+  })
+}
+
 export function isFailure({ type, isFailed = false }: RunEventItem): boolean {
   return isFailed || type === 'retry' || type === 'failed'
 }

@@ -87,7 +87,7 @@ const COLUMNS: readonly Column<Placed>[] = [
 const LOSS_COLUMNS: readonly Column<Loss>[] = [
   { title: 'For type', width: 160, cell: ({ type }) => <span class="code">{type}</span> },
   { title: 'Handler', width: 160, cell: ({ handler }) => <span class="code">{handler || 'message'}</span> },
-  { title: 'Reason', cell: ({ reason }) => reason },
+  { title: 'Reason', isProse: true, cell: ({ reason }) => reason },
   { title: 'Messages', isNumber: true, width: 110, cell: ({ count }) => <Count value={count} tone="bad" /> },
   { title: 'Last', isNumber: true, width: 160, cell: ({ lastAt }) => <Time at={lastAt} /> },
 ]

@@ -66,6 +66,7 @@ const COLUMNS: readonly Column<LogItem>[] = [
   { title: 'Module', width: 100, cell: ({ module }) => module },
   {
     title: 'Event',
+    isProse: true,
     cell: ({ code, message, traceId }) => (
       <span title={message}>
         {message} <small class="code">{code}</small>

@@ -74,10 +74,11 @@ function Actions({ queue, id, present, like }: ActionsProps): VNode {
   const mayRetry = state === 'dead' || (present?.state === 'delayed' && present.dueAt < LATEST_MS)
   return (
     <div class="buttons">
-      <RetryButton queue={queue} id={id} isDisabled={!mayRetry} />
+      <RetryButton queue={queue} id={id} isHidden={!mayRetry} />
       {like?.value !== undefined && <AddButton queue={queue} like={like} />}
       <ActionButton
-        isDisabled={present === undefined || !isGranted('admin', 'queue', queue)}
+        isHidden={present === undefined}
+        isDisabled={!isGranted('admin', 'queue', queue)}
         action={{
           label: 'Remove',
           question: 'Remove this message for good?',

@@ -48,7 +48,7 @@ export function OverviewPage(): VNode {
       <Accepted answer={answer} />
       <section>
         <h2>Nodes</h2>
-        <Table caption="Nodes" columns={nodeColumns(answer)} items={answer.nodes} keyOf={({ node }) => node} />
+        <Table isFitted caption="Nodes" columns={nodeColumns(answer)} items={answer.nodes} keyOf={({ node }) => node} />
       </section>
       <Backup answer={answer} />
       <Moves plan={answer.moves} now={answer.now} />
@@ -112,7 +112,7 @@ function Backup({ answer: { backup } }: { readonly answer: ClusterAnswer }): VNo
     },
     { title: 'Size', width: 120, cell: () => last && bytes(last.bytes) },
     { title: 'Interval', width: 120, cell: () => duration(everyMs) },
-    { title: 'Target', cell: () => target },
+    { title: 'Target', cell: () => <span class="name">{target}</span> },
   ]
   return (
     <section>

@@ -66,6 +66,7 @@ function Queue({ name, answer }: { readonly name: string; readonly answer: Queue
           ...(hasWorkers ? [['Workers', number(({ workers }) => workers.length)] as const] : []),
         ]}
       />
+      {has('queues.messages') && <Messages queue={name} counts={answer} />}
       <div class="pair">
         <SeriesChart title="Messages" lines={depthLines(name)} />
         {has('nodes') && <SeriesChart title="Messages per second" lines={rateLines(name)} />}
@@ -82,7 +83,6 @@ function Queue({ name, answer }: { readonly name: string; readonly answer: Queue
           <Schedules schedules={answer.schedules} />
         </section>
       )}
-      {has('queues.messages') && <Messages queue={name} counts={answer} />}
       <Latency charts={LATENCIES} query={{ subject: `queue:${name}` }} />
     </>
   )
@@ -101,7 +101,7 @@ function Actions({ answer }: { readonly answer: QueueAnswer }): VNode {
   // An engine that shows no single messages cannot count a selection.
   const asking = (question: (messages: string) => string): Pick<Action, 'question' | 'selection'> =>
     has('queues.messages')
-      ? { question: (total) => question(counted(total, 'message')), selection: { queue, what: 'all' } }
+      ? { question, selection: { queue, what: 'all' } }
       : { question: question('all its messages') }
   const pause: Action = isPaused
     ? {

@@ -77,7 +77,19 @@ export function queueColumns(isSorted: boolean): readonly Column<QueueItem>[] {
     },
     { title: 'Delayed', ...sort('delayed'), ...number, cell: ({ delayed }) => <Count value={delayed} /> },
     { title: 'With workers', ...sort('leased'), ...number, cell: ({ leased }) => <Count value={leased} /> },
-    { title: 'Dead letters', ...sort('dead'), ...number, cell: ({ dead }) => <Count value={dead} tone="bad" /> },
+    {
+      title: 'Dead letters',
+      ...sort('dead'),
+      ...number,
+      cell: ({ queue, dead }) =>
+        dead === 0 ? (
+          <Count value={0} />
+        ) : (
+          <NameLink page="queue" query={{ queue, state: 'dead' }}>
+            <Count value={dead} tone="bad" />
+          </NameLink>
+        ),
+    },
     {
       title: 'Workers',
       ...sort('consumers'),

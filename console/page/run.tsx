@@ -1,7 +1,7 @@
 /** One run of a workflow: its state, its relatives, its timeline, and actions. */
 
 import type { VNode } from 'preact'
-import { useEffect, useMemo, useRef } from 'preact/hooks'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { RunAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
 import { address, changeQuery, linkTo, queryText } from '../address.ts'
 import { useHistory } from '../api/history.ts'
@@ -31,6 +31,7 @@ export function RunPage(): VNode {
   const { workflow = '', id = '' } = Object.fromEntries(address.value.query)
   const { answer, error } = useLive<RunAnswer>(`run?${queryText({ workflow, id, payloads: true })}`)
   const run = error?.code === 'NOT_FOUND' ? undefined : answer
+  const [isCancelled, setIsCancelled] = useState(false)
   useAnnouncement(run?.state)
   return (
     <>
@@ -41,11 +42,15 @@ export function RunPage(): VNode {
         </p>
         <h1 class="name">{id}</h1>
         {run !== undefined && <StateOfRun state={run.state} />}
-        {run !== undefined && <RunActions run={run} />}
+        {run !== undefined && <RunActions run={run} isCancelled={isCancelled} />}
       </header>
       {run !== undefined && error !== undefined && <Failed error={error} />}
       {/* After a run has expired, another one can have its id. */}
-      {run === undefined ? <Missing error={error} /> : <Run key={run.startedAt} run={run} />}
+      {run === undefined ? (
+        <Missing error={error} />
+      ) : (
+        <Run key={run.startedAt} run={run} onCancelled={setIsCancelled} />
+      )}
     </>
   )
 }
@@ -60,17 +65,18 @@ function useAnnouncement(state: RunState | undefined): void {
   }, [state])
 }
 
-function Run({ run }: { readonly run: RunAnswer }): VNode {
+function Run({ run, onCancelled }: { readonly run: RunAnswer; readonly onCancelled: (is: boolean) => void }): VNode {
   const { workflow, state, error, startedAt, changedAt, steps, version } = run
   const history = useHistory(run)
   const { events, total } = history
   const isPartial = total === undefined || events.length < total
+  useEffect(() => onCancelled(events.some(({ type }) => type === 'cancel')), [events])
   const failures = useMemo(() => events.filter(isFailure).length, [events])
   return (
     <>
       {error !== undefined && (
         <p class="failed name">
-          <b>{error.code ?? error.name}</b> {error.message}
+          <b>{[error.code ?? error.name, error.status].join(' ').trim()}</b> {error.message}
         </p>
       )}
       {state in ADVICE && <Empty>{ADVICE[state]}</Empty>}

@@ -1,4 +1,4 @@
-/** Buttons for actions. A dialog names the cluster, the thing and the exact number before anything runs. */
+/** Buttons for actions. A dialog names the cluster, the thing and the number before anything runs. */
 
 import type { VNode } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -7,7 +7,7 @@ import type { ChangedSome, SelectionAnswer } from '../../src/tool/server/schema/
 import type { Query } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { type ApiError, call } from '../api/request.ts'
-import { count } from '../number.ts'
+import { count, counted } from '../number.ts'
 import { announce } from './announce.tsx'
 import { Failed } from './failure.tsx'
 import { Task, useTasks } from './tasks.tsx'
@@ -16,8 +16,8 @@ import { Fact } from './text.tsx'
 export interface Action {
   /** The text of the button, such as `Send back 344`. */
   readonly label: string
-  /** A question such as `Send 344 dead letters back?` A function gets the number of the `selection`. */
-  readonly question: string | ((total: number) => string)
+  /** A question such as `Send 344 dead letters back?` A function gets the `selection` in words, as far as it is counted. */
+  readonly question: string | ((messages: string) => string)
   /** The text of the dialog's button, if it differs from `label`. It gets the number of the `selection`. */
   readonly answer?: (total: number) => string
   /** The query of the messages that the action changes. The dialog counts them, and acts on no others. */
@@ -61,22 +61,27 @@ interface Asked {
 export function ActionButton({
   action,
   isDisabled,
+  isHidden,
 }: {
   readonly action: Action
   readonly isDisabled?: boolean
+  /** Whether the state of the thing bars the action. An open dialog stays, to show its result. */
+  readonly isHidden?: boolean
 }): VNode {
   // Keep the action as it was when the dialog opened, although its numbers change meanwhile.
   const [asked, setAsked] = useState<Action>()
   return (
     <>
-      <button
-        type="button"
-        class={action.isDangerous ? 'dangerous' : ''}
-        disabled={isDisabled}
-        onClick={() => setAsked(action)}
-      >
-        {action.label}
-      </button>
+      {!isHidden && (
+        <button
+          type="button"
+          class={action.isDangerous ? 'dangerous' : ''}
+          disabled={isDisabled}
+          onClick={() => setAsked(action)}
+        >
+          {action.label}
+        </button>
+      )}
       {asked !== undefined && <Question action={asked} close={() => setAsked(undefined)} />}
     </>
   )
@@ -97,9 +102,10 @@ function Question({ action, close }: QuestionProps): VNode {
   const [error, setError] = useState<ApiError>()
   const [isRunning, setIsRunning] = useState(false)
   const [task, setTask] = useState<string>()
-  const selected = useSelection(action.selection, setError)
-  const total = selected?.total ?? 0
-  const isCounting = action.selection !== undefined && selected === undefined
+  const isAsking = result === undefined && task === undefined
+  const selected = useSelection(isAsking ? action.selection : undefined, setError)
+  const total = selected?.next === undefined ? selected?.total : undefined
+  const isSelecting = action.selection !== undefined && !isNamed(selected)
   const { answer: cluster } = useLive<ClusterAnswer>('cluster')
   useEffect(() => dialog.current?.showModal(), [])
   const finish = (text: string): void => {
@@ -119,14 +125,16 @@ function Question({ action, close }: QuestionProps): VNode {
     }
     setIsRunning(false)
   }
-  const question = typeof action.question === 'string' ? action.question : action.question(total)
-  const facts = { Cluster: cluster?.cluster ?? '', ...action.facts, ...(selected && { Messages: count(total) }) }
+  const question = typeof action.question === 'string' ? action.question : action.question(inWords(action, selected))
+  const facts = {
+    Cluster: cluster?.cluster ?? '',
+    ...action.facts,
+    ...(total !== undefined && { Messages: count(total) }),
+  }
   const isTyped = typed.confirm === action.confirm && asks.every((asked) => isValid(asked, typed[asked.name]))
-  const title = isCounting ? 'Counting the messages…' : question
-  const isAsking = result === undefined && task === undefined
   return (
     <dialog ref={dialog} aria-labelledby="question" onClose={close}>
-      <h2 id="question">{result ?? (task === undefined ? title : 'The action has begun.')}</h2>
+      <h2 id="question">{result ?? (task === undefined ? question : 'The action has begun.')}</h2>
       <Facts facts={facts} />
       {task !== undefined && result === undefined && <Progress action={action} id={task} finish={finish} />}
       {isAsking &&
@@ -147,10 +155,10 @@ function Question({ action, close }: QuestionProps): VNode {
           <button
             type="button"
             class={action.isDangerous ? 'dangerous' : 'main'}
-            disabled={isRunning || isCounting || !isTyped}
+            disabled={isRunning || isSelecting || !isTyped}
             onClick={() => void run()}
           >
-            {selected === undefined ? action.label : (action.answer?.(total) ?? action.label)}
+            {total === undefined ? action.label : (action.answer?.(total) ?? action.label)}
           </button>
         )}
       </form>
@@ -231,7 +239,18 @@ function isValid({ isJson, isNeeded, pattern = /./s }: Asked, text = ''): boolea
   }
 }
 
-/** Counts the messages of an action once. Returns undefined until all are counted. */
+/** Whether `shown` names all messages of the action. A time does so before they are counted. */
+function isNamed(selected: SelectionAnswer | undefined): boolean {
+  return selected !== undefined && (selected.next === undefined || selected.shown.startsWith('until-'))
+}
+
+function inWords({ selection }: Action, selected: SelectionAnswer | undefined): string {
+  const noun = selection?.what === 'dead' ? 'dead letter' : 'message'
+  if (selected !== undefined && selected.next === undefined) return counted(selected.total, noun)
+  return selected?.total ? `at least ${counted(selected.total, noun)}` : `these ${noun}s`
+}
+
+/** Counts the messages of an action once. The answer has `next` while the count goes on. */
 function useSelection(query: Query | undefined, failed: (error: ApiError) => void): SelectionAnswer | undefined {
   const [selected, setSelected] = useState<SelectionAnswer>()
   useEffect(() => {
@@ -239,11 +258,11 @@ function useSelection(query: Query | undefined, failed: (error: ApiError) => voi
     const countAll = async (): Promise<void> => {
       let all: SelectionAnswer | undefined
       do {
-        const more = { ...query, after: all?.next, shown: all?.shown }
+        const more = { ...query, quick: true, after: all?.next, shown: all?.shown }
         const some = await call<SelectionAnswer>('GET', 'selection', more, { signal: stop.signal })
         all = { ...some, total: some.total + (all?.total ?? 0) }
+        setSelected(all)
       } while (all.next !== undefined)
-      setSelected(all)
     }
     if (query !== undefined) countAll().catch((cause: unknown) => stop.signal.aborted || failed(cause as ApiError))
     return () => stop.abort()
@@ -259,7 +278,8 @@ function perform(
 ): Promise<ChangedSome & { readonly id?: string }> {
   const options = action.body === undefined ? {} : { body: action.body(typed) }
   const parameters = action.asks === undefined || action.body !== undefined ? {} : typed
-  const range = selected === undefined || action.isWhole ? {} : { limit: selected.total, background: true }
+  const limit = selected?.next === undefined ? selected?.total : undefined
+  const range = selected === undefined || action.isWhole ? {} : { limit, background: true }
   const query = { ...action.query, ...parameters, shown: selected?.shown, ...range }
   return call(action.method ?? 'POST', action.path, query, options)
 }

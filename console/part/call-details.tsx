@@ -47,7 +47,13 @@ export function Outcome({ call: { outcome, events } }: { readonly call: Call }):
   )
 }
 
-export function CallDetails({ run, call }: { readonly run: RunPlace; readonly call: Call }): VNode {
+interface DetailsProps {
+  readonly run: RunPlace
+  readonly call: Call
+  readonly mayFork: boolean
+}
+
+export function CallDetails({ run, call, mayFork }: DetailsProps): VNode {
   const { key, kind, events, start } = call
   const [most, setMost] = useState(ATTEMPTS)
   const child = events[0]?.child
@@ -77,7 +83,7 @@ export function CallDetails({ run, call }: { readonly run: RunPlace; readonly ca
           </Fact>
         )}
       </dl>
-      {kind === 'step' && events.length > 0 && <ForkButton run={run} call={call} />}
+      {mayFork && <ForkButton run={run} call={call} />}
       {shown.slice(0, most).map((event, at) => (
         <EventContent
           key={`${event.index} ${event.at}`}

@@ -23,6 +23,7 @@ export function Causes({ answer: { items, total, read, isPartial }, chosen, choo
   const columns: readonly Column<CauseItem>[] = [
     {
       title: 'Cause',
+      isProse: true,
       cell: (item) => (
         <button
           type="button"

@@ -36,6 +36,7 @@ export interface Unit {
 const MESSAGES: Unit = { format: amount, least: 4 }
 
 const HEIGHT_PX = 150
+const TICK_SECONDS = [1, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14_400, 21_600, 43_200]
 
 /** Counts changes between light and dark colours, because a canvas does not follow the style sheet. */
 export const scheme = signal(0)
@@ -61,7 +62,13 @@ export function Chart({ title, times, lines, silent, unit = MESSAGES, isQuantile
     }
   }, [looks])
   useEffect(() => {
-    plot.current?.setData([times.map((time) => time / 1000), ...lines.map(({ values }) => [...values])])
+    const first = times.findIndex((_, at) => lines.some(({ values }) => typeof values[at] === 'number'))
+    // An axis needs two times.
+    const from = Math.max(0, Math.min(first, times.length - 2))
+    plot.current?.setData([
+      times.slice(from).map((time) => time / 1000),
+      ...lines.map(({ values }) => values.slice(from)),
+    ])
   }, [times, looks])
   return (
     <figure class="chart">
@@ -102,14 +109,24 @@ function optionsOf(parent: HTMLElement, lines: readonly Line[], unit: Unit, isQu
   return {
     width: parent.clientWidth,
     height: HEIGHT_PX,
-    padding: [8, 16, 0, 0],
+    padding: [8, 24, 0, 0],
     legend: { show: false },
     cursor: { y: false, points: { size: 5 } },
     tzDate: (seconds) =>
       zone.peek() === 'UTC' ? Plot.tzDate(new Date(seconds * 1000), 'UTC') : new Date(seconds * 1000),
     scales: { y: { range: (_, __, most) => [0, Math.max(unit.least, most * 1.1)] } },
     axes: [
-      { ...axis, grid: { show: false }, size: 22, space: 72, values: '{HH}:{mm}' },
+      {
+        ...axis,
+        grid: { show: false },
+        size: 22,
+        space: 72,
+        incrs: TICK_SECONDS,
+        values: [
+          [60, '{HH}:{mm}'],
+          [1, '{HH}:{mm}:{ss}'],
+        ],
+      },
       { ...axis, size: 52, space: 36, values: (_, marks) => marks.map(unit.format) },
     ],
     series: [

@@ -7,10 +7,11 @@ import type { RunEventItem } from '../../src/tool/server/schema/answer/workflows
 type FailureRecord = NonNullable<RunEventItem['error']>
 
 export function ErrorText({ error }: { readonly error: FailureRecord | MessageItem['error'] }): VNode {
-  const { name, message, code, stack, causes = [], errors = [], issues } = error as FailureRecord
+  const { name, message, code, status, stack, causes = [], errors = [], issues } = error as FailureRecord
   const lines = [
     `${name}: ${message}`,
     code === undefined ? [] : `Code: ${code}`,
+    status === undefined ? [] : `Status: ${status}`,
     causes.map((cause) => `Caused by ${cause}`),
     errors,
     issues === undefined ? [] : JSON.stringify(issues, null, 2),
@@ -27,10 +28,14 @@ export function ErrorText({ error }: { readonly error: FailureRecord | MessageIt
 /** Shows only the class and the code of an error until the user asks for its text. */
 export function ErrorLine({ errorKind, error }: Pick<MessageItem, 'errorKind'> & { readonly error?: unknown }): VNode {
   if (error === undefined) return errorKind === undefined ? <span class="none">–</span> : <span>{errorKind}</span>
-  const { name, message, code } = error as FailureRecord
+  const { name, message } = error as FailureRecord
   return (
     <span title={message}>
-      {name}: {message} <small class="code">{code}</small>
+      {name}: {message} <small class="code">{codesOf(error as FailureRecord)}</small>
     </span>
   )
+}
+
+export function codesOf({ code, status }: FailureRecord): string {
+  return [...new Set([code ?? [], status ?? []].flat().map(String))].join(' ')
 }

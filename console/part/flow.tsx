@@ -79,6 +79,7 @@ function columnsOf(present: MessagePlace, last: number): readonly Column<Row>[] 
     },
     {
       title: 'Result or error',
+      isProse: true,
       cell: (row) => (row.state === 'done' ? <ValueLine {...row} /> : <ErrorLine {...row} />),
     },
   ]

@@ -9,7 +9,7 @@ import { duration } from '../time.ts'
 import { ErrorLine } from './error-text.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { Filter, Menu, TimeFilter } from './filter.tsx'
-import { Key, MessageLink, MessageState, REASONS, showsPayloads } from './message-state.tsx'
+import { Key, keyWidth, MessageLink, MessageState, REASONS, showsPayloads } from './message-state.tsx'
 import { PageButtons } from './page-buttons.tsx'
 import { type Column, Table } from './table.tsx'
 import { Empty, Time } from './text.tsx'
@@ -73,8 +73,12 @@ function columnsOf(queue: string, items: readonly FinishedItem[]): readonly Colu
   const columns: readonly (Column<FinishedItem> | false)[] = [
     { title: 'Message', width: 154, cell: ({ id }) => <MessageLink queue={queue} id={id} /> },
     { title: 'Outcome', width: 104, cell: ({ state }) => <MessageState state={state === 'dead' ? state : 'done'} /> },
-    items.some(({ key }) => key !== '') && { title: 'Key', width: 130, cell: ({ key }) => <Key>{key}</Key> },
-    { title: isOpen ? 'Result or error' : 'Error', cell: (item) => <Ending {...item} /> },
+    items.some(({ key }) => key !== '') && {
+      title: 'Key',
+      width: keyWidth(items),
+      cell: ({ key }) => <Key>{key}</Key>,
+    },
+    { title: isOpen ? 'Result or error' : 'Error', isProse: true, cell: (item) => <Ending {...item} /> },
     isOpen && { title: 'Payload', cell: (item) => <ValueLine {...item} /> },
     { title: 'Attempts', isNumber: true, width: 76, cell: ({ attempts }) => attempts },
     { title: 'Took', isNumber: true, width: 84, cell: (item) => tookOf(item) ?? <span class="none">–</span> },

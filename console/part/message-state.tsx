@@ -53,6 +53,11 @@ export function Key({ children }: { readonly children: string | undefined }): VN
   return children ? <span class="code">{children}</span> : <span class="none">–</span>
 }
 
+/** The width of a column that shows keys such as e-mail addresses in one line. */
+export function keyWidth(items: readonly { readonly key: string }[]): number {
+  return Math.min(280, Math.max(60, ...items.map(({ key }) => 12 + 7.3 * key.length)))
+}
+
 export function PayloadSwitch(): VNode {
   const isOpen = showsPayloads.value
   return (
@@ -62,11 +67,7 @@ export function PayloadSwitch(): VNode {
   )
 }
 
-export function RetryButton({
-  queue,
-  id,
-  isDisabled = false,
-}: MessagePlace & { readonly isDisabled?: boolean }): VNode {
+export function RetryButton({ queue, id, isHidden = false }: MessagePlace & { readonly isHidden?: boolean }): VNode {
   const action: Action = {
     label: 'Retry',
     question: 'Deliver this message now?',
@@ -75,7 +76,7 @@ export function RetryButton({
     query: { queue, id },
     done: (changed) => (changed === 0 ? 'The message is gone, or a worker has it.' : 'The message waits for a worker.'),
   }
-  return <ActionButton isDisabled={isDisabled || !isGranted('admin', 'queue', queue)} action={action} />
+  return <ActionButton isHidden={isHidden} isDisabled={!isGranted('admin', 'queue', queue)} action={action} />
 }
 
 interface AddProps {

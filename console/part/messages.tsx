@@ -17,13 +17,23 @@ import { ErrorLine } from './error-text.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { Choice, Filter, Menu } from './filter.tsx'
 import { History } from './history.tsx'
-import { Key, LATEST_MS, MessageLink, PayloadSwitch, REASONS, RetryButton, showsPayloads } from './message-state.tsx'
+import {
+  Key,
+  keyWidth,
+  LATEST_MS,
+  MessageLink,
+  PayloadSwitch,
+  REASONS,
+  RetryButton,
+  showsPayloads,
+} from './message-state.tsx'
 import { PageButtons } from './page-buttons.tsx'
 import { type Column, Table } from './table.tsx'
 import { Count, Empty, Time } from './text.tsx'
 import { LINE_CHARACTERS, ValueLine } from './value.tsx'
 
-const LIMIT = 50
+/** A longer page would push the charts far down. */
+const LIMIT = 25
 
 interface MessagesProps {
   readonly queue: string
@@ -44,7 +54,7 @@ export function Messages({ queue, counts }: MessagesProps): VNode {
   const cause = hasCauses ? given[`${state}Cause`] : undefined
   const filters = { queue, filter, ...(state === 'dead' && { reason, error: given.error }) }
   const payloads = showsPayloads.value || undefined
-  const range = { after, limit: LIMIT, payloads, valueLimit: LINE_CHARACTERS }
+  const range = { order: 'time', after, limit: LIMIT, payloads, valueLimit: LINE_CHARACTERS }
   const { answer, error, isFormer } = useLive<MessagesAnswer>(
     isHistory ? undefined : `messages?${queryText({ ...filters, state, cause, ...range })}`,
   )
@@ -136,7 +146,6 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
     reason && `reason ${reason}`,
     cause && `cause “${causeName ?? cause}”`,
   ].filter(Boolean)
-  const letters = (number: number): string => counted(number, 'dead letter')
   const common = {
     facts: { Queue: queue, Filter: chosen.join(', ') || 'none' },
     selection: { ...selection, what: 'dead' },
@@ -152,7 +161,7 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
         action={{
           ...common,
           label: `Send back ${least}${count(total)}`,
-          question: (number) => `Send ${letters(number)} back to the queue?`,
+          question: (letters) => `Send ${letters} back to the queue?`,
           answer: (number) => `Send back ${count(number)}`,
           done: (changed) => `${counted(changed, 'message')} sent back.`,
         }}
@@ -163,7 +172,7 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
           action={{
             ...common,
             label: 'Move',
-            question: (number) => `Move ${letters(number)} to another queue?`,
+            question: (letters) => `Move ${letters} to another queue?`,
             asks: [{ label: 'Name of the other queue', name: 'to' }],
             done: (changed) => `${counted(changed, 'message')} moved.`,
           }}
@@ -174,7 +183,7 @@ function DeadLetterActions({ selection, causeName, answer }: ActionsProps): VNod
         action={{
           ...common,
           label: 'Delete',
-          question: (number) => `Delete ${letters(number)} for good?`,
+          question: (letters) => `Delete ${letters} for good?`,
           path: 'queue/purge',
           query: { ...common.query, what: 'dead' },
           isDangerous: true,
@@ -196,11 +205,15 @@ function MessageList({ queue, state, answer }: ListProps): VNode {
   if (total === 0 && next === undefined && !address.value.query.has('after')) return <Empty>No message fits.</Empty>
   return (
     <>
+      {answer.isOrderPartial === true && (
+        <p class="note">The list is too long to sort at once, so it is sorted in sections.</p>
+      )}
       <Table caption="Messages" columns={columnsOf(queue, state, items)} items={items} keyOf={({ id }) => id} />
       <p class="pages">
         {items.length < total && `${count(items.length)} of `}
         {answer.isTotalMinimum === true && 'at least '}
         {counted(total, 'message')}
+        {total > 1 && (state === 'dead' ? ', latest first' : ', oldest first')}
         <PageButtons next={next} />
       </p>
     </>
@@ -220,8 +233,12 @@ function columnsOf(queue: string, state: string, items: readonly MessageItem[]):
         </>
       ),
     },
-    items.some(({ key }) => key !== '') && { title: 'Key', width: 130, cell: ({ key }) => <Key>{key}</Key> },
-    hasErrors && { title: 'Latest error', cell: (item) => <ErrorLine {...item} /> },
+    items.some(({ key }) => key !== '') && {
+      title: 'Key',
+      width: keyWidth(items),
+      cell: ({ key }) => <Key>{key}</Key>,
+    },
+    hasErrors && { title: 'Latest error', isProse: true, cell: (item) => <ErrorLine {...item} /> },
     showsPayloads.value && { title: 'Payload', cell: (item) => <ValueLine {...item} /> },
     { title: 'Failures', isNumber: true, width: 76, cell: ({ attempts }) => <Count value={attempts} /> },
     ...(STATE_COLUMNS[state] ?? [SENT]),

@@ -1,4 +1,4 @@
-/** The actions on a run. A button is disabled if the run's state or the token does not allow its action. */
+/** The actions on a run. A button is absent if the run's state bars its action, and disabled if the token does. */
 
 import type { VNode } from 'preact'
 import type { RunAnswer } from '../../src/tool/server/schema/answer/workflows.ts'
@@ -8,15 +8,20 @@ import { type Call, titleOf, waitsOf } from '../calls.ts'
 import { type Action, ActionButton } from './action.tsx'
 import { hasEnded, type RunPlace } from './run-state.tsx'
 
-export function RunActions({ run }: { readonly run: RunAnswer }): VNode {
+export function RunActions({ run, isCancelled }: { readonly run: RunAnswer; readonly isCancelled: boolean }): VNode {
   const { workflow, state } = run
   const isOpen = !hasEnded(state)
-  const mayOrder = isOpen && isGranted('admin', 'workflow', workflow)
+  const mayOrder = isGranted('admin', 'workflow', workflow)
   return (
     <div class="buttons">
-      <ActionButton isDisabled={!isOpen || !isGranted('write', 'workflow', workflow)} action={signalling(run)} />
       <ActionButton
-        isDisabled={!mayOrder || (state !== 'paused' && state !== 'stuck')}
+        isHidden={!isOpen}
+        isDisabled={!isGranted('write', 'workflow', workflow)}
+        action={signalling(run)}
+      />
+      <ActionButton
+        isHidden={state !== 'paused' && state !== 'stuck'}
+        isDisabled={!mayOrder}
         action={{
           ...about(run, 'resume', 'The run tries again where it has stopped.'),
           label: 'Resume',
@@ -25,6 +30,7 @@ export function RunActions({ run }: { readonly run: RunAnswer }): VNode {
         }}
       />
       <ActionButton
+        isHidden={!isOpen || isCancelled}
         isDisabled={!mayOrder}
         action={{
           ...about(run, 'cancel', 'The run stops, cancels its children and undoes its steps.'),
@@ -36,6 +42,7 @@ export function RunActions({ run }: { readonly run: RunAnswer }): VNode {
         }}
       />
       <ActionButton
+        isHidden={!isOpen}
         isDisabled={!mayOrder}
         action={{
           ...about(run, 'kill', 'The run and its children end at once. No step is undone.'),

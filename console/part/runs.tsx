@@ -7,6 +7,7 @@ import { address, linkTo, queryText } from '../address.ts'
 import { useLive } from '../api/live.ts'
 import { counted } from '../number.ts'
 import { duration } from '../time.ts'
+import { codesOf } from './error-text.tsx'
 import { Failed, Missing } from './failure.tsx'
 import { Choice, Filter, Menu, TimeFilter } from './filter.tsx'
 import { PageButtons } from './page-buttons.tsx'
@@ -109,10 +110,11 @@ const COLUMNS: readonly Column<RunItem>[] = [
 
 const ERROR_COLUMN: Column<RunItem> = {
   title: 'Error',
+  isProse: true,
   cell: ({ error }) =>
     error && (
       <span title={error.message}>
-        {error.message} <small class="code">{error.code}</small>
+        {error.message} <small class="code">{codesOf(error)}</small>
       </span>
     ),
 }

@@ -1,5 +1,6 @@
 /** A real table of any length: it renders the rows that are on the screen, and keeps their place free for all others. */
 
+import { signal } from '@preact/signals'
 import type { ComponentChildren, RefObject, VNode } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { address, changeList } from '../address.ts'
@@ -11,6 +12,8 @@ export interface Column<Item> {
   /** The name of this column in the address and in requests; absent if the table cannot be sorted by it. */
   readonly sort?: string
   readonly isNumber?: boolean
+  /** Whether the cells have sentences, such as errors. They wrap, and on a phone they get a row of their own. */
+  readonly isProse?: boolean
   /** The width of the column in pixels. Columns without a width share the rest. */
   readonly width?: number
   readonly cell: (item: Item) => ComponentChildren
@@ -18,6 +21,8 @@ export interface Column<Item> {
 
 interface TableProps<Item> {
   readonly caption: string
+  /** Whether the columns widen to fit their content. */
+  readonly isFitted?: boolean
   readonly columns: readonly Column<Item>[]
   readonly items: readonly Item[]
   readonly keyOf: (item: Item) => string
@@ -44,18 +49,33 @@ const MARGIN_ROWS = 12
 const SHORT_ROWS = 120
 const POINTER_MS = 8_000
 
+const PHONE = matchMedia('(max-width: 760px)')
+const isPhone = signal(PHONE.matches)
+
+PHONE.addEventListener('change', () => {
+  isPhone.value = PHONE.matches
+})
+
 export function Table<Item>(props: TableProps<Item>): VNode {
-  const { columns, offset = 0, total = props.items.length, onRange, detail } = props
+  const { offset = 0, total = props.items.length, onRange, detail } = props
+  const apart = isPhone.value ? props.columns.slice(1).find(({ isProse }) => isProse) : undefined
+  const columns = props.columns.filter((column) => column !== apart)
   const body = useRef<HTMLTableSectionElement>(null)
   const range = useVisible(body, total)
-  const { first, end } = total <= SHORT_ROWS || detail !== undefined ? { first: 0, end: total } : range
+  // Only the rows of a whole table may differ in their height.
+  const isWhole = total <= SHORT_ROWS || detail !== undefined || props.columns.some(({ isProse }) => isProse)
+  const { first, end } = isWhole ? { first: 0, end: total } : range
   const items = useSteady(props, body)
   useEffect(() => onRange?.(range), [range.first, range.end])
   const least = columns.reduce((sum, { width = LEAST_PX }) => sum + width, 0)
   const shown = Array.from({ length: Math.max(0, end - first) }, (_, at) => first + at)
   return (
     <div class="broad">
-      <table aria-rowcount={total + 1} style={{ '--least': `${least}px` }}>
+      <table
+        class={`${isWhole ? 'whole' : ''} ${props.isFitted ? 'fitted' : ''}`}
+        aria-rowcount={total + 1}
+        style={{ '--least': `${least}px` }}
+      >
         <caption class="unseen">{props.caption}</caption>
         <colgroup>
           {columns.map(({ title, width }) => (
@@ -70,7 +90,8 @@ export function Table<Item>(props: TableProps<Item>): VNode {
             if (item === undefined) return <Gap key={`row ${index}`} rows={1} />
             const key = props.keyOf(item)
             const row = <Row key={key} item={item} index={index} columns={columns} />
-            const below = detail?.(item)
+            const prose = apart?.cell(item)
+            const below = prose ? <div class="prose">{prose}</div> : detail?.(item)
             return below === undefined
               ? row
               : [row, <Below key={`${key} below`} columns={columns.length} content={below} />]
@@ -125,8 +146,8 @@ interface RowProps<Item> {
 function Row<Item>({ item, index, columns }: RowProps<Item>): VNode {
   return (
     <tr aria-rowindex={index + 2}>
-      {columns.map(({ title, isNumber, cell }, at) => {
-        const style = isNumber ? 'number' : ''
+      {columns.map(({ title, isNumber, isProse, cell }, at) => {
+        const style = isNumber ? 'number' : isProse ? 'prose' : ''
         return at === 0 ? (
           <th key={title} scope="row" class={style}>
             {cell(item)}

@@ -5,7 +5,7 @@ import { useMemo } from 'preact/hooks'
 import type { RunAnswer, RunEventItem } from '../../src/tool/server/schema/answer/workflows.ts'
 import { address, changeQuery, linkTo } from '../address.ts'
 import { freshAt } from '../api/live.ts'
-import { type Call, callsOf, isFailure, titleOf, waitsOf } from '../calls.ts'
+import { type Call, callsOf, isFailure, mayFork, titleOf, waitsOf } from '../calls.ts'
 import { duration } from '../time.ts'
 import { CallDetails, Outcome } from './call-details.tsx'
 import { Choice, Filter } from './filter.tsx'
@@ -92,7 +92,9 @@ export function Timeline({ run, events, isPartial }: TimelineProps): VNode {
             <Table caption="Timeline" columns={columnsOf(axis)} items={shown} keyOf={({ key }) => key} />
           )}
         </div>
-        {chosen !== undefined && <CallDetails key={chosen.key} run={run} call={chosen} />}
+        {chosen !== undefined && (
+          <CallDetails key={chosen.key} run={run} call={chosen} mayFork={mayFork(chosen, events)} />
+        )}
       </div>
     </section>
   )

@@ -40,7 +40,7 @@ export function ValueLine({ value, valueStart, valueBytes }: LineProps): VNode {
   const text = valueStart === undefined ? JSON.stringify(value)?.slice(0, LINE_CHARACTERS) : `${valueStart}…`
   if (text === undefined) return <span class="none">–</span>
   return (
-    <span class="code" title={text}>
+    <span class="code excerpt" title={text}>
       {text}
     </span>
   )

@@ -200,6 +200,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
 
   test('the console cancels and kills a run only after a question, and shows the undo steps', async () => {
     const cancelled = await showOrder('cancelled')
+    expect(await button('Resume').count()).toBe(0)
     await button('Cancel the run').click()
     await button('Keep the run').click()
     expect((await cancelled.history()).map(({ type }) => type)).not.toContain('cancel')
@@ -207,7 +208,15 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await confirm('Cancel the run', 'The run is told to stop.')
     await page.getByRole('row', { name: 'undo reserve done' }).waitFor()
     await page.getByRole('status').getByText('The state of the run is now: cancelled.').waitFor({ state: 'attached' })
-    expect(await button('Kill').isDisabled()).toBe(true)
+    expect(await page.getByRole('button', { name: /signal|Resume|Cancel|Kill/ }).count()).toBe(0)
+    for (const [step, forks] of [
+      ['reserve', 1],
+      ['charge', 0],
+    ] as const) {
+      await page.getByRole('link', { name: `step ${step}` }).click()
+      await page.getByRole('heading', { name: step }).waitFor()
+      expect(await button('Fork from this step').count()).toBe(forks)
+    }
     const killed = await showOrder('killed')
     await button('Kill').click()
     await confirm('Kill', 'The run is killed.')

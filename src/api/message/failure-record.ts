@@ -11,6 +11,8 @@ export interface FailureRecord {
   readonly message: string
   /** The error's `code`, if it has one. */
   readonly code?: string
+  /** The status code of HTTP or SMTP, such as 503, if the error, its `response` or one of its causes has one. */
+  readonly status?: number
   /** The error's stack trace. It is left out if the record would be too large. */
   readonly stack?: string
   /** One line for each cause, outermost first. */
@@ -29,6 +31,7 @@ const STACK_LIMIT = 1500
 const LINE_LIMIT = 256
 const MOST_CAUSES = 4
 const MOST_ERRORS = 16
+const STATUS_FIELDS = ['status', 'statusCode', 'httpStatusCode', 'responseCode']
 /**
  * The number of issues and errors in a record. If the record is too large, it is built again with fewer: at most 16,
  * then 4, then 1.
@@ -49,8 +52,9 @@ export function failureRecord(thrown: unknown): FailureRecord {
   return {
     ...headOf(thrown),
     ...(typeof code === 'string' || typeof code === 'number' ? { code: cut(String(code), 64) } : {}),
+    ...defined({ status: [thrown, ...causes].map(statusOf).find(Boolean) }),
     ...(typeof stack === 'string' ? { stack: cut(stack, STACK_LIMIT) } : {}),
-    ...(causes.length > 0 ? { causes } : {}),
+    ...(causes.length > 0 ? { causes: causes.map(lineOf) } : {}),
     ...(isList(errors) ? { errors: errors.slice(0, MOST_ERRORS).map(lineOf) } : {}),
     ...(issues === undefined ? {} : { issues }),
   }
@@ -108,14 +112,21 @@ function headOf(thrown: object): { readonly name: string; readonly message: stri
   return { name: 'object', message: cut(jsonText(thrown) ?? textOf(thrown), MESSAGE_LIMIT) }
 }
 
-function causesOf(thrown: object): string[] {
-  const lines: string[] = []
+function causesOf(thrown: object): unknown[] {
+  const causes: unknown[] = []
   let cause = field(thrown, 'cause')
-  while (cause !== undefined && lines.length < MOST_CAUSES) {
-    lines.push(lineOf(cause))
+  while (cause !== undefined && causes.length < MOST_CAUSES) {
+    causes.push(cause)
     cause = typeof cause === 'object' && cause !== null ? field(cause, 'cause') : undefined
   }
-  return lines
+  return causes
+}
+
+function statusOf(thrown: unknown): number | undefined {
+  const error: object = Object(thrown)
+  return [error, field(error, 'response'), field(error, '$metadata')]
+    .flatMap((holder) => STATUS_FIELDS.map((name) => field(Object(holder), name)))
+    .find((status): status is number => Number.isInteger(status) && Number(status) >= 200 && Number(status) < 600)
 }
 
 /** Describes an error in one line, with those that an `AggregateError` holds. */

@@ -125,8 +125,8 @@ export function tidy(draft: Draft, isKill: boolean, values: RunValues): boolean 
 /** Leaves a run in a state that people see. Its steps do not execute any more, so they hold no places. */
 export function halt(draft: Draft, state: 'paused' | 'stuck', cause: unknown, values: RunValues): void {
   const { head } = draft
-  const { name, message, code } = failureRecord(cause)
-  const error = encodeFailure({ name, message, code })
+  const { name, message, code, status } = failureRecord(cause)
+  const error = encodeFailure({ name, message, code, status })
   if (head === undefined || hasEnded(head) || !releaseSteps(draft, values)) return
   if (head.state !== state || !equalBytes(head.error, error)) draft.change({ state, error, waitsFor: [] })
 }

@@ -66,14 +66,14 @@ export class RunValues {
 
   /** Encodes anything that was thrown. Of an error that cannot be stored as a whole, the fields that can be stay. */
   encodeError(thrown: unknown): Uint8Array {
-    const { name, message, code, stack } = failureRecord(thrown)
+    const { name, message, code, status, stack } = failureRecord(thrown)
     const classes = tried(() => classNamesOf(thrown)) ?? []
     const encode = (error: unknown): Uint8Array => this.#errors.encode([error, classes, stack], ERROR_LIMIT_BYTES)
     try {
       return encode(thrown)
     } catch {
       const errorWith = (fields?: object): Error =>
-        Object.assign(new Error(message), fields, { name }, code && { code })
+        Object.assign(new Error(message), status && { status }, fields, { name }, code && { code })
       const fields = (): object => storableFields(thrown, this.#errors, FIELDS_LIMIT_BYTES)
       return tried(() => encode(errorWith(fields()))) ?? encode(errorWith())
     }

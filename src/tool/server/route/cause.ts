@@ -6,8 +6,15 @@ import { hashText } from '../../../base/binary/hash.ts'
 import type { CauseItem } from '../schema/answer/queues.ts'
 import { kindOf } from '../schema/message.ts'
 
-/** Matches an HTTP status, which stays, and each other word. */
-const WORD = /\b((?:HTTP|status|code)\W{1,3}\d{3})\b|[\p{L}\d_@+-]+(?:[.:]+[\p{L}\d_@+-]+)*/giu
+const WORD = /[\p{L}\d_@+-]+(?:[.:]+[\p{L}\d_@+-]+)*/gu
+const WORD_OR_GAP = new RegExp(`…|${WORD.source}`, 'gu')
+/** Matches a status code, also in words such as `status:503`, `HTTP_503` and SMTP's `550-5.1.1`. */
+const STATUS = /^(?:(?:http|status|code)[_:-]?)*[1-5]\d\d(?:-\d\.[\d.]+)?$/i
+/** These texts before or after a number tell a status code from an id. */
+const BEFORE_STATUS =
+  /(?:^|https?(?:\/[\d.]+)?|smtp|status|code|error|respon[ds]\w*|returned|answered|replied|said|received|got|failed|with|[-=]>|\/\S*[: ] ?|[([])\W{0,3}$/i
+const AFTER_STATUS = /^ \(?(?:[A-Z][a-z]|\d\.\d\.\d)/
+const UNIT = /^ ?(?:ms|s|bytes|rows|items)\b/
 
 /** Names the cause of a message by a hash, which tells nothing of the error's text. */
 export function causeOf({ death, lastError }: InspectedQueueMessage): string {
@@ -35,14 +42,13 @@ export class Causes {
     const cause = causeOf(message)
     const known = this.#items.get(cause)
     const text = this.#payloads ? lastError?.message : undefined
-    const isAlike = known === undefined || known.message === text
     this.#items.set(cause, {
       cause,
       count: (known?.count ?? 0) + 1,
       ...defined({
         death,
         errorKind: lastError && kindOf(lastError),
-        message: isAlike ? text : text && patternOf(text),
+        message: text && commonOf(String(text), known?.message),
         lastDiedAt: diedAt && Math.max(diedAt, known?.lastDiedAt ?? 0),
       }),
     })
@@ -50,5 +56,22 @@ export class Causes {
 }
 
 function patternOf(message: unknown): string {
-  return String(message).replace(WORD, (word, status) => (status === undefined && /[\d@]/.test(word) ? '…' : word))
+  const text = String(message)
+  return text.replace(WORD, (word, at: number) => (/[\d@]/.test(word) && !isStatus(word, text, at) ? '…' : word))
+}
+
+function isStatus(word: string, text: string, at: number): boolean {
+  if (!STATUS.test(word)) return false
+  const [before, after] = [text.slice(Math.max(0, at - 64), at), text.slice(at + word.length)]
+  if (/\D/.test(word)) return true
+  if (/[/#]$/.test(before) || UNIT.test(after)) return false
+  return BEFORE_STATUS.test(before) || AFTER_STATUS.test(after)
+}
+
+/** Keeps the words that two messages of one cause share. */
+function commonOf(text: string, other = text): string {
+  if (text === other) return text
+  const words = other.match(WORD_OR_GAP) ?? []
+  let at = 0
+  return text.replace(WORD_OR_GAP, (word) => (word === words[at++] ? word : '…'))
 }

@@ -12,6 +12,7 @@ import { notFound, PAYLOADS, QUEUE, queueNamed } from '../service/dataset.ts'
 import { FlowTree } from '../service/flow-tree.ts'
 import { Causes } from './cause.ts'
 import { PageBuilder } from './list.ts'
+import { pageByTime } from './message-order.ts'
 import { type Routes, route } from './route.ts'
 import { isSelected, SELECTION_FIELDS } from './selection.ts'
 
@@ -38,15 +39,23 @@ export const MESSAGE_ROUTES: Routes = {
       state: choice('Which messages; `leased` are those that workers have.', 'waiting', 'delayed', 'dead', 'leased'),
       ...FILTERS,
       cause: SELECTION_FIELDS.cause,
+      order: choice(
+        'By shard and id, or by time: the latest dead letter first, and the oldest other message.',
+        'id',
+        'time',
+      ),
       after: optionalText('Only messages after this one: `next` of the previous page.'),
       limit: integer('The most messages to return.', 1, 1_000, 100),
       valueLimit: VALUE_LIMIT,
       payloads: PAYLOADS,
     },
-    answer: async ({ troupe }, { query, options }) => {
+    answer: async ({ troupe, clock }, { query, options }) => {
       const { state, after, limit, payloads, filter, reason, error, cause } = query
       const queue = troupe.queue(queueNamed(query.queue))
       const isWhole = (filter ?? reason ?? error ?? cause) === undefined
+      const itemOf = (message: InspectedQueueMessage): MessageItem => messageItem(message, payloads, query.valueLimit)
+      const fits = isWhole ? undefined : (message: InspectedQueueMessage): boolean => isSelected(message, query)
+      if (query.order === 'time') return pageByTime({ queue, state, after, limit, fits, itemOf }, options, clock)
       const range = { state, limit: isWhole ? limit + 1 : MOST_READ, ...defined({ after }) }
       const page = new PageBuilder<MessageItem>(limit)
       let [read, total] = [0, 0]
@@ -57,7 +66,7 @@ export const MESSAGE_ROUTES: Routes = {
         last = message.id
         if (!isSelected(message, query)) continue
         total += 1
-        if (!page.isFull) page.add(messageItem(message, payloads, query.valueLimit))
+        if (!page.isFull) page.add(itemOf(message))
         else next ??= page.items.at(-1)?.id
         if (isWhole && next !== undefined) break
       }

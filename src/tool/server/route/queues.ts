@@ -3,13 +3,13 @@ import { invalidArgument } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { CallOptions, NamedQueueStats } from '../../../contract/contract.ts'
 import type { ChangedSome, QueueItem } from '../schema/answer/queues.ts'
-import { choice, optionalText, text } from '../schema/field.ts'
+import { choice, flag, optionalText, text } from '../schema/field.ts'
 import { notFound, QUEUE, queueNamed } from '../service/dataset.ts'
 import type { Services } from '../service/services.ts'
 import { isListed, listFields, pageOf } from './list.ts'
 import { type Route, type Routes, route } from './route.ts'
 import { scheduleItem } from './schedules.ts'
-import { changeSome, countSome, LIMIT, type Limited, removeSome, SELECTION_FIELDS } from './selection.ts'
+import { changeSome, countQuickly, countSome, LIMIT, type Limited, removeSome, SELECTION_FIELDS } from './selection.ts'
 import { SHOWN, Shown, type What } from './shown.ts'
 import { BACKGROUND, inPortions } from './tasks.ts'
 
@@ -50,9 +50,18 @@ export const QUEUE_ROUTES: Routes = {
   'GET /api/selection': route({
     summary: 'Counts messages, so that an action can change exactly these.',
     access: { right: 'read', kind: 'queue', name: 'queue' },
-    query: { queue: QUEUE, what: WHAT, ...SELECTION_FIELDS },
-    answer: ({ troupe, clock }, { query, options }) =>
-      countSome(troupe.queue(queueNamed(query.queue)), query, options, clock),
+    query: {
+      queue: QUEUE,
+      what: WHAT,
+      ...SELECTION_FIELDS,
+      quick: flag(
+        "Whether the first answer names more than 1,000 messages by the server's time, without reading them.",
+      ),
+    },
+    answer: ({ troupe, clock }, { query, options }) => {
+      const count = query.quick && query.after === undefined ? countQuickly : countSome
+      return count(troupe.queue(queueNamed(query.queue)), query, options, clock)
+    },
   }),
   'POST /api/queue/purge': route({
     summary: 'Removes messages for good.',

@@ -11,12 +11,14 @@ import { DEATHS } from '../../../native/format/command/queue.ts'
 import type { ChangedSome, SelectionAnswer } from '../schema/answer/queues.ts'
 import { type Field, integer, optionalText } from '../schema/field.ts'
 import { causeOf } from './cause.ts'
-import { messagesOf, SHOWN, Shown, type What } from './shown.ts'
+import { messagesOf, SHOWN, Shown, shownUntil, totalOf, type What } from './shown.ts'
 
 /** How long an action on dead letters goes on before it answers, so that no request takes long. */
 const LONGEST_MS: Millis = 2000
 /** How many messages are removed at the same time. */
 const MOST_AT_ONCE = 500
+/** The most messages that a quick count reads. */
+const MOST_QUICK = 1000
 
 export interface Selection {
   readonly reason: DeathReason | undefined
@@ -108,13 +110,25 @@ export async function countSome(
   const counted = new Shown(what, shown)
   let total = 0
   for await (const [message, next] of messagesOf(queue, what, { ...options, after })) {
-    if (isSelected(message, selection)) {
-      counted.add(message)
-      total++
-    }
+    if (isSelected(message, selection) && counted.add(message)) total++
     if (clock.now() >= end) return { total, shown: counted.toString(), next }
   }
   return { total, shown: counted.toString() }
+}
+
+/** Names many messages without reading them. With a filter, further requests count them. */
+export async function countQuickly(
+  queue: TroupeQueue<unknown>,
+  portion: Portion & { readonly what: What },
+  options: CallOptions,
+  clock: Clock,
+): Promise<SelectionAnswer> {
+  const { what, reason, filter, error, cause } = portion
+  const total = await totalOf(queue, what, options)
+  if (total <= MOST_QUICK) return countSome(queue, portion, options, clock)
+  const shown = shownUntil(clock.wallTime(), total)
+  if ((reason ?? filter ?? error ?? cause) === undefined) return { total, shown }
+  return { total: 0, shown, next: what === 'dead' ? 'dead' : 'waiting' }
 }
 
 /** Removes messages that were counted, for a limited time. */

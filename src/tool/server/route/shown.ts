@@ -1,15 +1,15 @@
 /**
  * Names the messages that a client has counted, so that its action leaves later ones alone. Ids and times grow within a
- * shard, so the highest id and the latest time of each shard name any number of messages.
+ * shard, so the highest id and the latest time of each shard name any number of messages. A client that cannot wait for
+ * a count names them by the server's time instead.
  */
 
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { badArgument } from '../../../base/argument.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
-import { messageId, readMessageId } from '../../../contract/convention/message.ts'
 import { type Field, optionalText } from '../schema/field.ts'
-import { peekListed } from '../service/messages.ts'
+import { idOf, partsOf, peekListed } from '../service/messages.ts'
 
 /** The states in the order in which messages pass through them, so that a scan meets a message that moves on. */
 const STATES = {
@@ -18,6 +18,7 @@ const STATES = {
   all: ['waiting', 'leased', 'delayed', 'dead'],
 } as const
 const MARK = /^(?:(\d{1,5})\.)?(\d{1,16})@(\d{1,16}(?:\.\d{1,16})?)$/
+const MOMENT = /^until-(\d{1,16})-(\d{1,16})$/
 
 export type What = keyof typeof STATES
 
@@ -28,23 +29,31 @@ export const SHOWN: Field<string | undefined> = optionalText(
 export class Shown {
   readonly #what: What
   readonly #marks = new Map<number | undefined, { readonly number: number; readonly time: number }>()
+  /** Stands instead of marks: a time, and how many messages the queue had then. */
+  readonly #moment: { readonly time: number; readonly total: number } | undefined
 
   constructor(what: What, text: string) {
     this.#what = what
-    for (const mark of text === 'none' ? [] : text.split(',')) {
+    const [, until, total] = MOMENT.exec(text) ?? []
+    this.#moment = until === undefined ? undefined : { time: Number(until), total: Number(total) }
+    for (const mark of text === 'none' || until !== undefined ? [] : text.split(',')) {
       const [, shard, number, time] = MARK.exec(mark) ?? []
       if (time === undefined) throw badArgument('shown', '`shown` of an answer of GET /api/selection', text)
       this.#marks.set(shard === undefined ? undefined : Number(shard), { number: Number(number), time: Number(time) })
     }
   }
 
-  add(message: InspectedQueueMessage): void {
+  /** Returns false for a message that is too late to be counted. */
+  add(message: InspectedQueueMessage): boolean {
+    if (this.#moment !== undefined) return this.has(message)
     const { shard, number } = partsOf(message.id)
     const mark = this.#marks.get(shard) ?? { number: 0, time: 0 }
     this.#marks.set(shard, { number: Math.max(mark.number, number), time: Math.max(mark.time, this.#timeOf(message)) })
+    return true
   }
 
   has(message: InspectedQueueMessage): boolean {
+    if (this.#moment !== undefined) return Math.floor(this.#timeOf(message)) <= this.#moment.time
     const { shard, number } = partsOf(message.id)
     const mark = this.#marks.get(shard)
     return mark !== undefined && number <= mark.number && this.#timeOf(message) <= mark.time
@@ -52,6 +61,7 @@ export class Shown {
 
   /** Whether the queue has no message that was sent later. Reads only the first message behind each mark. */
   async isAll(queue: TroupeQueue<unknown>, options: CallOptions): Promise<boolean> {
+    if (this.#moment !== undefined) return (await totalOf(queue, this.#what, options)) <= this.#moment.total
     const starts = [{}, ...Array.from(this.#marks, ([shard, { number }]) => ({ after: idOf(shard, number) }))]
     for (const state of STATES[this.#what])
       for (const start of starts)
@@ -61,6 +71,7 @@ export class Shown {
   }
 
   toString(): string {
+    if (this.#moment !== undefined) return shownUntil(this.#moment.time, this.#moment.total)
     const marks = Array.from(this.#marks, ([shard, { number, time }]) => `${idOf(shard, number)}@${time}`)
     return marks.join(',') || 'none'
   }
@@ -70,13 +81,13 @@ export class Shown {
   }
 }
 
-/** The ids of an engine without shards are plain numbers. */
-function partsOf(id: string): { readonly shard: number | undefined; readonly number: number } {
-  return /^\d+$/.test(id) ? { shard: undefined, number: Number(id) } : readMessageId(id, Number.POSITIVE_INFINITY)
+export function shownUntil(time: number, total: number): string {
+  return `until-${Math.floor(time)}-${total}`
 }
 
-function idOf(shard: number | undefined, number: number): string {
-  return shard === undefined ? `${number}` : messageId(shard, number)
+export async function totalOf(queue: TroupeQueue<unknown>, what: What, options: CallOptions): Promise<number> {
+  const stats = await queue.stats(options)
+  return STATES[what].reduce((sum, state) => sum + stats[state], 0)
 }
 
 /** Yields the messages of some states, each with a cursor `state:id` from which a later scan continues. */

@@ -54,9 +54,9 @@ export function errorItem(
   return { errorKind: kindOf(error), ...(payloads && { error: error as unknown as JsonValue }) }
 }
 
-/** The class and the code of an error. */
-export function kindOf({ name, code }: FailureRecord): string {
-  return code === undefined ? name : `${name} ${code}`
+/** The class, the code and the status of an error. */
+export function kindOf({ name, code, status }: FailureRecord): string {
+  return [...new Set([name, code ?? [], status ?? []].flat().map(String))].join(' ')
 }
 
 export function valueItem(value: unknown, limit: number | undefined): ReturnType<typeof cutValue> {

@@ -3,6 +3,7 @@
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
 import type { PeekOptions, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { isTroupeError, type TroupeError } from '../../../base/error.ts'
+import { messageId, readMessageId } from '../../../contract/convention/message.ts'
 
 /** @param unlisted called instead of a rejection if the engine cannot list the state `leased` */
 export async function* peekListed(
@@ -16,4 +17,13 @@ export async function* peekListed(
     if (options.state !== 'leased' || !isTroupeError(error, 'UNSUPPORTED')) throw error
     await unlisted(error)
   }
+}
+
+/** The ids of an engine without shards are plain numbers. */
+export function partsOf(id: string): { readonly shard: number | undefined; readonly number: number } {
+  return /^\d+$/.test(id) ? { shard: undefined, number: Number(id) } : readMessageId(id, Number.POSITIVE_INFINITY)
+}
+
+export function idOf(shard: number | undefined, number: number): string {
+  return shard === undefined ? `${number}` : messageId(shard, number)
 }

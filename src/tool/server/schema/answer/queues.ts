@@ -42,7 +42,7 @@ export interface MessageItem {
   /** The size of a value above 1 MiB, which stands here instead of the value. Only a worker gets such a value. */
   readonly valueBytes?: number
   readonly headers?: Readonly<Record<string, string>>
-  /** The class and the code of the latest error, such as `Error ECONNRESET`. */
+  /** The class, the code and the status of the latest error, such as `Error ECONNRESET`. */
   readonly errorKind?: string
   /** The latest error. It needs `payloads=true`. */
   readonly error?: JsonValue
@@ -114,6 +114,8 @@ export interface MessagesAnswer extends Page<MessageItem> {
    * 100,000 messages. Continue with `next`, even if `items` is empty.
    */
   readonly isTotalMinimum?: boolean
+  /** With `order=time`: whether the list is sorted in sections, each with the messages that a request reads in 5 s. */
+  readonly isOrderPartial?: boolean
   /** Gives the next messages if the next request has this value as its parameter `after`; absent at the end. */
   readonly next?: string
 }

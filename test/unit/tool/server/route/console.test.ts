@@ -51,6 +51,39 @@ test('errors that differ only in ids and addresses have one cause, by which an a
   expect(await api.get('POST /api/queue/redrive', selection)).toEqual({ changed: 2 })
 })
 
+/** Returns the causes of four errors, which have two ids and two status codes. */
+async function causesOf(errorOf: (status: number, id: number) => Error) {
+  const { api, time } = await open()
+  const queue = api.troupe.queue(defineQueue<[number, number]>('calls', { maxAttempts: 1 }))
+  for (const status of [503, 429]) for (const id of [404, 17]) await queue.send([status, id])
+  queue.work(({ value }) => Promise.reject(errorOf(...value)))
+  await pass(time, 100)
+  return (await api.get('GET /api/causes', '?queue=calls&payloads=true')).items
+}
+
+test.each([
+  '% for order … of v2',
+  'the bank answered % for order …',
+  'order …: % Try Later',
+  'HTTP/1.1 % after … ms',
+  'POST https://a.org/orders/…: %',
+  '{"statusCode":%,"id":…}',
+  'mail … was refused (%)',
+])('the cause `%s` keeps its status code, and loses its ids', async (text) => {
+  const withStatus = (status: number): string => text.replace('%', `${status}`)
+  const causes = await causesOf((status, id) => new Error(withStatus(status).replace('…', `${id}`)))
+  expect(causes.map(({ message }) => message)).toEqual([503, 429].map(withStatus))
+})
+
+test.each<(status: number) => object>([
+  (status) => ({ status }),
+  (statusCode) => ({ response: { statusCode } }),
+  (httpStatusCode) => ({ cause: { $metadata: { httpStatusCode } } }),
+])('a cause has the status code in the members of its errors (%#)', async (membersOf) => {
+  const causes = await causesOf((status) => Object.assign(new Error('refused'), membersOf(status)))
+  expect(causes.map(({ errorKind }) => errorKind)).toEqual(['Error 503', 'Error 429'])
+})
+
 test('`valueLimit` cuts the values in lists of messages and records, and a single message stays whole', async () => {
   const { api } = await open()
   const value = 'x'.repeat(1000)

@@ -71,3 +71,23 @@ test('the server refuses a query parameter with two values', async () => {
   const { api } = await open()
   expect((await api.ask('PUT /api/value?map=m&key=a&key=b', { body: 1 })).status).toBe(400)
 })
+
+test('a quick count names many messages without reading them, and its action leaves later ones', {
+  tags: 'long',
+}, async () => {
+  const { api, time } = await open()
+  const queue = api.troupe.queue(mails)
+  const die = (length: number) => queue.sendAll(Array.from({ length }), { ttl: 1 }).then(() => pass(time, 10))
+  await die(1001)
+  const selection = '?queue=mails&what=dead&reason=expired'
+  const all = await api.get('GET /api/selection', '?queue=mails&what=all&quick=true')
+  const { total, shown, next } = await api.get('GET /api/selection', `${selection}&quick=true`)
+  expect([all.total, all.next, total]).toEqual([1001, undefined, 0])
+  await die(2)
+  expect(await api.get('GET /api/selection', `${selection}&shown=${shown}&after=${next}`)).toEqual({
+    total: 1001,
+    shown,
+  })
+  expect((await api.ask(`POST /api/queue/delete?queue=mails&shown=${all.shown}`)).status).toBe(409)
+  expect(await api.get('POST /api/queue/purge', `${selection}&shown=${shown}`)).toEqual({ changed: 1001 })
+})

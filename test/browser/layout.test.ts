@@ -1,0 +1,119 @@
+import type { Locator, Page } from 'playwright-core'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { defineQueue, defineWorkflow, open, type Troupe } from '../../src/index.ts'
+import { until } from '../process/os-process.ts'
+import { browserPath, Site } from './site.ts'
+
+const PATIENCE = { timeout: 180_000 }
+const TEXT =
+  'the mail server at https://mail.example.org/v1/accounts/shop/messages has refused the message: try again later'
+const ADDRESS = 'troupe-0.troupe-headless.production.svc.cluster.local:7400'
+const DEAD = 'queue?queue=mails&state=dead'
+
+function fail(): never {
+  throw Object.assign(new Error(TEXT), { statusCode: 503 })
+}
+
+/** Whether a text lies within its cell, and within the width of the screen. */
+function isReadable(text: Locator): Promise<boolean> {
+  return text.evaluate((element) => {
+    const edge = Math.min(
+      element.closest('td, th').getBoundingClientRect().right,
+      element.ownerDocument.body.clientWidth,
+    )
+    return element.getBoundingClientRect().right <= edge && element.scrollWidth <= element.clientWidth
+  })
+}
+
+describe.skipIf(browserPath === undefined)("the console's layout", () => {
+  let site: Site
+  let troupe: Troupe
+  let page: Page
+
+  async function show(place: string, width: number): Promise<void> {
+    await page.setViewportSize({ width, height: 900 })
+    await page.goto(new URL(`#/${place}`, page.url()).href)
+    await page.reload()
+  }
+
+  beforeAll(async () => {
+    const welcome = defineWorkflow('welcome', async () => fail())
+    site = await Site.open(1)
+    troupe = await open({ connect: site.cluster.addresses, workflows: [welcome] })
+    const mails = troupe.queue(defineQueue('mails', { maxAttempts: 1, history: true }))
+    mails.work(fail)
+    for (let at = 0; at < 30; at++) await mails.send({ at }, { key: `customer-${at}@example.org` })
+    await troupe.workflow(welcome).start(undefined, { id: 'ann' })
+    await until(async () => (await mails.stats()).dead === 30)
+    page = await site.visit()
+    page.setDefaultTimeout(PATIENCE.timeout)
+  })
+
+  afterAll(async () => {
+    await troupe?.close()
+    await site?.close()
+  })
+
+  test('dead letters begin in the upper half of the screen, and their pages go back in time', async () => {
+    const table = page.getByRole('table', { name: 'Messages' })
+    const timesOn = async (footer: RegExp): Promise<string[]> => {
+      await page.getByText(footer).waitFor()
+      return table.locator('time').evaluateAll((all) => all.map((time) => time.getAttribute('datetime')))
+    }
+    await show(DEAD, 1440)
+    const times = await timesOn(/^25 of 30/)
+    expect((await table.boundingBox())?.y).toBeLessThan(450)
+    await page.getByRole('button', { name: 'Next page' }).click()
+    times.push(...(await timesOn(/^5 of 30/)))
+    expect(times).toEqual(times.toSorted().reverse())
+  })
+
+  test.each([
+    [DEAD, 'Causes'],
+    [DEAD, 'Messages'],
+    ['queue?queue=mails&state=history', 'Finished messages'],
+    ['workflows', 'Runs, newest'],
+  ])('on a phone, the page %s shows whole errors with their status in the table %s', async (place, name) => {
+    await show(place, 390)
+    await page.getByRole('button', { name: /^Show.* errors$/ }).click()
+    const error = page.getByRole('table', { name }).getByText(TEXT).first()
+    expect([await error.textContent(), await isReadable(error)]).toEqual([expect.stringContaining('503'), true])
+  })
+
+  test('a desktop shows the whole address of a node, and whole keys', async () => {
+    await show('overview', 1280)
+    await page.getByText(site.cluster.addresses.join()).evaluate((text, long) => text.append(long), ADDRESS)
+    expect(await isReadable(page.getByText(ADDRESS))).toBe(true)
+    await show(DEAD, 1280)
+    expect(await isReadable(page.getByText('@example.org').first())).toBe(true)
+  })
+
+  test('the line of a chart begins at its left edge', async () => {
+    await show(DEAD, 1440)
+    const hasColourAtLeft = (): Promise<boolean> =>
+      page
+        .locator('canvas')
+        .first()
+        .evaluate((canvas) => {
+          const pixels: number[] = [...canvas.getContext('2d').getImageData(60, 0, 10, canvas.height).data]
+          return pixels.some(
+            (red, at) => at % 4 === 0 && Math.abs(red - (pixels[at + 2] ?? 0)) > 60 && (pixels[at + 3] ?? 0) > 100,
+          )
+        })
+    await expect.poll(hasColourAtLeft, PATIENCE).toBe(true)
+  })
+
+  test('a dialog acts on many dead letters before it has counted them', async () => {
+    const queue = troupe.queue(defineQueue('bounces'))
+    await queue.sendAll(Array.from({ length: 1001 }), { ttl: 1 })
+    await until(async () => (await queue.stats()).dead === 1001)
+    await page.route(/selection.*after=/, () => undefined)
+    await show('queue?queue=bounces&state=dead&reason=expired', 1440)
+    await page.getByRole('button', { name: 'Delete', exact: true }).click()
+    await page
+      .getByRole('dialog', { name: 'Delete these dead letters' })
+      .getByRole('button', { name: 'Delete' })
+      .click()
+    await expect.poll(() => queue.stats(), PATIENCE).toMatchObject({ dead: 0 })
+  })
+})
