@@ -205,6 +205,9 @@ function MessageList({ queue, state, answer }: ListProps): VNode {
   if (total === 0 && next === undefined && !address.value.query.has('after')) return <Empty>No message fits.</Empty>
   return (
     <>
+      {state === 'dead' && answer.sortedBy === 'sentAt' && items[0]?.state === 'dead' && (
+        <p class="note">So many dead letters are listed in the order in which they were sent.</p>
+      )}
       {answer.isOrderPartial === true && (
         <p class="note">The list is too long to sort at once, so it is sorted in sections.</p>
       )}
@@ -213,7 +216,7 @@ function MessageList({ queue, state, answer }: ListProps): VNode {
         {items.length < total && `${count(items.length)} of `}
         {answer.isTotalMinimum === true && 'at least '}
         {counted(total, 'message')}
-        {total > 1 && (state === 'dead' ? ', latest first' : ', oldest first')}
+        {total > 1 && (answer.sortedBy === 'diedAt' ? ', latest first' : ', oldest first')}
         <PageButtons next={next} />
       </p>
     </>

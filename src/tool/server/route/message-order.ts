@@ -11,6 +11,8 @@ import { PageBuilder } from './list.ts'
 
 /** How long a request reads messages to sort them. A longer list is sorted in sections. */
 const SECTION_MS: Millis = 5000
+/** More dead letters come in the order in which they were sent, for which a request need not read them all. */
+const MOST_SORTED = 20_000
 /** A cursor has the ids that enclose its section, and the rank and id of the last message of its page. */
 const CURSOR = /^([\d.]*)~([\d.]*)~(?:(-?\d+(?:\.\d+)?)~([\d.]+))?$/
 
@@ -37,13 +39,16 @@ export async function pageByTime(
   options: CallOptions,
   clock: Pick<Clock, 'now'>,
 ): Promise<MessagesAnswer> {
-  const { queue, state, fits } = listing
+  const { queue, state, after, fits } = listing
   if (fits !== undefined) {
     const page = await sortedPage(listing, options, clock)
     return { ...page, ...defined({ isTotalMinimum: page.isOrderPartial }) }
   }
-  const page = await (state === 'dead' ? sortedPage(listing, options, clock) : mergedPage(listing, options))
-  return { ...page, total: (await queue.stats(options))[state] }
+  const total = (await queue.stats(options))[state]
+  // A list keeps the order of its first page.
+  if (state === 'dead' && (after === undefined ? total <= MOST_SORTED : CURSOR.test(after)))
+    return { ...(await sortedPage(listing, options, clock)), total }
+  return { ...(await mergedPage(listing, options)), total, sortedBy: 'sentAt' }
 }
 
 /** Merges the first messages of all shards. The cursor has the last listed id of each shard. */
@@ -100,7 +105,13 @@ async function sortedPage(listing: Listing, options: CallOptions, clock: Pick<Cl
   }
   const { items, last } = first.page(listing)
   const next = last === undefined ? until && `${until}~~` : `${from}~${until}~${last.rank}~${last.id}`
-  return { items, total, ...(next !== '' && { next }), ...(from + until !== '' && { isOrderPartial: true }) }
+  return {
+    items,
+    total,
+    sortedBy: state === 'dead' ? 'diedAt' : 'sentAt',
+    ...(next !== '' && { next }),
+    ...(from + until !== '' && { isOrderPartial: true }),
+  }
 }
 
 /** Keeps the messages with the lowest places: those of a page, and one more. */

@@ -39,11 +39,7 @@ export const MESSAGE_ROUTES: Routes = {
       state: choice('Which messages; `leased` are those that workers have.', 'waiting', 'delayed', 'dead', 'leased'),
       ...FILTERS,
       cause: SELECTION_FIELDS.cause,
-      order: choice(
-        'By shard and id, or by time: the latest dead letter first, and the oldest other message.',
-        'id',
-        'time',
-      ),
+      order: choice('By shard and id, or by the time that `sortedBy` of the answer names.', 'id', 'time'),
       after: optionalText('Only messages after this one: `next` of the previous page.'),
       limit: integer('The most messages to return.', 1, 1_000, 100),
       valueLimit: VALUE_LIMIT,

@@ -114,6 +114,8 @@ export interface MessagesAnswer extends Page<MessageItem> {
    * 100,000 messages. Continue with `next`, even if `items` is empty.
    */
   readonly isTotalMinimum?: boolean
+  /** With `order=time`: `diedAt` descends, and `sentAt` ascends. More than 20,000 unfiltered dead letters have `sentAt`. */
+  readonly sortedBy?: 'diedAt' | 'sentAt'
   /** With `order=time`: whether the list is sorted in sections, each with the messages that a request reads in 5 s. */
   readonly isOrderPartial?: boolean
   /** Gives the next messages if the next request has this value as its parameter `after`; absent at the end. */

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { defineQueue } from '../../../../../src/api/message/queue.ts'
 import { pageByTime } from '../../../../../src/tool/server/route/message-order.ts'
 import type { MessagesAnswer } from '../../../../../src/tool/server/schema/answer/queues.ts'
@@ -38,9 +38,15 @@ test('`order=time` lists each message once and in the order of time, across shar
   let now = 0
   const slow = { now: () => (now += 1000) }
   const listing = { queue, state: 'dead', limit: 2, fits: undefined } as const
-  const sections = await settled(
-    allPages((after) => pageByTime({ ...listing, after, itemOf: (one) => messageItem(one, false) }, {}, slow)),
-  )
+  const pageAfter = (after?: string) =>
+    pageByTime({ ...listing, after, itemOf: (one) => messageItem(one, false) }, {}, slow)
+  const sections = await settled(allPages(pageAfter))
   expect(sections.every(({ isOrderPartial }) => isOrderPartial)).toBe(true)
   expect(sections.flatMap(({ items }) => items.map(({ key }) => key)).sort()).toEqual(KEYS.toSorted())
+
+  vi.spyOn(queue, 'stats').mockResolvedValue({ ...(await settled(queue.stats())), dead: 20_001 })
+  const many = await settled(allPages(pageAfter))
+  expect(many.flatMap(({ items, sortedBy }) => items.map(({ key }) => [key, sortedBy]))).toEqual(
+    KEYS.map((key) => [key, 'sentAt']),
+  )
 })

@@ -56,13 +56,18 @@ export class CsvNumbers {
     throw this.#line.wrong(`${described(cell)}, but ${reason}`)
   }
 
+  /** Follows the other columns if they agree, and one of them uses the same sign. */
   #guess(cell: Cell): Mark {
-    const doubt = `${described(cell)}, which can be ${MARKS.map((mark) => read(cell.text, mark)).join(' or ')}`
-    if (cell.text.includes(',') || [...this.#known.values()].some(({ mark }) => mark === 'comma'))
+    const sign = cell.text.includes(',') ? ',' : '.'
+    const others = [...this.#known.values()]
+    const model = others.find(({ text }) => text.includes(sign))
+    const mark = model?.mark ?? 'point'
+    const doubt = `${described(cell)}, which can be ${MARKS.map((each) => read(cell.text, each)).join(' or ')}`
+    if ((model === undefined && sign === ',') || others.some((other) => other.mark !== mark))
       throw this.#line.wrong(`${doubt}: ${REMEDY}`)
-    this.#onGuess?.(`${doubt}; it counts as the first, unless you give --decimal comma`)
-    this.#known.set(cell.column, { ...cell, mark: 'point' })
-    return 'point'
+    if (model === undefined) this.#onGuess?.(`${doubt}; it counts as the first, unless you give --decimal comma`)
+    this.#known.set(cell.column, { ...cell, mark })
+    return mark
   }
 }
 

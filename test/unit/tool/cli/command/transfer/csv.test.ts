@@ -14,6 +14,7 @@ test.each<[string, string, unknown[]]>([
   ['ann;1,5\n', '--columns a,b --typed b', [{ a: 'ann', b: 1.5 }]],
   ['a;b, net\nann;1,5\n', '--header-line 1', [{ a: 'ann', 'b, net': '1,5' }]],
   [',age\nann,7\n', '--header-line 1 --columns name,age', [{ name: 'ann', age: '7' }]],
+  ['a;b\n12.000;1.234,5\n', '--typed a,b', [{ a: 12_000, b: 1234.5 }]],
   ['KEY,Value\nann,7\n', '--typed VALUE', [7]],
   ['Key,VALUE.Age\nann,7\n', '--typed age', [{ Age: 7 }]],
   ['value,Value\n1,2\n', '--plain --typed Value', [{ value: '1', Value: 2 }]],
