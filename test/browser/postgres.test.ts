@@ -53,6 +53,7 @@ test.skipIf(browserPath === undefined || Postgres.programs() === undefined)(
     await hasNoFailure()
 
     await follow('mails')
+    await seen('2 messages, oldest first')
     await page.locator('label', { hasText: 'Dead letters 1' }).click()
     await press('Show payloads and errors')
     await seen('the mailbox is full')
