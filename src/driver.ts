@@ -1,7 +1,8 @@
 /** `troupe/driver`: what the author of a driver needs: the contract, a readable specification of it, and its conformance suite. */
 
-export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
+export type { CodedError, ErrorCode, ErrorDetails, IfAnyError, Outcome } from './base/error.ts'
 export { isTroupeError, TroupeError } from './base/error.ts'
+export type { DetailsByCode } from './base/error-details.ts'
 export type { Millis, WallMillis } from './base/time.ts'
 export type * from './contract/contract.ts'
 export { memoryDriver } from './platform/memory.ts'

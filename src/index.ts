@@ -288,8 +288,9 @@ export type {
   WorkflowOptions,
   WorkflowRun,
 } from './api/workflow/definition/workflow.ts'
-export type { ErrorCode, ErrorDetails, Outcome } from './base/error.ts'
+export type { CodedError, ErrorCode, ErrorDetails, IfAnyError, Outcome } from './base/error.ts'
 export { isTroupeError, TroupeError } from './base/error.ts'
+export type { DetailsByCode } from './base/error-details.ts'
 export type { Random } from './base/random.ts'
 export type { Millis, Timer, WallMillis } from './base/time.ts'
 // Applications need the named types of the contract. Drivers need the others, which `troupe/driver` documents.
@@ -370,7 +371,7 @@ export type { ThreadContext, ThreadHandler } from './platform/handler/in-thread.
 export { inThread } from './platform/handler/in-thread.ts'
 export { memoryDriver } from './platform/memory.ts'
 export { nextFirings } from './platform/next-firings.ts'
-export type { OpenHooks } from './platform/open.ts'
+export type { Opened, OpenHooks } from './platform/open.ts'
 export type { SignalOptions } from './platform/signals.ts'
 export { handleSignals } from './platform/signals.ts'
 export type { LogEvent, LogLevel, LogReport } from './telemetry/log/event.ts'
@@ -378,4 +379,4 @@ export type { Logger } from './telemetry/log/logger.ts'
 export type { LogQuery, StoredEvent } from './telemetry/log/store.ts'
 export type * from './telemetry/node/facts.ts'
 export type { MemoryDriverOptions } from './testing/memory/memory.ts'
-export { open } from './tool/open.ts'
+export { open, openNow } from './tool/open.ts'

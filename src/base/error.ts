@@ -1,3 +1,5 @@
+import { DEFAULT_DETAILS, type DetailsByCode } from './error-details.ts'
+
 /**
  * The effect of an operation that ended with an error. `'failed'`: the operation changed nothing, and will not do so later.
  * `'unknown'`: it may have happened, or may still happen.
@@ -215,11 +217,31 @@ export const ERROR_CODES: Readonly<Record<ErrorCode, CodeFacts>> = {
 /** Facts about an error for programs. Which names it has depends on the code. */
 export type ErrorDetails = Readonly<Record<string, unknown>>
 
+/** A {@link TroupeError} with one of these codes. A test of its `code` narrows its `details`. */
+export type CodedError<Code extends ErrorCode = ErrorCode> = TroupeError & { readonly code: Code } & {
+    [Each in Code]: {
+      readonly code: Each
+      readonly details: Each extends keyof DetailsByCode ? DetailsByCode[Each] : unknown
+    }
+  }[Code]
+
+/** Selects an overload for values that may be any error. Others narrow to a plain `TroupeError`, which `else` excludes. */
+export type IfAnyError<Value> = [Error] extends [Value] ? unknown : never
+
 /**
  * The only class of errors that Troupe throws. Match on `code` with {@link isTroupeError}. `instanceof` fails when a
  * process has loaded two copies of the package.
  */
 export class TroupeError extends Error {
+  /** Lets `instanceof` narrow as {@link isTroupeError} does. */
+  declare static readonly [Symbol.hasInstance]: {
+    <Instance extends object, Value>(
+      this: { readonly prototype: Instance } & IfAnyError<Value>,
+      value: Value | NonNullable<unknown>,
+    ): value is TroupeError extends Instance ? CodedError : Instance
+    <Instance>(this: { readonly prototype: Instance }, value: unknown): value is Instance
+  }
+
   /** The name by which all errors of Troupe can be recognised. */
   override readonly name = 'TroupeError'
   /** The code of the error, which tells what has happened. */
@@ -235,7 +257,8 @@ export class TroupeError extends Error {
   ) {
     super(message, more.cause === undefined ? undefined : { cause: more.cause })
     this.code = code
-    this.details = more.details ?? {}
+    const defaults = DEFAULT_DETAILS[code]?.()
+    this.details = defaults === undefined ? (more.details ?? {}) : { ...defaults, ...more.details }
     this.#outcome = more.outcome
   }
 
@@ -256,10 +279,13 @@ export class TroupeError extends Error {
  * @example
  * if (isTroupeError(error, 'TIMEOUT', 'NO_QUORUM')) await tryAgain()
  */
+export function isTroupeError<Value>(this: IfAnyError<Value>, error: Value | NonNullable<unknown>): error is CodedError
+export function isTroupeError(error: unknown): error is TroupeError
 export function isTroupeError<Code extends ErrorCode = ErrorCode>(
   error: unknown,
   ...codes: Code[]
-): error is TroupeError & { readonly code: Code } {
+): error is CodedError<Code>
+export function isTroupeError(error: unknown, ...codes: ErrorCode[]): boolean {
   if (typeof error !== 'object' || error === null || !('name' in error) || error.name !== 'TroupeError') return false
   return codes.length === 0 || ('code' in error && codes.some((code) => code === error.code))
 }

@@ -21,7 +21,9 @@ export function mapStream<From, To>(
  * This is no generator function, because the `return` of a generator waits for a pending `next`, and a generator
  * creates three more promises for each item.
  */
-class MappedIterator<From, To> implements AsyncIterator<To, undefined> {
+export class MappedIterator<From, To> implements AsyncIterator<To, undefined> {
+  /** Throws the error that ends a loop, or another one in its place. */
+  rethrow: ((error: unknown) => Promise<never>) | undefined
   readonly #source: Source<From>
   readonly #make: (item: From) => To | undefined | Promise<To | undefined>
   readonly #isEnd: (error: unknown) => boolean
@@ -65,9 +67,10 @@ class MappedIterator<From, To> implements AsyncIterator<To, undefined> {
   readonly #failed = (error: unknown): Promise<IteratorResult<To, undefined>> =>
     this.return().then(() => this.#ended(error))
 
-  readonly #ended = (error: unknown): IteratorResult<To, undefined> => {
+  readonly #ended = (error: unknown): IteratorResult<To, undefined> | Promise<never> => {
     if (this.#isEnd(error)) return { done: true, value: undefined }
-    throw error
+    if (this.rethrow === undefined) throw error
+    return this.rethrow(error)
   }
 
   async return(): Promise<IteratorResult<To, undefined>> {

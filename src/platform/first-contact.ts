@@ -11,6 +11,7 @@ import type { Troupe } from '../api/runtime/troupe.ts'
 import { isTroupeError, TroupeError } from '../base/error.ts'
 import type { Millis } from '../base/time.ts'
 import type { FacetDriver } from '../contract/contract.ts'
+import { closed } from '../contract/errors.ts'
 import { restoringReason } from '../contract/model/backup.ts'
 import { type ClusterStatus, isServing } from '../contract/model/status.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
@@ -28,6 +29,8 @@ const NOTICE_MS: Millis = 5_000
 
 /** The time for which one call of `open` waits for its cluster. */
 export class FirstContact {
+  /** Ends the waits, because the Troupe has closed. */
+  isCancelled = false
   readonly #settings: Settings
   readonly #log: Log
   readonly #began: Millis = performance.now()
@@ -152,6 +155,7 @@ export class FirstContact {
   }
 
   async #pause(reason: () => Promise<string>): Promise<void> {
+    if (this.isCancelled) throw closed()
     if (this.#waited > this.#noticeAt) {
       this.#noticeAt = this.#waited + NOTICE_MS
       const { waitForClusterMs: limit } = this.#settings

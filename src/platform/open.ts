@@ -16,8 +16,10 @@ import {
 import type { TroupeParts } from '../api/runtime/parts.ts'
 import type { Troupe } from '../api/runtime/troupe.ts'
 import type { TroupeWith } from '../api/runtime/troupe-with.ts'
+import { required } from '../base/assert.ts'
 import { isTroupeError, messageOf, TroupeError } from '../base/error.ts'
-import type { Driver, FacetDriver } from '../contract/contract.ts'
+import { forCaller } from '../call/caller-stack.ts'
+import type { Driver, FacetDriver, SpanExchange } from '../contract/contract.ts'
 import { combineDrivers, withBrokers } from '../contract/middleware/combined.ts'
 import type { CombinedDriver, Drivers } from '../contract/middleware/drivers.ts'
 import { nativeDriver } from '../native/client/native.ts'
@@ -40,6 +42,7 @@ import { type Connected, connectChannel } from './network/tcp-channel.ts'
 import { loadOpenTelemetry } from './otel/otel.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { tracingOf } from './otel/tracing.ts'
+import { type Early, openEarly, openFully, type Start, whenConnected } from './start.ts'
 import { detach } from './system/async-context.ts'
 import { RealScheduler } from './system/clock.ts'
 import { FakeableClock } from './system/fakeable-clock.ts'
@@ -47,7 +50,7 @@ import { realPorts } from './system/ports.ts'
 import { RUNTIME } from './system/runtime.ts'
 import { measuresOfOthers } from './telemetry/engine-metrics.ts'
 import { createMountableTroupe } from './telemetry/mountable.ts'
-import { startTelemetry } from './telemetry/telemetry.ts'
+import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
 import { endWatching, watchEventLoop } from './thread/watchdog.ts'
 
 /** Callbacks of `open`. */
@@ -103,30 +106,63 @@ export async function open(
   hooks: OpenHooks = {},
 ): Promise<Troupe> {
   // A Troupe serves all requests, also if the first of them opens it.
-  return detach(() => openTroupe(options, hooks))
+  return forCaller(detach(() => openTroupe(options, hooks)))
 }
 
-async function openTroupe(options: OpenOptions | DriverOptions | DriversOptions, hooks: OpenHooks): Promise<Troupe> {
-  refuseWhileImporting()
-  const settings = withAbsolutePaths(parseOptions(options, process.env))
+/** The addition of {@link openNow} to a Troupe. */
+export interface Opened {
+  /**
+   * Settles when `open` would. If the opening fails and nobody handles this rejection, Node ends the process with the
+   * error. After an earlier `close`, this promise rejects with `CLOSED`, which needs no handler.
+   */
+  readonly opened: Promise<void>
+}
+
+/**
+ * Like {@link open}, but returns the Troupe at once, for modules that cannot `await`. Calls wait for the opening in their
+ * order, and the wait counts towards their `timeout`.
+ *
+ * Wrong options throw. If the opening fails later, `opened` and the waiting calls reject with its error, and the Troupe
+ * closes.
+ *
+ * @example
+ * const troupe = openNow({ dataDir: './data' })
+ * troupe.queue(defineQueue('emails')).work(({ value }) => console.log(value))
+ */
+export function openNow<Given extends FacetDriver>(
+  options: DriverOptions<Given>,
+  hooks?: OpenHooks,
+): TroupeWith<Given> & Opened
+export function openNow<Given extends Drivers, Rest extends FacetDriver | Driver | undefined = undefined>(
+  options: DriversOptions<Given, Rest>,
+  hooks?: OpenHooks,
+): TroupeWith<CombinedDriver<Given, Rest>> & Opened
+export function openNow(options?: OpenOptions, hooks?: OpenHooks): Troupe & Opened
+export function openNow(options: AnyOptions = {}, hooks: OpenHooks = {}): Troupe & Opened {
+  const settings = settingsOf(options)
+  return detach(() => openEarly(startOf(settings, hooks)))
+}
+
+type AnyOptions = OpenOptions | DriverOptions | DriversOptions
+
+async function openTroupe(options: AnyOptions, hooks: OpenHooks): Promise<Troupe> {
+  const settings = settingsOf(options)
   await loadOpenTelemetry()
+  return openFully(startOf(settings, hooks))
+}
+
+function settingsOf(options: AnyOptions): Settings {
+  refuseWhileImporting()
+  return withAbsolutePaths(parseOptions(options, process.env))
+}
+
+function startOf(settings: Settings, hooks: OpenHooks): Start {
   const log = new ProcessLog(settings)
   const { driver, drivers } = settings
-  if (driver !== undefined) return openDriver(driver, settings, log)
-  const start = (): Promise<Troupe> => openEngine(settings, log, hooks)
-  if (drivers === undefined) return start()
-  if (!settings.hasEngine) {
-    const patient = withBrokers(drivers, (broker) => mayBeAbsent(broker, { ...realPorts(), log }))
-    return openDriver(combineDrivers(patient), { ...settings, drivers: patient }, log)
-  }
-  const others = combineDrivers(drivers)
-  try {
-    await new FirstContact(settings, log).engine(others)
-    return await start()
-  } catch (error) {
-    await others.close()
-    throw error
-  }
+  if (driver !== undefined) return driverStart(driver, settings, log)
+  if (drivers === undefined || settings.hasEngine) return engineStart(settings, log, hooks)
+  const patient = withBrokers(drivers, (broker) => mayBeAbsent(broker, { ...realPorts(), log }))
+  return driverStart(combineDrivers(patient), { ...settings, drivers: patient }, log)
 }
 
 /**
@@ -151,38 +187,59 @@ function withAbsolutePaths(settings: Settings): Settings {
 }
 
 /** Opens a Troupe on Troupe's own engine, and waits for its cluster if the settings ask for that. */
-async function openEngine(settings: Settings, log: ProcessLog, hooks: OpenHooks): Promise<Troupe> {
+function engineStart(settings: Settings, log: ProcessLog, hooks: OpenHooks): Start {
   const contact = new FirstContact(settings, log)
-  const isClient = settings.connect.length > 0
-  const troupe = await (isClient ? openClient(settings, log, contact) : openNode(settings, log, hooks))
-  const restoresAlone = settings.backup?.restores === true && settings.join.length === 0
-  if (settings.waitForClusterMs === 0 && !restoresAlone) return troupe
-  await (settings.waitForClusterMs === 0 ? contact.restored(troupe) : contact.writable(troupe)).catch(
-    async (error: unknown) => {
-      await troupe.close()
-      throw error
+  const others = settings.drivers && combineDrivers(settings.drivers)
+  const own = settings.connect.length > 0 ? clientStart(settings, log, contact) : nodeStart(settings, log, hooks)
+  return {
+    create: own.create,
+    connect: async () => {
+      if (others !== undefined) await contact.engine(others)
+      if (!contact.isCancelled) await own.connect()
     },
-  )
-  return troupe
+    finish: async (troupe) => {
+      await own.finish?.(troupe)
+      if (settings.waitForClusterMs > 0) await contact.writable(troupe)
+      else if (settings.backup?.restores === true && settings.join.length === 0) await contact.restored(troupe)
+    },
+    cancel: () => {
+      contact.isCancelled = true
+    },
+    release: async () => {
+      await own.release()
+      await others?.close()
+    },
+  }
 }
 
-async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): Promise<Troupe> {
-  refuseDeno()
-  // Read the secret now, so that a wrong file fails before anything has started.
-  secretOf(settings)
+function nodeStart(settings: Settings, log: ProcessLog, hooks: OpenHooks): Start {
   const counting = startCounting()
   const node = new LocalNode(settings, log, counting.memory)
-  await node.reach().catch((error: unknown) => {
-    counting.stop()
-    throw error
-  })
+  return {
+    connect: async () => {
+      refuseDeno()
+      // Read the secret now, so that a wrong file fails before anything has started.
+      secretOf(settings)
+      await node.reach()
+    },
+    create: (early) => nodeTroupe({ node, counting, hooks }, settings, log, early),
+    release: async () => counting.stop(),
+  }
+}
+
+function nodeTroupe(
+  { node, counting, hooks }: { readonly node: LocalNode; readonly counting: ProgramMeters; readonly hooks: OpenHooks },
+  settings: Settings,
+  log: ProcessLog,
+  early: Early | undefined,
+): Troupe {
   const ports = programPorts(log)
   const { own, failed } = node
   const { entities, workflows, namespace } = settings
   const household = householdOf(settings)
   const driver = nativeDriver({
     ...ports,
-    connect: () => node.connect(),
+    connect: () => early?.opening.connected.then(() => node.connect()) ?? node.connect(),
     seeds: [own?.engine.address ?? ''],
     direct: false,
     isInProcess: true,
@@ -197,7 +254,7 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
     if (notes !== undefined) driver.keepNotes(notes)
   })
   const report = reporter(driver.nodes)
-  log.attach((event) => node.own === undefined && report(event))
+  whenConnected(early, () => log.attach((event) => node.own === undefined && report(event)))
   const onFatal = hooks.onFatal ?? reportFatal
   failed.addEventListener('abort', () => {
     void driver.close()
@@ -205,20 +262,35 @@ async function openNode(settings: Settings, log: ProcessLog, hooks: OpenHooks): 
   })
   const troupe = createMountableTroupe(settings, {
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
+    lastCall: driver.lastCall,
     ...ports,
     entities,
     workflows,
     namespace,
+    spans: early && driver.spans && spansOf(node, driver.spans),
     troupes: household?.troupes,
     announceStop: (timeout) => node.own?.engine.announceStop(timeout),
     drain: (timeout) => node.drain(timeout),
     retire: () => node.own?.telemetry?.retire() ?? false,
     close: keepAlive(log, counting, node),
     failed,
+    ...early?.parts(failed),
     metrics: metricsOf(node, counting, measuresOfOthers(settings, ports)),
   })
   node.whenOwn(() => node.own?.telemetry?.follow(troupe))
   return troupe
+}
+
+/** Gives the spans to the telemetry of this process, once its node has started one. */
+function spansOf(node: LocalNode, ofDriver: SpanExchange): SpanExchange {
+  const present = (): SpanExchange => node.own?.telemetry ?? ofDriver
+  return {
+    get isWanted() {
+      return present().isWanted
+    },
+    report: (spans) => present().report(spans),
+    collect: (receive) => present().collect(receive),
+  }
 }
 
 function metricsOf(node: LocalNode, counting: ProgramMeters, others: ReturnType<typeof measuresOfOthers>) {
@@ -253,27 +325,48 @@ function warnOfNotes(log: ProcessLog): (error: unknown) => void {
   }
 }
 
-async function openClient(settings: Settings, log: ProcessLog, contact: FirstContact): Promise<Troupe> {
-  const addresses = settings.connect.map(formatAddress)
-  const credentials = await CredentialFiles.load(settings, log)
+function clientStart(settings: Settings, log: ProcessLog, contact: FirstContact): Start {
+  let credentials: CredentialFiles | undefined
+  let spare: { readonly address: string; readonly channel: Channel } | undefined
+  let telemetry: Telemetry | undefined
   const dial = (address: string): Promise<Connected> =>
-    connectChannel(address, { credentials, cluster: settings.cluster ?? '' })
-  // Opens a client. Connects once at first, so that a wrong secret or address is an error of `open` and not of every
-  // later call.
-  const first = await contact.firstNode(dial).catch((error: unknown) => {
-    credentials.close()
-    throw error
-  })
-  let spare: Channel | undefined = first.channel
-  const connect = async (address: string): Promise<Channel> => {
-    if (address !== first.address || spare === undefined) return (await dial(address)).channel
-    const channel = spare
-    spare = undefined
-    return channel
+    connectChannel(address, { credentials: required(credentials, 'the credentials'), cluster: settings.cluster ?? '' })
+  const release = async (): Promise<void> => {
+    credentials?.close()
+    spare?.channel.close()
   }
-  const counting = startCounting()
-  const telemetry = startTelemetry(settings, log, counting.memory)
-  await telemetry?.announce()
+  return {
+    // Connect once at first, so that a wrong secret or address is an error of `open` and not of every later call.
+    connect: async () => {
+      credentials = await CredentialFiles.load(settings, log)
+      spare = await contact.firstNode(dial)
+    },
+    create: (early) => {
+      const connect = async (address: string): Promise<Channel> => {
+        if (early !== undefined) await early.opening.connected
+        if (address !== spare?.address) return (await dial(address)).channel
+        const { channel } = spare
+        spare = undefined
+        return channel
+      }
+      const counting = startCounting()
+      telemetry = startTelemetry(settings, log, counting.memory)
+      return clientTroupe({ connect, release, counting, telemetry }, settings, log, early)
+    },
+    finish: async () => telemetry?.announce(),
+    release,
+  }
+}
+
+interface ClientParts extends Pick<Start, 'release'> {
+  readonly connect: (address: string) => Promise<Channel>
+  readonly counting: ProgramMeters
+  readonly telemetry: Telemetry | undefined
+}
+
+function clientTroupe(client: ClientParts, settings: Settings, log: ProcessLog, early: Early | undefined): Troupe {
+  const { connect, release, counting, telemetry } = client
+  const addresses = settings.connect.map(formatAddress)
   const ports = programPorts(log)
   const { meters } = counting
   const way = { ...credentialsIn(settings), connect: addresses, cluster: settings.cluster }
@@ -281,11 +374,12 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
   // If only variables ask for the export, the console of a node still shows this client's spans.
   const spans = settings.http !== undefined || log.program.hasOption ? telemetry : undefined
   const driver = nativeDriver({ ...ports, connect, seeds: addresses, direct: true, spans, meters, deputy })
-  log.attach(reporter(driver.nodes))
+  whenConnected(early, () => log.attach(reporter(driver.nodes)))
   const close = keepAlive(log, counting, telemetry)
   const others = measuresOfOthers(settings, ports)
   const troupe = createMountableTroupe(settings, {
     driver: settings.drivers === undefined ? driver : combineDrivers(settings.drivers, driver),
+    lastCall: driver.lastCall,
     ...ports,
     spans: spans === undefined ? telemetry?.beside(driver.spans) : undefined,
     entities: settings.entities,
@@ -293,8 +387,9 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
     namespace: settings.namespace,
     metrics: { memories: [counting.memory], origin: {}, usage: processUsage, counting, others },
     retire: () => telemetry?.retire() ?? false,
+    ...early?.parts(),
     close: async () => {
-      credentials.close()
+      await release()
       await close()
     },
   })
@@ -303,44 +398,52 @@ async function openClient(settings: Settings, log: ProcessLog, contact: FirstCon
 }
 
 /** Opens a Troupe with the option `driver`. Its timers follow the fake timers of a test. */
-async function openDriver(driver: FacetDriver, settings: Settings, log: ProcessLog): Promise<Troupe> {
+function driverStart(driver: FacetDriver, settings: Settings, log: ProcessLog): Start {
   const { entities, workflows, namespace } = settings
   // Read the secret now, so that a wrong file fails before anything has started.
   secretOf(settings)
-  try {
-    const contact = new FirstContact(settings, log)
-    await contact.engine(driver)
-    if (settings.waitForClusterMs > 0) await contact.filled(() => barOf({ members: [] }, driver.migration, {}))
-  } catch (error) {
-    await driver.close()
-    throw error
+  const contact = new FirstContact(settings, log)
+  let telemetry: Telemetry | undefined
+  const create = (early?: Early): Troupe => {
+    const clock = new FakeableClock(globalThis)
+    const ports = { ...programPorts(log), clock, scheduler: new RealScheduler(clock, globalThis) }
+    const counting = startCounting()
+    const metrics = {
+      memories: [counting.memory],
+      origin: {},
+      usage: processUsage,
+      counting: { ...counting, isForCalls: true },
+      others: measuresOfOthers(settings, ports),
+    }
+    telemetry = startTelemetry(settings, log, counting.memory)
+    const close = keepAlive(log, counting, telemetry)
+    const served = telemetry && { spans: telemetry, retire: telemetry.retire.bind(telemetry) }
+    const troupe = createMountableTroupe(settings, {
+      driver,
+      ...ports,
+      ...served,
+      ...early?.parts(),
+      entities,
+      workflows,
+      namespace,
+      metrics,
+      close,
+    })
+    telemetry?.follow(troupe)
+    return troupe
   }
-  const clock = new FakeableClock(globalThis)
-  const ports = { ...programPorts(log), clock, scheduler: new RealScheduler(clock, globalThis) }
-  const counting = startCounting()
-  const metrics = {
-    memories: [counting.memory],
-    origin: {},
-    usage: processUsage,
-    counting: { ...counting, isForCalls: true },
-    others: measuresOfOthers(settings, ports),
+  return {
+    connect: async () => {
+      await contact.engine(driver)
+      if (settings.waitForClusterMs > 0) await contact.filled(() => barOf({ members: [] }, driver.migration, {}))
+    },
+    create,
+    finish: async () => telemetry?.announce(),
+    cancel: () => {
+      contact.isCancelled = true
+    },
+    release: () => driver.close(),
   }
-  const telemetry = startTelemetry(settings, log, counting.memory)
-  const close = keepAlive(log, counting, telemetry)
-  await telemetry?.announce()
-  const served = telemetry && { spans: telemetry, retire: () => telemetry.retire() }
-  const troupe = createMountableTroupe(settings, {
-    driver,
-    ...ports,
-    ...served,
-    entities,
-    workflows,
-    namespace,
-    metrics,
-    close,
-  })
-  telemetry?.follow(troupe)
-  return troupe
 }
 
 /** Keeps the process alive until the Troupe is closed, so that no pending work is lost. Troupe's own timers do not keep it alive. */

@@ -4,4 +4,4 @@ import { provideServer } from '../platform/telemetry/same-thread.ts'
 
 provideServer(async () => (await import('./telemetry/telemetry-server.ts')).serveTelemetry)
 
-export { open } from '../platform/open.ts'
+export { open, openNow } from '../platform/open.ts'

@@ -3,6 +3,7 @@
 import { badArgument, checkDuration, checkInteger, refuseUnknownOptions } from '../../base/argument.ts'
 import { KEY_LIMIT_BYTES, TTL_LIMIT_MS } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
+import { publicCall } from '../../call/public-call.ts'
 import type { CallOptions, Demand, Verdict } from '../../contract/contract.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from './call.ts'
@@ -66,15 +67,15 @@ export function rateLimit({ maps, atomics }: CompleteDriver, name: string, rule:
     return `${name} ${key}`
   }
   return {
-    take: async (key, options = NO_OPTIONS) => {
+    take: publicCall(async (key, options = NO_OPTIONS) => {
       checkCall('limiter.take', options, TAKE_OPTIONS)
       const { cost = 1 } = options
       checkInteger('cost', cost, 1, checked.burst)
-      return atomics.throttle(RATES, keyOf(key), { ...checked, cost }, callOf(options))
-    },
-    reset: async (key, options = NO_OPTIONS) => {
+      return await atomics.throttle(RATES, keyOf(key), { ...checked, cost }, callOf(options))
+    }),
+    reset: publicCall(async (key, options = NO_OPTIONS) => {
       checkCall('limiter.reset', options, CALL_OPTIONS)
       await maps.delete(RATES, keyOf(key), options)
-    },
+    }),
   }
 }

@@ -4,6 +4,7 @@ import type { BytePool } from '../../base/binary/byte-pool.ts'
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
+import type { LastCall } from '../../call/caller-stack.ts'
 import type { CallOptions, Delivery } from '../../contract/contract.ts'
 import type { Combination } from '../../contract/middleware/combined.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
@@ -44,6 +45,7 @@ export interface MessageParts extends TimePorts {
   /** The driver for calls that nobody has asked for. They must not use up the traces of the application. */
   readonly untraced?: MessageParts['driver']
   readonly driver: CompleteDriver
+  readonly lastCall?: LastCall
   /** Undefined if the program has only one engine. */
   readonly engineOfQueue?: Combination['engineOfQueue'] | undefined
   readonly codec: ValueCodec

@@ -5,6 +5,8 @@ import { NO_BYTES } from '../../base/binary/bytes.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
 import { TRANSACTION_LIMIT } from '../../base/limit.ts'
 import type { Millis } from '../../base/time.ts'
+import { forCaller } from '../../call/caller-stack.ts'
+import { publicCall } from '../../call/public-call.ts'
 import type {
   Absent,
   CallOptions,
@@ -133,23 +135,23 @@ export class TransactionRun implements Transaction {
   }
 
   get scan(): Transaction['scan'] {
-    return (map, options = NO_OPTIONS) => this.#scan(map, options)
+    return publicCall((map, options = NO_OPTIONS) => this.#scan(map, options))
   }
 
   get set(): Transaction['set'] {
-    return (map, key, value, options = NO_OPTIONS) => this.#forKey(map, key).set(map, key, value, options)
+    return publicCall((map, key, value, options = NO_OPTIONS) => this.#forKey(map, key).set(map, key, value, options))
   }
 
   get delete(): Transaction['delete'] {
-    return (map, key) => this.#forKey(map, key).delete(map, key)
+    return publicCall((map, key) => this.#forKey(map, key).delete(map, key))
   }
 
   get emit(): Transaction['emit'] {
-    return (queue, value, options = NO_OPTIONS) => this.#forUnkeyed().send(queue, value, options)
+    return publicCall((queue, value, options = NO_OPTIONS) => this.#forUnkeyed().send(queue, value, options))
   }
 
   get publish(): Transaction['publish'] {
-    return (topic, value, options = NO_OPTIONS) => this.#forUnkeyed().publish(topic, value, options)
+    return publicCall((topic, value, options = NO_OPTIONS) => this.#forUnkeyed().publish(topic, value, options))
   }
 
   /** The names of the keys that the function has read or changed. */
@@ -301,17 +303,22 @@ export class TransactionRun implements Transaction {
   }
 
   async #get<Value, Input>(map: MapDefinition<Value, Input>, key: string): Promise<Value | undefined> {
-    const { parts } = this.#call
-    const name = this.#use(map, key)
-    const change = this.#effects.changeOf(map.name, key)
-    if (change !== undefined) {
-      const changed = await change
-      return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
+    const { parts, end } = this.#call
+    try {
+      const name = this.#use(map, key)
+      const change = this.#effects.changeOf(map.name, key)
+      if (change !== undefined) {
+        const changed = await change
+        return changed.type === 'set' ? (parts.codec.decode(changed.value) as Value) : undefined
+      }
+      const read = this.#scans?.find(map.name, key) ?? (await this.#read(map.name, key, name)).found
+      // A scan may have answered during the read.
+      const { value } = this.#scans?.find(map.name, key) ?? read
+      const stored = value === undefined ? undefined : this.#storedValue(map, key, value)
+      return stored instanceof Promise ? await stored : stored
+    } catch (error) {
+      return forCaller(Promise.reject(error), end.signal)
     }
-    const read = this.#scans?.find(map.name, key) ?? (await this.#read(map.name, key, name)).found
-    // A scan may have answered during the read.
-    const { value } = this.#scans?.find(map.name, key) ?? read
-    return value === undefined ? undefined : this.#storedValue(map, key, value)
   }
 
   async #scan<Value, Input>(

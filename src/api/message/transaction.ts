@@ -51,13 +51,13 @@ export function isPlaced<Result>(
 }
 
 /** Runs a transaction until it commits, fails or has no time left. */
-export async function transact<Result>(
-  parts: TransactionParts,
-  use: Use<Result>,
-  options: FencedCall,
-): Promise<Result> {
-  checkUse(use, options)
-  return await repeat({ parts, end: endOfCall(parts, options), place: undefined, fence: options.fence }, use)
+export function transact<Result>(parts: TransactionParts, use: Use<Result>, options: FencedCall): Promise<Result> {
+  try {
+    checkUse(use, options)
+    return repeat({ parts, end: endOfCall(parts, options), place: undefined, fence: options.fence }, use)
+  } catch (error) {
+    return Promise.reject(error)
+  }
 }
 
 /** Runs a transaction without a time limit. If it changes anything, `commit` makes it a part of a larger commit. */
@@ -79,7 +79,7 @@ export async function transactAt<Result>(
   checkName('placement', place.map)
   checkKey(place.key)
   checkUse(use, options)
-  return inTurn({ parts, end: endOfCall(parts, options), place, fence: options.fence }, use)
+  return await inTurn({ parts, end: endOfCall(parts, options), place, fence: options.fence }, use)
 }
 
 /** Runs a transaction that commits in the shard of a tenant. */
@@ -93,7 +93,7 @@ export async function transactForTenant<Result>(
   checkFunction('use', use)
   checkCall('troupe.tenantTransaction', options, CALL_OPTIONS)
   const place = { map: directoryName('tenants'), key: intervalOfTenant(tenant).from.key }
-  return inTurn({ parts, end: endOfCall(parts, options), place, fence: undefined }, use)
+  return await inTurn({ parts, end: endOfCall(parts, options), place, fence: undefined }, use)
 }
 
 function checkUse(use: Use<unknown>, options: FencedCall): void {

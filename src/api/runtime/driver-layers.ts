@@ -1,5 +1,6 @@
 /** Wraps the driver of a Troupe in the layers through which its calls pass. */
 
+import type { LastCall } from '../../call/caller-stack.ts'
 import type { Emulation } from '../../contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { isFeature, lackingDriver, unsupported } from '../../contract/middleware/lacking.ts'
@@ -9,6 +10,7 @@ import { tracedDriver, traceNotable } from '../../contract/middleware/traced.ts'
 import { withinDriver } from '../../contract/middleware/within.ts'
 import { CallMeters } from '../../telemetry/metric/call-meters.ts'
 import { Tracer } from '../../telemetry/trace/tracer.ts'
+import { openingDriver } from './opening.ts'
 import type { TroupeParts } from './parts.ts'
 
 export interface DriverLayers {
@@ -17,22 +19,27 @@ export interface DriverLayers {
   /** The layer below the tracing. */
   readonly untraced: CompleteDriver
   readonly tracer: Tracer | undefined
+  readonly lastCall: LastCall
 }
 
-/** From the inside out: defaults for missing facets, refusals, metrics, namespace, tracing. */
+/** From the inside out: defaults for missing facets, the wait for the opening, refusals, metrics, namespace, tracing. */
 export function driverLayers(parts: TroupeParts): DriverLayers {
   const complete = withinDriver(checkedDriver(parts), parts.scheduler, parts.driver.joins)
   const counting = parts.metrics?.counting
+  const { lastCall = { promise: undefined } } = parts
   const counted =
-    counting?.isForCalls === true ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock)) : complete
+    counting?.isForCalls === true
+      ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock), lastCall)
+      : complete
   const untraced = namespacedDriver(counted, parts.namespace ?? '')
   const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: parts.spans ?? untraced.spans })
   if (tracer !== undefined && counting !== undefined) counting.meters.onNotable = (call) => traceNotable(tracer, call)
-  return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer }
+  return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer, lastCall }
 }
 
 /** Refuses the features that the driver lacks, and logs what it emulates. */
-function checkedDriver({ driver, log }: TroupeParts): CompleteDriver {
+function checkedDriver(parts: TroupeParts): CompleteDriver {
+  const { driver, log, opening } = parts
   const { lacks = [], emulates = [] } = driver
   const unlogged = new Map(emulates.map(({ name, cost }) => [name, cost]))
   const logOnce = (name: Emulation['name']): void => {
@@ -46,7 +53,10 @@ function checkedDriver({ driver, log }: TroupeParts): CompleteDriver {
     if (isFeature(name)) features.push(name)
     else logOnce(name)
   }
-  return lackingDriver(completeDriver(driver), features, (feature) =>
-    lacks.includes(feature) ? unsupported(driver.name, feature) : logOnce(feature),
+  const complete = completeDriver(driver)
+  return lackingDriver(
+    opening === undefined ? complete : openingDriver(complete, opening, parts),
+    features,
+    (feature) => (lacks.includes(feature) ? unsupported(driver.name, feature) : logOnce(feature)),
   )
 }

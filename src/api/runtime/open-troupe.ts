@@ -1,6 +1,7 @@
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
 import { DEFAULT_DRAIN_MS, detached, type Millis } from '../../base/time.ts'
+import { publicCall, publicCalls } from '../../call/public-call.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
 import { knownOutcome } from '../../contract/convention/known-outcome.ts'
 import { outside, refuseWithin } from '../../contract/middleware/within.ts'
@@ -101,6 +102,11 @@ const DRAIN_OPTIONS: ReadonlySet<string> = new Set(['timeout'])
 
 class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   static {
+    publicCalls(OpenTroupe.prototype, {
+      except: ['map', 'queue', 'topic', 'entity', 'whereis', 'campaign', 'singleton'],
+      application: ['transaction', 'tenantTransaction', 'withLock', 'once', 'trace'],
+      handler: ['spawn'],
+    })
     defineAliases(OpenTroupe.prototype, (troupe) => troupe.#groups)
   }
 
@@ -126,7 +132,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   #workflows: Workflows | undefined
 
   constructor(parts: TroupeParts) {
-    const { driver: traced, untraced, tracer } = driverLayers(parts)
+    const { driver: traced, untraced, tracer, lastCall } = driverLayers(parts)
     const counting = parts.metrics?.counting
     this.#ending = new Ending({ ...parts, closing: () => tracer?.flush() }, () => ({
       driver: untraced,
@@ -141,6 +147,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#parts = {
       handlers: counting && new HandlerMeters(counting.meters),
       tracer,
+      lastCall,
       untraced,
       program: parts.program,
       ...ports,
@@ -178,16 +185,13 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       },
     })
     this.#createActors = () => createActorParts(parts, this.#parts)
-    this.cluster = clusterCalls(this.#parts, () => this.#actorsOf().survey)
-    this.actors = callable(
-      'actors',
-      actorCalls(this.#parts, () => this.#actorsOf()),
-    )
-    this.schedules = callable('schedules', scheduleCalls(this.#parts))
+    this.cluster = publicCalls(clusterCalls(this.#parts, () => this.#actorsOf().survey))
+    this.actors = callable('actors', publicCalls(actorCalls(this.#parts, () => this.#actorsOf())))
+    this.schedules = callable('schedules', publicCalls(scheduleCalls(this.#parts)))
     this.#groups = { cluster: this.cluster, actors: this.actors, schedules: this.schedules }
     const source = parts.metrics && { program: () => parts.program?.name, ...parts.metrics }
     this.#metrics = new Metrics({ ...parts, source, measures: driver.measures })
-    this.workflows = workflowCalls(this.#parts, () => this.#workflowsOf())
+    this.workflows = publicCalls(workflowCalls(this.#parts, () => this.#workflowsOf()))
     this.#begin(parts)
   }
 
@@ -299,7 +303,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   }
 
   campaign(name: string, options: CampaignOptions = NO_OPTIONS): Promise<Office> {
-    return endingQuietly(campaign(this.#parts, name, options), this.signal)
+    return endingQuietly(publicCall(campaign)(this.#parts, name, options), this.signal)
   }
 
   observe(name: string, options: ObserveOptions = NO_OPTIONS): AsyncIterable<LockState> {
@@ -311,7 +315,10 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     task: (office: Office) => Result | Promise<Result>,
     options: CampaignOptions = NO_OPTIONS,
   ): Promise<Result> {
-    return endingQuietly(runReplaceableSingleton(this.#parts, name, task, options), this.signal)
+    return endingQuietly(
+      publicCall(runReplaceableSingleton, 'application')(this.#parts, name, task, options),
+      this.signal,
+    )
   }
 
   async verify(given: Fence | string, options: CallOptions = NO_OPTIONS): Promise<boolean> {
@@ -327,11 +334,11 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   }
 
   latch(name: string, count: number): Latch {
-    return latch(this.#parts, name, count)
+    return publicCalls(latch(this.#parts, name, count))
   }
 
   barrier(name: string, count: number): Barrier {
-    return barrier(this.#parts, name, count)
+    return publicCalls(barrier(this.#parts, name, count))
   }
 
   once<Result>(name: string, task: () => Result | Promise<Result>, options: CallOptions = NO_OPTIONS): Promise<Result> {

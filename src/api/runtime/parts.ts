@@ -1,5 +1,6 @@
 import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
+import type { LastCall } from '../../call/caller-stack.ts'
 import type { SpanExchange } from '../../contract/contract.ts'
 import type { Combination } from '../../contract/middleware/combined.ts'
 import type { Log } from '../../telemetry/log/log.ts'
@@ -10,10 +11,15 @@ import type { EntityDefinition } from '../entity/definition/entity.ts'
 import type { AsyncContexts } from '../entity/run/context.ts'
 import type { WorkflowDefinition } from '../workflow/definition/workflow.ts'
 import type { MetricSource } from './metrics.ts'
+import type { Opening } from './opening.ts'
 
 /** The parts from which a Troupe is made: its driver, and its access to clock, node and threads. */
 export interface TroupeParts extends TimePorts {
   readonly driver: Combination
+  /** The driver's own, if its errors name their callers. */
+  readonly lastCall?: LastCall
+  /** Present if the driver is not ready yet. */
+  readonly opening?: Opening | undefined
   readonly random: Random
   /** The namespace of the program; see `namespacedDriver`. Default: none. */
   readonly namespace?: string

@@ -17,7 +17,12 @@ export function createRelayingTroupe(parts: TroupeParts): Troupe {
   const { outboxes } = driver
   if (outboxes === undefined) return createTroupe(parts)
   const targets = new Set(outboxes.targets.flatMap(({ name, getsRelayed = true }) => (getsRelayed ? name : [])))
-  const relays = Array.from(targets, (target) => new Relay(outboxes, target, parts))
+  let relays: readonly Relay[] = []
+  const begin = (): void => {
+    relays = Array.from(targets, (target) => new Relay(outboxes, target, parts))
+  }
+  if (parts.opening === undefined) begin()
+  else parts.opening.ready.then(begin, () => undefined)
   const drainRelays = (timeout: Millis): Promise<unknown> => Promise.all(relays.map((relay) => relay.drain(timeout)))
   const ping = async (options: CallOptions): Promise<void> => {
     const [answer] = await Promise.allSettled([driver.ping?.(options)])

@@ -378,7 +378,7 @@ export interface Troupe extends DeprecatedCalls {
    * and will not happen later.
    *
    * @example
-   * if (isTroupeError(error, 'OUTCOME_UNKNOWN')) await troupe.outcome(String(error.details.operationId))
+   * if (isTroupeError(error, 'OUTCOME_UNKNOWN')) await troupe.outcome(error.details.operationId)
    */
   outcome(operationId: string, options?: CallOptions): Promise<OperationOutcome>
 

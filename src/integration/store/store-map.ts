@@ -50,7 +50,9 @@ interface StoreKind {
 /** Checks the arguments of a store, and opens its map. */
 export function storeMap<Value>(troupe: TroupeWithMaps, options: CacheStoreOptions, kind: StoreKind): StoreMap<Value> {
   if (typeof troupe?.map !== 'function' || Array.isArray(troupe))
-    throw badArgument(`the first argument of ${kind.maker}`, 'a Troupe', troupe, { remedy: 'pass `await open()`' })
+    throw badArgument(`the first argument of ${kind.maker}`, 'a Troupe', troupe, {
+      remedy: 'pass `await open()` or `openNow()`',
+    })
   return {
     map: (troupe as Troupe).map(definitionOf<Value>(options, kind)),
     call: defined({ timeout: options.timeout }),

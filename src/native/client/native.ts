@@ -1,6 +1,7 @@
 /** The driver for Troupe's own engine, through one local channel or one to each node. */
 
 import { lazy, withGetters } from '../../base/lazy.ts'
+import type { LastCall } from '../../call/caller-stack.ts'
 import type { CallOptions, ClusterStatus, Measures, Migration, OperationOutcome } from '../../contract/contract.ts'
 import type { SpanExchange } from '../../contract/facet/nodes.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
@@ -45,6 +46,7 @@ export type NativeBackups = Pick<Backup, 'blocks' | 'blocksOnce' | 'identity'> &
 export interface NativeDriver extends CompleteDriver {
   readonly backups: NativeBackups
   readonly migration: Migration
+  readonly lastCall: LastCall
   /** Does what the option `notes` does, for a program that starts its node later. */
   keepNotes(file: NoteFile): void
 }
@@ -92,6 +94,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
   const driver: Omit<NativeDriver, keyof typeof later> = {
     name: 'native',
     borrowsValues: true,
+    lastCall: router.lastCall,
     maps,
     watches: maps,
     expiry: maps,

@@ -7,6 +7,7 @@
 import cluster from 'node:cluster'
 import { randomBytes } from 'node:crypto'
 import { existsSync, realpathSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Predecessor } from '../../api/data/hot-reload.ts'
@@ -168,5 +169,8 @@ function takenOrNot({ code }: NodeJS.ErrnoException): 'taken' | undefined {
 }
 
 function realPathOf(directory: string): string {
-  return existsSync(directory) ? realpathSync(directory) : directory
+  if (existsSync(directory)) return realpathSync(directory)
+  // `openNow` asks before the node has made its directory.
+  const parent = dirname(directory)
+  return parent === directory ? directory : join(realPathOf(parent), basename(directory))
 }

@@ -62,7 +62,12 @@ export class CallMeters {
   }
 
   /** Runs a call, and measures it from its beginning to its end. */
-  async measure<Result>(measured: Measured, name: string, call: () => Promise<Result>): Promise<Result> {
+  async measure<Result>(
+    measured: Measured,
+    name: string,
+    call: () => Promise<Result>,
+    rethrow?: (error: unknown) => Promise<never>,
+  ): Promise<Result> {
     const begun = this.#clock.now()
     try {
       const result = await call()
@@ -72,7 +77,8 @@ export class CallMeters {
     } catch (error) {
       this.lookAgain()
       this.fail(measured, name, this.#clock.now() - begun, error)
-      throw error
+      if (rethrow === undefined) throw error
+      return Promise.reject(error).catch(rethrow)
     }
   }
 

@@ -1,6 +1,7 @@
 /** Conformance cases of maps and registers: single keys, conditions, scans, and how calls end. */
 
 import type { KeyRange, StoredValue } from '../../contract/contract.ts'
+import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import {
   bytes,
@@ -407,7 +408,8 @@ async function settle(driver: CompleteDriver, call: Promise<unknown>, reason?: E
   const coded = await checkRejects(Promise.reject(error), 'TIMEOUT', 'OUTCOME_UNKNOWN')
   if (coded.code === 'TIMEOUT') return false
   const { operationId } = coded.details
-  if (typeof operationId !== 'string') throw new ConformanceError('OUTCOME_UNKNOWN must carry details.operationId')
+  if (typeof operationId !== 'string' || operationId === UNKNOWABLE_OPERATION)
+    throw new ConformanceError('OUTCOME_UNKNOWN must carry details.operationId')
   const outcome = await driver.outcome(operationId, {})
   return outcome === 'unknown' ? undefined : outcome === 'committed'
 }

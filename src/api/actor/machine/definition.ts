@@ -1,6 +1,7 @@
 import { badArgument, checkDuration, checkFunction, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { ours } from '../../../call/caller-stack.ts'
 import type { Handlers } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
 import type { ExitReason } from '../process/exit-reason.ts'
@@ -259,10 +260,12 @@ function eventHandler(event: string) {
 function refuse(self: MachineSelf, event: string): void {
   if (self.event?.source !== 'call') return
   self.reject(
-    new TroupeError(
-      'CONFLICT',
-      `the state '${self.state}' does not handle the event '${event}': add a handler to this state or to '*', or define \`otherwise\``,
-      { details: { state: self.state, event } },
+    ours(
+      new TroupeError(
+        'CONFLICT',
+        `the state '${self.state}' does not handle the event '${event}': add a handler to this state or to '*', or define \`otherwise\``,
+        { details: { state: self.state, event } },
+      ),
     ),
   )
 }

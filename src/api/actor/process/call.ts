@@ -1,6 +1,7 @@
 /** Calls: messages whose sender waits for a reply, for a limited time. */
 
 import type { Millis } from '../../../base/time.ts'
+import { type Origin, rejectForCaller } from '../../../call/caller-stack.ts'
 import type { DeadlineList, Deadlines, Expiring } from '../../../call/deadlines.ts'
 import { ENVELOPE, Envelope } from './envelope.ts'
 
@@ -16,6 +17,8 @@ export interface Party {
  */
 export class Call extends Envelope implements Expiring {
   isSettled = false
+  /** False for the call of another program, whose answer must leave at once. */
+  hasPromise = true
   /** The actor that waits for the reply, if it is known. `target` is the actor that owes the reply. */
   caller: Party | undefined = undefined
   target: Party | undefined = undefined
@@ -55,11 +58,12 @@ export class Call extends Envelope implements Expiring {
     this.#resolve(value)
   }
 
-  fail(reason: unknown): void {
+  fail(reason: unknown, origin: Origin | 'signal' = 'troupe'): void {
     if (this.isSettled) return
     this.failure = reason
     this.#settle()
-    this.#reject(reason)
+    if (origin === 'signal' || !this.hasPromise) this.#reject(reason)
+    else rejectForCaller(this.#resolve, this.#reject, reason, origin)
   }
 
   #settle(): void {

@@ -3,6 +3,7 @@
 import { checkDurationOrInfinity, checkFunction } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { rejectForCaller } from '../../../call/caller-stack.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { Call } from './call.ts'
 import type { Blueprint, ProcessBody } from './definition.ts'
@@ -36,7 +37,7 @@ export class ActorRequest {
 
   /** Lets the caller's promise reject with this error. */
   fail(error: Error): void {
-    if (this.#envelope instanceof Call) this.#envelope.fail(error)
+    if (this.#envelope instanceof Call) this.#envelope.fail(error, 'application')
   }
 }
 
@@ -176,11 +177,14 @@ class PlainProcess extends Process {
         if (this.phase === 'scheduled') this.turn()
         if (this.#receiver !== receiver) return
         this.#settle(receiver)
-        reject(
+        rejectForCaller(
+          resolve,
+          reject,
           new TroupeError(
             'TIMEOUT',
             `no matching message came for \`receive\` of ${this.type} ${this.id} within ${timeout} ms: check what was sent, or allow more time`,
           ),
+          'troupe',
         )
       })
     })
@@ -196,7 +200,7 @@ class PlainProcess extends Process {
     const receiver = this.#receiver
     if (receiver === undefined) return
     this.#settle(receiver)
-    receiver.reject(endedError(this, reason, 'failed'))
+    rejectForCaller(receiver.resolve, receiver.reject, endedError(this, reason, 'failed'), 'troupe')
   }
 
   async #run(): Promise<void> {

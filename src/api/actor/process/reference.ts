@@ -148,10 +148,10 @@ class Reference implements ActorRef, Sender {
     if (timeout !== Number.POSITIVE_INFINITY) call.waitIn(deadlines, timeout)
     if (signal === undefined) return true
     if (signal.aborted) {
-      call.fail(signal.reason)
+      call.fail(signal.reason, 'signal')
       return false
     }
-    const abort = (): void => call.fail(signal.reason)
+    const abort = (): void => call.fail(signal.reason, 'signal')
     call.onSettled(() => LISTENERS.remove(abort, signal))
     LISTENERS.add(abort, signal)
     return true

@@ -3,6 +3,7 @@
 import { badArgument, checkDuration, checkFlag } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { publicCall } from '../../../call/public-call.ts'
 import type { ActorRef, Handlers } from './actor-ref.ts'
 import type { ProcessBody, Spawnable } from './definition.ts'
 import { Exit, type ExitReason } from './exit-reason.ts'
@@ -67,7 +68,10 @@ export class Self {
   ): Promise<ActorRef<Known>> {
     const parent = this.alive()
     const blueprint = blueprintOf(this.#program(), definition as Spawnable | ProcessBody)
-    return spawn(this.#program(), blueprint, options, parent) as Promise<ActorRef<Known>>
+    return publicCall(
+      (given: SpawnOptions<Input>) => spawn(this.#program(), blueprint, given, parent),
+      'handler',
+    )(options) as Promise<ActorRef<Known>>
   }
 
   /**

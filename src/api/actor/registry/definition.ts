@@ -2,6 +2,7 @@
 
 import { badArgument, checkChoice, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { ours } from '../../../call/caller-stack.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
 import type { DownSignal } from '../process/notice.ts'
@@ -101,7 +102,7 @@ class Entries {
 
   add(key: string, entry: RegistryEntry): void {
     const [holder] = this.#isUnique ? this.find(key) : []
-    if (holder !== undefined) this.#self.reject(keyTaken(key, holder.actor))
+    if (holder !== undefined) this.#self.reject(ours(keyTaken(key, holder.actor)))
     addTo(this.#keys, key, entry)
     addTo(this.#registered(entry.actor).entries, key, entry)
   }
@@ -150,7 +151,7 @@ function checkedActor(self: Self, actor: ActorRef): ActorRef {
   try {
     return referenceTo(targetOf(actor, 'actor'))
   } catch (error) {
-    return self.reject(error)
+    return self.reject(ours(error))
   }
 }
 
@@ -160,7 +161,7 @@ function hasEnded(actor: ActorRef): boolean {
 }
 
 function checkedKey(self: Self, key: string): string {
-  return typeof key === 'string' ? key : self.reject(badArgument('key', 'a string', key))
+  return typeof key === 'string' ? key : self.reject(ours(badArgument('key', 'a string', key)))
 }
 
 function addTo(entries: Map<string, Set<RegistryEntry>>, key: string, entry: RegistryEntry): void {

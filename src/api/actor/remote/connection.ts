@@ -204,7 +204,7 @@ export class Connection implements Carrier {
   #answered(type: number, number: number, value: unknown): void {
     const call = this.wire.takeSent(number)?.call
     if (type === SIGNAL.reply) call?.reply(value)
-    else call?.fail(value)
+    else call?.fail(value, 'handler')
   }
 
   #message(to: number, reader: ByteReader): void {

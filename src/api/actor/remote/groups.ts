@@ -8,6 +8,7 @@ import type { Millis, Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { Feed } from '../../../call/feed.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { refuseWithin } from '../../../contract/middleware/within.ts'
 import { CALL_OPTIONS, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
@@ -88,7 +89,7 @@ export class ActorGroups implements Observer {
 
   group(name: string): ActorGroup {
     checkName('the name of a group', name)
-    return {
+    return publicCalls<ActorGroup>({
       name,
       join: (actor, options = NO_OPTIONS) => this.#join(name, actor, options),
       members: async (options = NO_OPTIONS) => {
@@ -101,7 +102,7 @@ export class ActorGroups implements Observer {
       },
       broadcast: (message, options = NO_OPTIONS) => this.#broadcast(name, message, options),
       watch: (options = NO_OPTIONS) => ({ [Symbol.asyncIterator]: () => this.#watch(name, options) }),
-    }
+    })
   }
 
   joined(connection: Connection): void {

@@ -80,6 +80,7 @@ export class Wire extends PeerLink<Pending, Call> {
       (value) => this.received.delete(number) && this.#reply(number, value, name, target),
       (error) => this.received.delete(number) && this.sendAbout(SIGNAL.failure, number, this.encodeReason(error)),
     )
+    call.hasPromise = false
     this.received.set(number, call)
     return call
   }

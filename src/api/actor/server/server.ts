@@ -135,7 +135,7 @@ export class Server extends Process implements Running {
         return !call.isSettled
       },
       reply: (value) => call.reply(value),
-      reject: (error) => call.fail(error),
+      reject: (error) => call.fail(error, 'application'),
     }
   }
 
@@ -168,7 +168,8 @@ export class Server extends Process implements Running {
     const error = endedError(this, reason, 'unknown')
     this.#signals?.abort(error)
     const present = this.#call ?? this.#holding
-    present?.fail(this.#thrown === undefined ? error : this.#thrown.value)
+    if (this.#thrown === undefined) present?.fail(error)
+    else present?.fail(this.#thrown.value, 'application')
     for (const call of this.#held ?? []) call.fail(error)
     this.#call = undefined
     this.#holding = undefined
@@ -287,7 +288,7 @@ export class Server extends Process implements Running {
     if (thrown instanceof Rejection) {
       const call = this.#call ?? this.#holding
       this.#call = undefined
-      call?.fail(thrown.error)
+      call?.fail(thrown.error, 'application')
       return this.#returned(undefined)
     }
     const reason = reasonOf(thrown)

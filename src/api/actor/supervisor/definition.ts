@@ -1,5 +1,6 @@
 import { checkChoice, invalidArgument, refuseUnknownOptions } from '../../../base/argument.ts'
 import type { Millis } from '../../../base/time.ts'
+import { ours } from '../../../call/caller-stack.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
 import { type ActorDefinition, defineActor } from '../server/definition.ts'
@@ -97,7 +98,7 @@ async function answer<Result>(self: ActorSelf<Supervisor>, run: () => Result): P
   try {
     return await run()
   } catch (error) {
-    return self.reject(error)
+    return self.reject(ours(error))
   }
 }
 

@@ -3,6 +3,7 @@
 import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
+import { ours } from '../../../call/caller-stack.ts'
 import type { ActorRef } from '../process/actor-ref.ts'
 import type { Spawnable } from '../process/definition.ts'
 import { isOrderly } from '../process/exit-reason.ts'
@@ -106,7 +107,7 @@ class Children {
       if ('reason' in started) throw startError(rules, started)
       return started.actor
     } catch (error) {
-      return this.#self.reject(error)
+      return this.#self.reject(ours(error))
     }
   }
 
@@ -116,12 +117,14 @@ class Children {
     const child = this.#children.get(actor)
     if (child === undefined)
       return this.#self.reject(
-        new TroupeError(
-          'CONFLICT',
-          `${String(actor)} is not a child of this supervisor: pass an actor that \`children\` lists`,
-          {
-            details: { state: 'not-found' },
-          },
+        ours(
+          new TroupeError(
+            'CONFLICT',
+            `${String(actor)} is not a child of this supervisor: pass an actor that \`children\` lists`,
+            {
+              details: { state: 'not-found' },
+            },
+          ),
         ),
       )
     this.#children.delete(actor)

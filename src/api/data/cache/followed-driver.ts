@@ -121,9 +121,17 @@ function followOf({ facet, method }: Operation): Follow | undefined {
 function writing(forget: () => void, write: () => unknown): Promise<unknown> {
   forget()
   const written = write() as Promise<unknown>
-  // This reaction runs before that of the caller, and delays it less than `finally` would.
-  written.then(forget, forget)
-  return written
+  // `finally` would delay the caller more, and a reaction beside the caller's would hide it from the stack of an error.
+  return written.then(
+    (result) => {
+      forget()
+      return result
+    },
+    (error: unknown) => {
+      forget()
+      throw error
+    },
+  )
 }
 
 function shown(caches: Caches, [map, key]: readonly unknown[], found: Found): Found {

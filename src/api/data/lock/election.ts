@@ -6,6 +6,7 @@ import { LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { mapStream } from '../../../call/map-stream.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions, Hold } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
 import type { HotReload } from '../hot-reload.ts'
@@ -171,6 +172,10 @@ function isOfLoss(thrown: unknown): boolean {
 }
 
 class HeldOffice extends HeldLock implements Office {
+  static {
+    publicCalls(HeldOffice.prototype)
+  }
+
   readonly #holder: Hold
   readonly #codec: LockParts['codec']
   /** Aborts when the office is lost or when the caller's signal aborts. */

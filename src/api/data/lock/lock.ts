@@ -4,6 +4,7 @@ import { badArgument, checkDuration, checkFlag, checkInteger } from '../../../ba
 import { LOCK_DELAY_LIMIT_MS, LOCK_SHARES, LOCK_VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type { AcquireOptions, CallOptions, Fence, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
 import type { CompleteDriver } from '../../../contract/middleware/complete.ts'
 import { CALL_OPTIONS, checkCall, NO_OPTIONS } from '../call.ts'
@@ -238,7 +239,7 @@ export async function openLease(
     checkCall('lease.end', endOptions, CALL_OPTIONS)
     return lease.end(endOptions)
   }
-  return {
+  return publicCalls<Lease>({
     get signal() {
       return lease.lost
     },
@@ -258,7 +259,7 @@ export async function openLease(
     },
     end,
     [Symbol.asyncDispose]: () => end().catch(() => undefined),
-  }
+  })
 }
 
 export function lockState({ codec }: LockParts, status: LockStatus): LockState {
@@ -275,6 +276,10 @@ export function lockState({ codec }: LockParts, status: LockStatus): LockState {
 }
 
 export class HeldLock implements Lock {
+  static {
+    publicCalls(HeldLock.prototype)
+  }
+
   readonly name: string
   readonly token: bigint
   readonly #hold: Hold

@@ -2,6 +2,7 @@
 
 import { checkFunction } from '../../../base/argument.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
+import { forCaller } from '../../../call/caller-stack.ts'
 import { timeLeft } from '../../../call/deadlines.ts'
 import type { KeyReadOptions, Receipt } from '../../../contract/contract.ts'
 import type { CacheLimits } from '../cache/cache-options.ts'
@@ -50,12 +51,13 @@ export class CachedMapHandle<Value, Input> extends MapHandle<Value, Input> {
       const now = clock.now()
       // A key in the cache has been checked.
       const entry = caches.find(this.name)?.find(key, now, this.#limits.maxStalenessMs)
-      if (entry === undefined) return this.#load(key, options)
+      if (entry === undefined) return forCaller(this.#load(key, options), options.signal)
       caches.hit(this.name)
       if (entry.value !== undefined) this.#parts.trimmer.read(this.#definition, key)
-      return Promise.resolve(this.#answer(key, this.#copy(entry, now), options, now))
+      const answer = this.#answer(key, this.#copy(entry, now), options, now)
+      return answer instanceof Promise ? forCaller(answer, options.signal) : Promise.resolve(answer)
     } catch (error) {
-      return Promise.reject(error)
+      return forCaller(Promise.reject(error), options?.signal)
     }
   }
 

@@ -13,6 +13,7 @@ import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
 import { mapStream } from '../../../call/map-stream.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type {
   CallOptions,
   EventualEntry,
@@ -92,6 +93,10 @@ interface Found extends EventualResult {
 
 /** The common calls. Each kind of map makes its own `Content` of a key's items, and `Read` is the result of `get`. */
 abstract class Handle<Value, Input, Content extends object, Read> {
+  static {
+    publicCalls(Handle.prototype, { except: ['read', 'write', 'writeMany', 'valueOf', 'bytesOf', 'otherType'] })
+  }
+
   readonly name: string
   protected readonly codec: ValueCodec
   protected readonly definition: AnyDefinition<Value, Input>
@@ -335,6 +340,10 @@ export class EventualHandle<Value, Input>
   extends Handle<Value, Input, Single<Value>, EventualValue<Value>>
   implements EventualMap<Value, Input>
 {
+  static {
+    publicCalls(EventualHandle.prototype, { except: ['contentOf'] })
+  }
+
   readonly #merge: EventualMapDefinition<Value, Input>['merge']
 
   static {
@@ -420,6 +429,7 @@ export class KeepBothHandle<Value, Input>
   implements KeepBothMap<Value, Input>
 {
   static {
+    publicCalls(KeepBothHandle.prototype, { except: ['contentOf'] })
     refuseOtherCalls(KeepBothHandle, reason)
   }
 
@@ -469,6 +479,10 @@ export class CrdtHandle<Value, Draft>
   extends Handle<Value, never, Single<Value>, EventualValue<Value>>
   implements CrdtMap<Value, Draft>
 {
+  static {
+    publicCalls(CrdtHandle.prototype, { except: ['contentOf'], application: ['change'] })
+  }
+
   readonly #type: CrdtMapDefinition<Value, Draft>['merge']
 
   static {

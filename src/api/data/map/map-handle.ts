@@ -14,7 +14,9 @@ import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import { forCaller, type LastCall, rethrowing } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type {
   Absent,
   Accepted,
@@ -100,6 +102,7 @@ export interface HandleParts extends TimePorts {
    */
   readonly closed: AbortSignal
   readonly updates: Pick<UpdateQueues, 'enter' | 'guesses'>
+  readonly lastCall?: LastCall
   readonly writes: WriteQueues
   readonly trimmer: Trimmer
   readonly computations: Computations
@@ -108,6 +111,13 @@ export interface HandleParts extends TimePorts {
 }
 
 export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
+  static {
+    publicCalls(MapHandle.prototype, {
+      except: ['get', 'set', 'delete', 'increment'],
+      application: ['update', 'remember'],
+    })
+  }
+
   readonly name: string
   readonly #schema: StandardSchema<Input, Value> | undefined
   readonly #definition: MapDefinition<Value, Input>
@@ -146,22 +156,25 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       if (options.read !== undefined && options.read !== 'linearizable') this.#parts.trimmer.read(this.#definition, key)
       const read = onPartition === 'refuse' || options.read !== undefined ? options : { ...options, onPartition }
       if (this.#maps.getAs !== undefined && this.#schema === undefined && options.receipt !== true)
-        return this.#maps.getAs(this.name, key, read, this.#decoded)
-      return this.#maps
-        .get(this.name, key, read)
-        .then((found) =>
-          found.value === undefined && options.receipt === true
-            ? { value: undefined, revision: 0n, receipt: found.receipt }
-            : this.#versioned(key, found, end),
-        )
+        return forCaller(this.#maps.getAs(this.name, key, read, this.#decoded), options.signal, this.#parts.lastCall)
+      return this.#maps.get(this.name, key, read).then((found) => {
+        if (found.value === undefined && options.receipt === true)
+          return { value: undefined, revision: 0n, receipt: found.receipt }
+        const answer = this.#versioned(key, found, end)
+        return answer instanceof Promise ? forCaller(answer, options.signal) : answer
+      }, rethrowing(options.signal))
     } catch (error) {
-      return Promise.reject(error)
+      return forCaller(Promise.reject(error), options?.signal)
     }
   }
 
   set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
   set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
   set(key: string, value: Input, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
+    return forCaller(this.#set(key, value, options), options?.signal, this.#parts.lastCall)
+  }
+
+  #set(key: string, value: Input, options: AnyWriteOptions): Promise<Accepted> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.set', options)
@@ -174,6 +187,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   delete(key: string, options: LeaderWriteOptions): Promise<Accepted>
   delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
   delete(key: string, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
+    return forCaller(this.#delete(key, options), options?.signal, this.#parts.lastCall)
+  }
+
+  #delete(key: string, options: AnyWriteOptions): Promise<Accepted> {
     try {
       checkKeyOf(this.name, key)
       checkWrite('map.delete', options)
@@ -195,10 +212,14 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
       throw invalidArgument(`map.touch needs a \`ttl\`, because the map '${this.name}' defines none`)
     checkTtl(ttl)
     const { expiry } = this.#parts.driver
-    return this.#afterEarlier(key, undefined, options, (_, left) => expiry.touch(this.name, key, ttl, left))
+    return await this.#afterEarlier(key, undefined, options, (_, left) => expiry.touch(this.name, key, ttl, left))
   }
 
   increment(key: string, by = 1, options: IncrementOptions = NO_OPTIONS): Promise<Versioned<number>> {
+    return forCaller(this.#increment(key, by, options), options?.signal, this.#parts.lastCall)
+  }
+
+  #increment(key: string, by: number, options: IncrementOptions): Promise<Versioned<number>> {
     try {
       checkKeyOf(this.name, key)
       checkInteger('by', by, -MOST)
@@ -224,13 +245,13 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   ): Promise<Versioned<Value> | undefined> {
     checkKeyOf(this.name, key)
     checkWrite('map.getAndSet', options)
-    return this.#trimming(this.#swap(key, this.#bytesOf(key, value), this.#timed(options)))
+    return await this.#trimming(this.#swap(key, this.#bytesOf(key, value), this.#timed(options)))
   }
 
   async getAndDelete(key: string, options: SwapOptions = NO_OPTIONS): Promise<Versioned<Value> | undefined> {
     checkKeyOf(this.name, key)
     checkWrite('map.getAndDelete', options)
-    return this.#swap(key, undefined, options)
+    return await this.#swap(key, undefined, options)
   }
 
   async getMany(keys: Iterable<string>, options: ReadOptions = NO_OPTIONS): Promise<(Versioned<Value> | undefined)[]> {
@@ -262,7 +283,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     const expiry = expiryOf(this.#definition, options, this.#parts.driver)
     const end = endOfCall(this.#parts, options)
     const { computations, trimmer } = this.#parts
-    return computations.remember({
+    return await computations.remember({
       map: this.name,
       key,
       end,

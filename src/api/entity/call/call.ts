@@ -4,6 +4,7 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Clock } from '../../../base/time.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type TimePorts, type WallMillis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import { rejectForCaller } from '../../../call/caller-stack.ts'
 import type { DeadlineList, Expiring } from '../../../call/deadlines.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../../contract/convention/known-outcome.ts'
@@ -189,7 +190,9 @@ export class EntityCall implements Request, OutgoingCall, Expiring, AwaitedCall,
   }
 
   #fail(error: unknown): void {
-    if (this.#end(true)) this.#reject?.(error)
+    if (!this.#end(true) || this.#resolve === undefined || this.#reject === undefined) return
+    if (error === this.signal?.reason) this.#reject(error)
+    else rejectForCaller(this.#resolve, this.#reject, error, 'handler')
   }
 
   moved(): void {

@@ -1,6 +1,7 @@
 /** Implements the administration of entities: reads their map, and lets the programs that run them change it. */
 
 import { checkIntegerOrInfinity, refuseUnknownOptions } from '../../../base/argument.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions, StoredValue } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound, checkKey, checkValue, endOfPrefix } from '../../data/key.ts'
@@ -16,6 +17,10 @@ import type { Caller } from './handle.ts'
 const IDS_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'prefix', 'limit'])
 
 export class StoredEntities implements EntityCollection {
+  static {
+    publicCalls(StoredEntities.prototype)
+  }
+
   readonly #definition: EntityDefinition
   readonly #parts: StateParts
   readonly #caller: Caller

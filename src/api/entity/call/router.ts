@@ -4,6 +4,7 @@ import { LONGEST_MS } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
 import { LISTENERS } from '../../../call/aborts.ts'
+import { forCaller } from '../../../call/caller-stack.ts'
 import { Deadlines } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
 import type { Shards } from '../../../contract/contract.ts'
@@ -83,7 +84,7 @@ export class EntityRouter implements Route, Caller, CallReceiver {
           ? this.#noInput
           : new Input(argumentsFor(this.definition, asked.input, this.parts.codec), this.parts.codec)
     } catch (error) {
-      return Promise.reject(named(error, this.entity, id))
+      return forCaller(Promise.reject(named(error, this.entity, id)))
     }
     const isQuery = Object.hasOwn(queries, handler)
     const { tracer, contexts } = this.parts

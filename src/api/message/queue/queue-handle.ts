@@ -17,8 +17,10 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
+import { forCaller } from '../../../call/caller-stack.ts'
 import { DENIAL_MS } from '../../../call/denial.ts'
 import { mapStream } from '../../../call/map-stream.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import { inSteps } from '../../../call/steps.ts'
 import type {
   CallOptions,
@@ -90,6 +92,10 @@ const STATES: ReadonlySet<string> = new Set(['waiting', 'delayed', 'leased', 'de
 const WORDS: Words<Sent> = { noun: 'messages', verb: 'send', participle: 'sent', item: 'id' }
 
 export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<Value, Input, Result> {
+  static {
+    publicCalls(QueueHandle.prototype, { except: ['send'], application: ['sendFlow'] })
+  }
+
   readonly name: string
   readonly #definition: QueueDefinition<Value, Input, Result>
   readonly #parts: MessageParts
@@ -109,6 +115,10 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   // `send` is called very often, so it is not an `async` function, which would cost another promise.
 
   send(value: Input, options: SendOptions = NO_OPTIONS): Promise<Sent> {
+    return forCaller(this.#send(value, options), options?.signal, this.#parts.lastCall)
+  }
+
+  #send(value: Input, options: SendOptions): Promise<Sent> {
     try {
       checkCall('queue.send', options, SEND_OPTIONS)
       checkFence(options.fence)

@@ -4,6 +4,8 @@ import { checkDuration, checkFunction } from '../../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../../base/binary/headers.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, Timer } from '../../../base/time.ts'
+import { forCaller } from '../../../call/caller-stack.ts'
+import { publicCall } from '../../../call/public-call.ts'
 import type { CallOptions, Delivery } from '../../../contract/contract.ts'
 import { committing } from '../../data/cache/followed-driver.ts'
 import { CALL_OPTIONS, callOf, checkCall, NO_OPTIONS } from '../../data/call.ts'
@@ -53,9 +55,9 @@ export function receivedMessage<Value>(
   const attempt = attemptMs === Number.POSITIVE_INFINITY ? undefined : new LimitedAttempt(delivered, attemptMs, parts)
   const { deliveries } = parts.unsettled
   deliveries.add(delivered)
-  const settle = (act: () => Promise<void>): Promise<void> => {
+  const settle = ({ signal }: CallOptions, act: () => Promise<void>): Promise<void> => {
     deliveries.delete(delivered)
-    return attempt === undefined ? act() : attempt.settle(act)
+    return forCaller(attempt === undefined ? act() : attempt.settle(act), signal)
   }
   const checked = (name: string, options: CallOptions): CallOptions => {
     checkCall(`message.${name}`, options, CALL_OPTIONS)
@@ -68,36 +70,37 @@ export function receivedMessage<Value>(
     },
     acknowledge: async (options: AcknowledgeOptions = NO_OPTIONS) => {
       checkCall('message.acknowledge', options, ACKNOWLEDGE_OPTIONS)
-      const effects = options.effects === undefined ? undefined : collect(options.effects, parts)
-      if (effects?.isEmpty === false) return settle(() => commitAll(effects, message, delivered, { parts, options }))
-      return settle(() => acknowledge(message, delivered, parts, 'effects' in options ? callOf(options) : options))
+      const effects =
+        options.effects === undefined ? undefined : publicCall(collect, 'application')(options.effects, parts)
+      if (effects?.isEmpty === false)
+        return settle(options, () => commitAll(effects, message, delivered, { parts, options }))
+      return settle(options, () =>
+        acknowledge(message, delivered, parts, 'effects' in options ? callOf(options) : options),
+      )
     },
     retry: async (error: unknown, options: CallOptions & { readonly delay?: Millis } = NO_OPTIONS) => {
       checkCall('message.retry', options, RETRY_OPTIONS)
       if (options.delay !== undefined) checkDuration('delay', options.delay)
-      return settle(async () => {
+      return settle(options, async () => {
         const decision = options.delay ?? (await decideFor(delivered, parts.definition.retry, error, parts))
         return failed(delivered, decision, error)(callOf(options))
       })
     },
     reject: async (error: unknown, options = NO_OPTIONS) => {
       checked('reject', options)
-      return settle(() => delivered.reject('rejected', encodeFailure(error), options))
+      return settle(options, () => delivered.reject('rejected', encodeFailure(error), options))
     },
     release: async (options = NO_OPTIONS) => {
       checked('release', options)
-      return settle(() => delivered.release(options))
+      return settle(options, () => delivered.release(options))
     },
     extend: async (lease: Millis, options = NO_OPTIONS) => {
       checkDuration('lease', lease, 1)
-      return delivered.extend(lease, checked('extend', options))
+      return forCaller(delivered.extend(lease, checked('extend', options)), options.signal)
     },
-    progress: async (value: unknown, options = NO_OPTIONS) =>
-      progress(
-        delivered,
-        codec.for(parts.definition).encode(value, PROGRESS_LIMIT_BYTES),
-        checked('progress', options),
-      ),
+    progress: publicCall(async (value: unknown, options: CallOptions = NO_OPTIONS) =>
+      progress(delivered, codec.for(parts.definition).encode(value, PROGRESS_LIMIT_BYTES), checked('progress', options)),
+    ),
   }
 }
 
@@ -174,13 +177,15 @@ function acknowledge(
 function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: ReceivedParts): EffectBuffer {
   checkFunction('effects', add)
   const effects = new EffectBuffer(parts)
-  const returned: unknown = add({
-    emit: (queue, value, options = NO_OPTIONS) => effects.send(queue, value, options),
-    set: (map, key, value, options = NO_OPTIONS) => effects.set(map, key, value, options),
-    delete: (map, key) => effects.delete(map, key),
-    publish: (topic, value, options = NO_OPTIONS) => effects.publish(topic, value, options),
-    result: (value, options = NO_OPTIONS) => effects.result(parts.definition, value, options),
-  })
+  const returned: unknown = add(
+    {
+      emit: publicCall((queue, value, options = NO_OPTIONS) => effects.send(queue, value, options)),
+      set: publicCall((map, key, value, options = NO_OPTIONS) => effects.set(map, key, value, options)),
+      delete: publicCall((map, key) => effects.delete(map, key)),
+      publish: publicCall((topic, value, options = NO_OPTIONS) => effects.publish(topic, value, options)),
+      result: publicCall((value, options = NO_OPTIONS) => effects.result(parts.definition, value, options)),
+    },
+  )
   if (isPromise(returned)) throw isAsync('effects')
   return effects
 }

@@ -12,7 +12,9 @@ import {
 } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
+import { forCaller } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
+import { publicCall, publicCalls } from '../../../call/public-call.ts'
 import type {
   CallOptions,
   GroupOffsets,
@@ -66,6 +68,10 @@ const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
 ])
 
 export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
+  static {
+    publicCalls(TopicHandle.prototype, { except: ['publish'] })
+  }
+
   readonly name: string
   readonly #definition: TopicDefinition<Value, Input>
   readonly #parts: MessageParts
@@ -81,6 +87,10 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   }
 
   publish(value: Input, options: PublishOptions = NO_OPTIONS): Promise<Published> {
+    return forCaller(this.#publish(value, options), options?.signal, this.#parts.lastCall)
+  }
+
+  #publish(value: Input, options: PublishOptions): Promise<Published> {
     try {
       checkCall('topic.publish', options, PUBLISH_OPTIONS)
       checkFence(options.fence)
@@ -290,10 +300,10 @@ function batchOf<Value>(
     get signal() {
       return batch.lost
     },
-    commit: async (options = NO_OPTIONS) => {
+    commit: publicCall(async (options = NO_OPTIONS) => {
       checkCall('batch.commit', options, CALL_OPTIONS)
       return options.timeout === undefined ? commitThroughOutages(parts, batch, options) : batch.commit(options)
-    },
+    }),
   }
 }
 

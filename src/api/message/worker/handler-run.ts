@@ -6,6 +6,7 @@ import type { Place } from '../../../base/collection/linked-list.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { publicCall } from '../../../call/public-call.ts'
 import type { Delivery, Effect } from '../../../contract/contract.ts'
 import { dueTimeOf } from '../../../contract/convention/schedule.ts'
 import type { TracedOptions } from '../../../contract/facet/call.ts'
@@ -156,39 +157,39 @@ export class HandlerRun implements HandlerContext {
   }
 
   get emit(): HandlerContext['emit'] {
-    return (queue, value, options = NO_OPTIONS) => this.#open().send(queue, value, options)
+    return publicCall((queue, value, options = NO_OPTIONS) => this.#open().send(queue, value, options))
   }
 
   get set(): HandlerContext['set'] {
-    return (map, key, value, options = NO_OPTIONS) => this.#open().set(map, key, value, options)
+    return publicCall((map, key, value, options = NO_OPTIONS) => this.#open().set(map, key, value, options))
   }
 
   get delete(): HandlerContext['delete'] {
-    return (map, key) => this.#open().delete(map, key)
+    return publicCall((map, key) => this.#open().delete(map, key))
   }
 
   get publish(): HandlerContext['publish'] {
-    return (topic, value, options = NO_OPTIONS) => this.#open().publish(topic, value, options)
+    return publicCall((topic, value, options = NO_OPTIONS) => this.#open().publish(topic, value, options))
   }
 
   get result(): HandlerContext['result'] {
-    return (value, options = NO_OPTIONS) => this.#open().result(this.#queue, value, options)
+    return publicCall((value, options = NO_OPTIONS) => this.#open().result(this.#queue, value, options))
   }
 
   get commit(): HandlerContext['commit'] {
-    return () => this.#commit()
+    return publicCall(() => this.#commit())
   }
 
   get children(): HandlerContext['children'] {
-    return async () => {
+    return publicCall(async () => {
       const { driver, codec } = this.#parts
       const results = await driver.flows.children(this.#queue.name, this.delivered.id, {})
       return results.map((result) => (result === undefined ? undefined : codec.decode(result)))
-    }
+    })
   }
 
   get childOutcomes(): HandlerContext['childOutcomes'] {
-    return async () => {
+    return publicCall(async () => {
       const { driver, codec } = this.#parts
       const ends = await driver.flows.outcomes?.(this.#queue.name, this.delivered.id, {})
       if (ends === undefined)
@@ -197,23 +198,23 @@ export class HandlerRun implements HandlerContext {
           'the driver cannot say how each child of a flow ended: call `context.children` for the results',
         )
       return ends.map((end) => outcomeOf(end, codec))
-    }
+    })
   }
 
   get progress(): HandlerContext['progress'] {
-    return async (value) =>
-      progress(this.delivered, this.#parts.codec.for(this.#queue).encode(value, PROGRESS_LIMIT_BYTES), {})
+    return publicCall(async (value) =>
+      progress(this.delivered, this.#parts.codec.for(this.#queue).encode(value, PROGRESS_LIMIT_BYTES), {}))
   }
 
   get extend(): HandlerContext['extend'] {
-    return async (lease) => {
+    return publicCall(async (lease) => {
       checkDuration('lease', lease, 1)
       const half = this.#parts.clock.now() + halfOf(lease)
       await this.delivered.extend(lease, {})
       this.#leaseMs = lease
       this.renewAt = half
       this.#renewEarlier(half)
-    }
+    })
   }
 
   /** Commits, or joins a commit that is on its way. After a failed commit the handler may continue and commit again. */

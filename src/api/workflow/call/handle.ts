@@ -3,6 +3,7 @@
 import { badArgument, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { randomId } from '../../../base/random.ts'
+import { publicCalls } from '../../../call/public-call.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CALL_OPTIONS, callOf, checkCall, checkSignal, NO_OPTIONS } from '../../data/call.ts'
 import { checkBound } from '../../data/key.ts'
@@ -39,6 +40,10 @@ const FORK_OPTIONS: ReadonlySet<string> = new Set([...START_OPTIONS, 'from', 'co
 const UNCHECKED = { isUnchecked: true } as const
 
 export class WorkflowHandle implements TroupeWorkflow {
+  static {
+    publicCalls(WorkflowHandle.prototype, { except: ['inTrace', 'newId', 'numberOf', 'signalOf'] })
+  }
+
   readonly commander: Commander
   /** Undefined for a tool, which knows only the name. */
   readonly definition: WorkflowDefinition | undefined
@@ -148,6 +153,10 @@ export class WorkflowHandle implements TroupeWorkflow {
 type Named = Pick<RunRequest<RequestKind, never, unknown>, 'kind' | 'name'> | string
 
 class Run implements RunHandle {
+  static {
+    publicCalls(Run.prototype, { handler: ['result', 'update', 'query'] })
+  }
+
   readonly id: string
   readonly #workflow: WorkflowHandle
   readonly #commander: Commander

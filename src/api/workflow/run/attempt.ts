@@ -6,6 +6,7 @@ import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { Clock, Millis, Timer } from '../../../base/time.ts'
 import { atDeadline } from '../../../call/deadlines.ts'
 import { pause } from '../../../call/pause.ts'
+import { publicCall } from '../../../call/public-call.ts'
 import type { TransactionEffect } from '../../../contract/contract.ts'
 import { isPromise } from '../../data/waiting.ts'
 import { decide } from '../../message/retry.ts'
@@ -329,15 +330,15 @@ class Context implements UndoContext {
   }
 
   get heartbeat(): UndoContext['heartbeat'] {
-    return (checkpoint) => this.#attempt.heartbeat(checkpoint)
+    return publicCall((checkpoint) => this.#attempt.heartbeat(checkpoint))
   }
 
   get write(): UndoContext['write'] {
-    return (value) => this.#attempt.output?.write(value)
+    return publicCall((value) => this.#attempt.output?.write(value))
   }
 
   get commit(): UndoContext['commit'] {
-    return <Result>(result?: Result) => this.#attempt.commitWithin(result as Result)
+    return publicCall(<Result>(result?: Result) => this.#attempt.commitWithin(result as Result))
   }
 
   get get(): Transaction['get'] {

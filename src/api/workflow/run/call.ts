@@ -2,6 +2,7 @@
 
 import type { HeapEntry } from '../../../base/collection/heap.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { findCallers, withCallers } from '../../../call/caller-stack.ts'
 import type { RetryPolicy } from '../../message/retry.ts'
 import type { UndoContext, WorkflowDefinition } from '../definition/workflow.ts'
 import type { LabelChange } from '../history/labels.ts'
@@ -85,6 +86,7 @@ export class Call implements Source {
   isBusy = false
   /** Whether a program that has ended may have begun the next attempt. */
   mayHaveBegun = false
+  #callers: readonly string[] | undefined
   #reject: (error: unknown) => void = ignore
   readonly #caller: Caller
 
@@ -114,9 +116,14 @@ export class Call implements Source {
     this.#caller.combined(this, onValue, onError)
   }
 
+  /** Notes the functions that await this call, for the stack of its error. The code of the run notices nothing. */
+  async noteCallers(): Promise<void> {
+    this.#callers = await new Promise((found) => findCallers(this.resolve, found))
+  }
+
   reject(error: unknown): void {
     this.isRejected = true
-    this.#reject(error)
+    this.#reject(withCallers(error, this.#callers ?? [], 'handler'))
     // The code may await the call later, or never.
     this.promise.catch(ignore)
   }

@@ -150,6 +150,8 @@ export class Replay implements Calls {
     if (due === undefined) this.position++
     if (isInert(record)) return
     this.now = Math.max(this.now, record.at)
+    // This precedes the turn, whose microtasks must keep their order in each replay.
+    for (const call of this.#failingCalls(record, due)) await call.noteCallers()
     this.#isTurn = true
     if (due === undefined) this.#take(record)
     else this.#expire(due)
@@ -308,6 +310,13 @@ export class Replay implements Calls {
     }
     if (this.cancellation !== undefined) this.#codeEnded(undefined)
     return new Promise(() => {})
+  }
+
+  #failingCalls({ type, subject }: HistoryRecord, due: Call | undefined): readonly Call[] {
+    if (due !== undefined) return due.otherwise === undefined ? [due] : []
+    if (type === 'cancel') return [...this.calls.all]
+    const call = type === 'failed' ? this.calls.get(subject) : undefined
+    return call === undefined ? [] : [call]
   }
 
   #take(record: HistoryRecord): void {

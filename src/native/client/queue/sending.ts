@@ -5,6 +5,7 @@ import { ByteReader, type ByteWriter } from '../../../base/binary/bytes.ts'
 import { MAX_ATTEMPTS_HEADER } from '../../../base/binary/headers.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../../base/time.ts'
+import { rejecting } from '../../../call/caller-stack.ts'
 import { pause } from '../../../call/pause.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Sent } from '../../../contract/contract.ts'
 import { messageId } from '../../../contract/convention/message.ts'
@@ -203,7 +204,9 @@ export class Sender {
   #bundle(name: BundleName, message: OutgoingMessage): Promise<Sent> {
     const { bundler } = this.#ports.router
     encodeBody(bundler.begin(this.#bundling, name, message.payload.length), message)
-    return new Promise((resolve, reject) => bundler.add(new Caller(0, resolve, reject)))
+    return this.#ports.router.noted(
+      new Promise((resolve, reject) => bundler.add(new Caller(0, resolve, rejecting(resolve, reject)))),
+    )
   }
 
   async #submitFenced(

@@ -3,6 +3,7 @@
 import type { TroupeError } from '../../../base/error.ts'
 import type { Random } from '../../../base/random.ts'
 import { type Clock, DEFAULT_TIMEOUT_MS, type Millis, type Scheduler, type TimePorts } from '../../../base/time.ts'
+import { type LastCall, rejecting } from '../../../call/caller-stack.ts'
 import { timeLeft } from '../../../call/deadlines.ts'
 import type { RetryPorts } from '../../../call/retry.ts'
 import type { CallOptions, Place } from '../../../contract/contract.ts'
@@ -77,6 +78,7 @@ export class Router implements LinkHandler, RetryPorts {
   readonly order: WriteOrder
   readonly bundler: Bundler
   readonly routes: ShardRoutes = new ShardRoutes()
+  readonly lastCall: LastCall = { promise: undefined }
   readonly #links: Links
   readonly #queue: SendQueue
   #topology: Topology | undefined
@@ -142,21 +144,31 @@ export class Router implements LinkHandler, RetryPorts {
     return this.#state !== 'open'
   }
 
+  /** Notes a promise whose error names its caller. */
+  noted<Answer>(promise: Promise<Answer>): Promise<Answer> {
+    this.lastCall.promise = promise
+    return promise
+  }
+
   submit<Answer>(operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
-    return new Promise((resolve, reject) => {
-      operation.resolve = resolve
-      operation.reject = reject
-      this.admit(operation, options)
-    })
+    return this.noted(
+      new Promise((resolve, reject) => {
+        operation.resolve = resolve
+        operation.reject = rejecting(resolve, reject, options.signal)
+        this.admit(operation, options)
+      }),
+    )
   }
 
   /** Like `submit`, for a write to a hashed shard that may become a part of a bundle. */
   submitBundled<Answer>(kind: BundleVerb, operation: Operation<Answer>, options: CallOptions): Promise<Answer> {
-    return new Promise((resolve, reject) => {
-      operation.resolve = resolve
-      operation.reject = reject
-      this.#queue.addBundled(kind, operation, options)
-    })
+    return this.noted(
+      new Promise((resolve, reject) => {
+        operation.resolve = resolve
+        operation.reject = rejecting(resolve, reject, options.signal)
+        this.#queue.addBundled(kind, operation, options)
+      }),
+    )
   }
 
   /** Like `submit`, for an operation that has its `resolve` and `reject`. */
@@ -180,18 +192,21 @@ export class Router implements LinkHandler, RetryPorts {
     options: CallOptions,
     convert: (answer: Answer) => Result,
   ): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      const answered = (answer: Answer): void => {
-        try {
-          resolve(convert(answer))
-        } catch (error) {
-          reject(error)
+    return this.noted(
+      new Promise((resolve, reject) => {
+        const failed = rejecting(resolve, reject, options.signal)
+        const answered = (answer: Answer): void => {
+          try {
+            resolve(convert(answer))
+          } catch (error) {
+            failed(error)
+          }
         }
-      }
-      operation.resolve = answered
-      operation.reject = reject
-      this.admit(operation, options)
-    })
+        operation.resolve = answered
+        operation.reject = failed
+        this.admit(operation, options)
+      }),
+    )
   }
 
   /** Unlike `whenReady`, this calls `ready` before the router sends operations that were submitted later. */

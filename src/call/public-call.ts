@@ -1,0 +1,96 @@
+/** Wraps the calls of applications, so that their errors name the caller: thrown, rejected, or in a loop. */
+
+import { callersOf, type Origin, rethrow, rethrowing, withCallers } from './caller-stack.ts'
+import { MappedIterator } from './map-stream.ts'
+
+type Method = (this: unknown, ...args: unknown[]) => unknown
+
+/** Methods that need more than the default. */
+interface Exceptions {
+  /** Methods that stay as they are. They name their callers themselves, or are not public. */
+  readonly except?: readonly string[]
+  /** Methods that run a function among their arguments, and fail with its error. */
+  readonly application?: readonly string[]
+  /** Methods that fail with the error of an actor, an entity or a workflow. */
+  readonly handler?: readonly string[]
+}
+
+/** Wraps each method of an object or a prototype. */
+export function publicCalls<Calls extends object>(calls: Calls, exceptions: Exceptions = {}): Calls {
+  const { except = [], application = [], handler = [] } = exceptions
+  for (const name of Object.getOwnPropertyNames(calls)) {
+    const method: unknown = Object.getOwnPropertyDescriptor(calls, name)?.value
+    if (typeof method !== 'function' || name === 'constructor' || except.includes(name)) continue
+    const origin = application.includes(name) ? 'application' : handler.includes(name) ? 'handler' : 'troupe'
+    Reflect.set(calls, name, publicCall(method as Method, origin))
+  }
+  return calls
+}
+
+export function publicCall<Call extends (...args: never[]) => unknown>(method: Call, origin: Origin = 'troupe'): Call {
+  function call(this: unknown, ...args: unknown[]): unknown {
+    const thrown = origin === 'application' ? watchFunction(args) : undefined
+    let result: unknown
+    try {
+      result = Reflect.apply(method, this, args)
+    } catch (error) {
+      throw error === signalOf(args)?.reason
+        ? error
+        : withCallers(error, callersOf(call), thrown?.last === error ? origin : 'troupe')
+    }
+    if (!(result instanceof Promise)) return isStream(result) ? publicStream(result, signalOf(args)) : result
+    return result.then(undefined, function failed(error: unknown) {
+      if (error === signalOf(args)?.reason) throw error
+      return rethrow(error, failed, thrown === undefined || thrown.last === error ? origin : 'troupe')
+    })
+  }
+  return call as unknown as Call
+}
+
+function signalOf(args: readonly unknown[]): AbortSignal | undefined {
+  return (args.at(-1) as { readonly signal?: AbortSignal } | undefined)?.signal
+}
+
+/** Replaces the function among the arguments by one that notes its last error. */
+function watchFunction(args: unknown[]): { readonly last: unknown } {
+  const thrown: { last: unknown } = { last: undefined }
+  const note = (error: unknown): never => {
+    thrown.last = error
+    throw error
+  }
+  const at = args.findLastIndex((each) => typeof each === 'function')
+  if (at === -1) return thrown
+  const given = args[at] as Method
+  const watched: Method = (...input) => {
+    try {
+      const result = given(...input)
+      return result instanceof Promise ? result.then(undefined, note) : result
+    } catch (error) {
+      return note(error)
+    }
+  }
+  args[at] = watched
+  return thrown
+}
+
+function isStream(value: unknown): value is AsyncIterable<unknown> {
+  return typeof value === 'object' && value !== null && Symbol.asyncIterator in value
+}
+
+function publicStream<Item>(stream: AsyncIterable<Item>, signal: AbortSignal | undefined): AsyncIterable<Item> {
+  const failed = rethrowing(signal)
+  const start = (): AsyncIterator<Item> => {
+    let iterator: AsyncIterator<Item>
+    try {
+      iterator = stream[Symbol.asyncIterator]()
+    } catch (error) {
+      throw error === signal?.reason ? error : withCallers(error, callersOf(start), 'troupe')
+    }
+    // This iterator has a handler for errors already, so its items need no further promise.
+    if (iterator instanceof MappedIterator) return Object.assign(iterator, { rethrow: failed })
+    const next = iterator.next.bind(iterator)
+    return Object.assign(iterator, { next: () => next().then(undefined, failed) })
+  }
+  // A generator is its own iterator.
+  return 'next' in stream ? (start() as AsyncIterableIterator<Item>) : { [Symbol.asyncIterator]: start }
+}
