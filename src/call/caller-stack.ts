@@ -32,14 +32,21 @@ export function callersOf(running: AnyFunction): readonly string[] {
 
 /** Returns a copy of an error of Troupe whose stack ends with these frames. Other errors stay as they are. */
 export function withCallers(error: unknown, callers: readonly string[], origin: Origin): unknown {
-  if (!(error instanceof TroupeError) || Object.getPrototypeOf(error) !== TroupeError.prototype || callers.length === 0)
-    return error
-  if (origin === 'application' && !(IS_OURS in error)) return error
+  if (!(error instanceof TroupeError) || callers.length === 0) return error
+  const prototype = Object.getPrototypeOf(error) as object
+  const mayBeForeign = origin === 'application' || (origin === 'handler' && prototype !== TroupeError.prototype)
+  if (mayBeForeign && !(IS_OURS in error)) return error
   const { code, message, cause, outcome } = error
   const copy = Object.assign(new TroupeError(code, message, { cause, outcome }), error)
+  Object.setPrototypeOf(copy, prototype)
   const kept = keptFrames(error, origin).filter((frame) => !callers.includes(frame))
   copy.stack = [String(error), ...kept, ...callers].join('\n')
   return ours(copy)
+}
+
+/** Whether `error` is `original`, or its copy for a caller. */
+export function isSameError(error: unknown, original: unknown): boolean {
+  return isTroupeError(error) && isTroupeError(original) && error.details === original.details
 }
 
 /** Marks an error as made by Troupe, so that it names a caller even after a handler has thrown it. */

@@ -22,7 +22,7 @@ export function publicCalls<Calls extends object>(calls: Calls, exceptions: Exce
     const method: unknown = Object.getOwnPropertyDescriptor(calls, name)?.value
     if (typeof method !== 'function' || name === 'constructor' || except.includes(name)) continue
     const origin = application.includes(name) ? 'application' : handler.includes(name) ? 'handler' : 'troupe'
-    Reflect.set(calls, name, publicCall(method as Method, origin))
+    Reflect.set(calls, name, Object.defineProperty(publicCall(method as Method, origin), 'name', { value: name }))
   }
   return calls
 }

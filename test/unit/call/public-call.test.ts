@@ -1,4 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { forCaller } from '../../../src/call/caller-stack.ts'
 import {
   crdt,
   defineActor,
@@ -223,4 +224,27 @@ test('a wrong call that nobody awaits names the function that has made it', asyn
     map.get('').catch(failed)
   })
   expect(error.stack).toContain('careless')
+})
+
+test("a driver's own class of errors names the caller, and keeps its facts", async () => {
+  class Refusal extends TroupeError {
+    readonly status = 403
+  }
+  const error = await application(() =>
+    forCaller(Promise.reject(new Refusal('FORBIDDEN', 'no', { outcome: 'unknown', cause: own }))),
+  )
+  expect(error).toBeInstanceOf(Refusal)
+  expect(error).toMatchObject({ status: 403, outcome: 'unknown', cause: own })
+  expect(error?.stack?.split('\n')[1]).toContain('application')
+})
+
+test('a failed commit that its handler does not await fails the attempt, and not the process', async () => {
+  const queue = (await opened()).queue(defineQueue('once', { maxAttempts: 1 }))
+  const validate = async () => ({ issues: [{ message: 'no' }] })
+  const strict = defineQueue('strict', { schema: { '~standard': { version: 1, vendor: 'test', validate } } })
+  queue.work((_, { emit, commit }) => {
+    emit(strict, 1)
+    void commit()
+  })
+  await expect(queue.request(1)).rejects.toMatchObject({ code: 'DEAD_LETTER' })
 })

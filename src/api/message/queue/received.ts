@@ -99,7 +99,11 @@ export function receivedMessage<Value>(
       return forCaller(delivered.extend(lease, checked('extend', options)), options.signal)
     },
     progress: publicCall(async (value: unknown, options: CallOptions = NO_OPTIONS) =>
-      progress(delivered, codec.for(parts.definition).encode(value, PROGRESS_LIMIT_BYTES), checked('progress', options)),
+      progress(
+        delivered,
+        codec.for(parts.definition).encode(value, PROGRESS_LIMIT_BYTES),
+        checked('progress', options),
+      ),
     ),
   }
 }
@@ -177,15 +181,13 @@ function acknowledge(
 function collect(add: NonNullable<AcknowledgeOptions['effects']>, parts: ReceivedParts): EffectBuffer {
   checkFunction('effects', add)
   const effects = new EffectBuffer(parts)
-  const returned: unknown = add(
-    {
-      emit: publicCall((queue, value, options = NO_OPTIONS) => effects.send(queue, value, options)),
-      set: publicCall((map, key, value, options = NO_OPTIONS) => effects.set(map, key, value, options)),
-      delete: publicCall((map, key) => effects.delete(map, key)),
-      publish: publicCall((topic, value, options = NO_OPTIONS) => effects.publish(topic, value, options)),
-      result: publicCall((value, options = NO_OPTIONS) => effects.result(parts.definition, value, options)),
-    },
-  )
+  const returned: unknown = add({
+    emit: publicCall((queue, value, options = NO_OPTIONS) => effects.send(queue, value, options)),
+    set: publicCall((map, key, value, options = NO_OPTIONS) => effects.set(map, key, value, options)),
+    delete: publicCall((map, key) => effects.delete(map, key)),
+    publish: publicCall((topic, value, options = NO_OPTIONS) => effects.publish(topic, value, options)),
+    result: publicCall((value, options = NO_OPTIONS) => effects.result(parts.definition, value, options)),
+  })
   if (isPromise(returned)) throw isAsync('effects')
   return effects
 }

@@ -6,6 +6,7 @@ import type { Place } from '../../../base/collection/linked-list.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PROGRESS_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { Millis, WallMillis } from '../../../base/time.ts'
+import { forCaller } from '../../../call/caller-stack.ts'
 import { publicCall } from '../../../call/public-call.ts'
 import type { Delivery, Effect } from '../../../contract/contract.ts'
 import { dueTimeOf } from '../../../contract/convention/schedule.ts'
@@ -177,7 +178,12 @@ export class HandlerRun implements HandlerContext {
   }
 
   get commit(): HandlerContext['commit'] {
-    return publicCall(() => this.#commit())
+    return () => {
+      const commit = forCaller(this.acknowledge())
+      // The handler need not await its commit, because the worker joins it and handles its error.
+      this.#committing?.catch(() => commit.catch(() => undefined))
+      return commit
+    }
   }
 
   get children(): HandlerContext['children'] {
@@ -203,7 +209,8 @@ export class HandlerRun implements HandlerContext {
 
   get progress(): HandlerContext['progress'] {
     return publicCall(async (value) =>
-      progress(this.delivered, this.#parts.codec.for(this.#queue).encode(value, PROGRESS_LIMIT_BYTES), {}))
+      progress(this.delivered, this.#parts.codec.for(this.#queue).encode(value, PROGRESS_LIMIT_BYTES), {}),
+    )
   }
 
   get extend(): HandlerContext['extend'] {
@@ -218,7 +225,7 @@ export class HandlerRun implements HandlerContext {
   }
 
   /** Commits, or joins a commit that is on its way. After a failed commit the handler may continue and commit again. */
-  #commit(): Promise<void> {
+  acknowledge(): Promise<void> {
     if (this.isCommitted) return Promise.reject(committed())
     if (this.#overrun !== undefined) return Promise.reject(overrunError(this.delivered.id, this.#overrun))
     this.#committing ??= this.#settle()

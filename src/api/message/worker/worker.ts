@@ -13,6 +13,7 @@ import { LinkedList } from '../../../base/collection/linked-list.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import { DEFAULT_DRAIN_MS, type Millis, type Timer } from '../../../base/time.ts'
 import { onAbort } from '../../../call/aborts.ts'
+import { isSameError } from '../../../call/caller-stack.ts'
 import { pauseUnlessAborted } from '../../../call/pause.ts'
 import type { Delivery } from '../../../contract/contract.ts'
 import type { PolledIterator } from '../../../contract/facet/call.ts'
@@ -393,8 +394,8 @@ export class QueueWorker<Value, Input> implements Worker {
     if (run.isCommitted) return
     try {
       if (this.#prefetch > 0 && run.mayTrail)
-        run.trailing = run.commit().catch((error: unknown) => this.#refused(run, error))
-      else await run.commit()
+        run.trailing = run.acknowledge().catch((error: unknown) => this.#refused(run, error))
+      else await run.acknowledge()
     } catch (error) {
       await this.#refused(run, error)
     }
@@ -443,7 +444,9 @@ export class QueueWorker<Value, Input> implements Worker {
     const settle = (run: HandlerRun): Promise<void> => {
       const failure = batch.failureOf(run) ?? thrown
       if (failure !== undefined) return this.#fail(run, failure.error)
-      return run.isCommitted ? Promise.resolve() : run.commit().catch((error: unknown) => this.#refused(run, error))
+      return run.isCommitted
+        ? Promise.resolve()
+        : run.acknowledge().catch((error: unknown) => this.#refused(run, error))
     }
     await Promise.all(Array.from(received.values(), settle))
   }
@@ -460,7 +463,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const isOver = (): boolean => this.#ending.signal.aborted || run.isLost || run.isCommitted
     if (isOver()) return
     // An effect for a full queue is no failure of the handler. Meanwhile this worker can take messages that make room.
-    const isFull = isTroupeError(error, 'FULL') && error === run.full
+    const isFull = isTroupeError(error, 'FULL') && isSameError(error, run.full)
     if (isFull && (await postpone(this.#parts, delivered, FULL_PAUSE_MS, encodeFailure(error)))) return
     const decision = await decideFor(delivered, this.#definition.retry, error, this.#parts)
     if (isOver()) return

@@ -110,7 +110,7 @@ test('`withLock` returns the result of its function even if it fails to release 
   const troupe = openWith(withHolds((hold) => ({ ...hold, release: () => Promise.reject(gone) })))
   expect(await troupe.withLock('l', () => 'paid')).toBe('paid')
   await expect(troupe.withLock('m', () => Promise.reject(new Error('not paid')))).rejects.toThrow('not paid')
-  await expect((await troupe.lock('n')).release()).rejects.toBe(gone)
+  await expect((await troupe.lock('n')).release()).rejects.toStrictEqual(gone)
 })
 
 describe('the task of once', () => {

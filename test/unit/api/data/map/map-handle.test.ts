@@ -274,7 +274,7 @@ describe('update', () => {
   test('an update does not repeat a write whose outcome is unknown', async () => {
     const unknown = new TroupeError('OUTCOME_UNKNOWN', 'no answer', { details: { operationId: '7' } })
     const map = handleOf(counted, memoryDriver(), { set: () => Promise.reject(unknown) })
-    await expect(map.update('n', () => 1)).rejects.toBe(unknown)
+    await expect(map.update('n', () => 1)).rejects.toStrictEqual(unknown)
   })
 })
 
