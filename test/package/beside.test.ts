@@ -32,7 +32,7 @@ async function runTests(project: Project, files: string, without = '^$'): Promis
   const folder = join(root, 'test/unit/integration')
   for (const file of readdirSync(folder).filter((name) => name.endsWith('.ts'))) {
     const text = readFileSync(join(folder, file), 'utf8').replace(/(?:\.\.\/)+src\/(.*)\.ts/g, (_, path: string) =>
-      /^index$|\//.test(path) ? 'troupe' : `troupe/${path}`,
+      path === 'base/assert' ? join(root, `dist/${path}.js`) : /^index$|\//.test(path) ? 'troupe' : `troupe/${path}`,
     )
     project.write(`test/${file}`, text)
   }
@@ -107,8 +107,8 @@ test('old clients are refused by name and an old OpenTelemetry stops nobody, als
     )
   for (const file of ['app.mjs', 'app.cjs', 'out/app.cjs', 'dist/app.cjs']) {
     const { stdout, stderr } = await project.runProgram(`node ${file}`)
-    expect(stdout, file).toMatch(refusals('4.28.5', '8.8.0'))
-    expect(stderr.match(/(?<=found )[\d.]+/g), file).toEqual(['4.28.5', '8.8.0', '1.0.4'])
+    expect(stdout).toMatch(refusals('4.28.5', '8.8.0'))
+    expect(stderr.match(/(?<=found )[\d.]+/g)).toEqual(['4.28.5', '8.8.0', '1.0.4'])
   }
   await project.run('rm -r node_modules')
   for (const file of ['out/app.cjs', 'dist/app.cjs'])

@@ -51,7 +51,7 @@ const OPTIONS: ReadonlySet<string> = new Set(['troupe', 'health', 'timeout', 'pr
 export const troupePlugin: FastifyPluginAsync<TroupePluginOptions> = Object.assign(register, {
   // The decorators and hooks are meant for the application, not for a scope of the plugin.
   [Symbol.for('skip-override')]: true,
-  [Symbol.for('plugin-meta')]: { name: 'troupe', fastify: '>=4.19.0' },
+  [Symbol.for('plugin-meta')]: { name: 'troupe', fastify: '>=4.20.0' },
 })
 
 async function register(app: FastifyInstance, options: TroupePluginOptions): Promise<void> {

@@ -72,31 +72,31 @@ class TroupeLimiter extends StoreLimiter {
     // The sum turns the -0 of a reward into 0.
     const points = Number(given) + 0
     if (!Number.isSafeInteger(points)) throw badArgument('points', 'an integer', given)
-    const { map, call } = await this.#store()
-    const options = duration > 0 ? { ...call, ttl: lifetime(duration) } : call
-    if (replaces) return this.#write(key, (at) => map.set(at, points, options)).then(() => ({ value: points }))
-    const counted = await this.#write(key, (at) => map.increment(at, points, options))
-    return { ...counted, isFirst: counted.value === points }
+    return this.#write<Points>(key, async ({ map, call }, at) => {
+      const options = duration > 0 ? { ...call, ttl: lifetime(duration) } : call
+      if (replaces) return map.set(at, points, options).then(() => ({ value: points }))
+      const counted = await map.increment(at, points, options)
+      return { ...counted, isFirst: counted.value === points }
+    })
   }
 
   async _get(key: unknown): Promise<Points | null> {
-    const { map, call } = await this.#store()
-    await Promise.allSettled([this.#writes.get(keyOf(key))])
-    return (await map.get(keyOf(key), call)) ?? null
+    const at = keyOf(key)
+    const [{ map, call }] = await Promise.all([this.#store(), Promise.allSettled([this.#writes.get(at)])])
+    return (await map.get(at, call)) ?? null
   }
 
   async _delete(key: unknown): Promise<boolean> {
-    const { map, call } = await this.#store()
-    return (await this.#write(key, (at) => map.delete(at, call))).existed
+    return (await this.#write(key, ({ map, call }, at) => map.delete(at, call))).existed
   }
 
   _getRateLimiterRes(_key: unknown, _added: unknown, { value, ttl = -1, isFirst = false }: Points): RateLimiterRes {
     return new RateLimiterRes(Math.max(this.points - value, 0), Math.ceil(ttl), value, isFirst)
   }
 
-  #write<Result>(key: unknown, write: (at: string) => Promise<Result>): Promise<Result> {
+  #write<Result>(key: unknown, write: (store: StoreMap<number>, at: string) => Promise<Result>): Promise<Result> {
     const at = keyOf(key)
-    const written = write(at)
+    const written = this.#store().then((store) => write(store, at))
     this.#writes.set(at, written)
     return written.finally(() => {
       if (this.#writes.get(at) === written) this.#writes.delete(at)

@@ -19,7 +19,7 @@ export const SUPPORTED = {
   '@opentelemetry/api': ['1.3.0', 1],
   'express-rate-limit': ['6.0.0'],
   'express-session': ['1.17.0', 1],
-  fastify: ['4.19.0', 5],
+  fastify: ['4.20.0', 5],
   ioredis: ['5.4.0'],
   keyv: ['4.5.4'],
   pg: ['8.11.0', 8],

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net'
 import express from 'express'
 import Fastify from 'fastify'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { required } from '../../../src/base/assert.ts'
 import { troupeConsole, troupePlugin } from '../../../src/fastify.ts'
 import { type Authorized, createHandler, type HandlerOptions } from '../../../src/http.ts'
 import { defineMap, defineQueue, memoryDriver, open, type Troupe } from '../../../src/index.ts'
@@ -108,8 +109,7 @@ describe.each(Object.entries(SERVERS))('the handler on %s', { tags: 'long' }, (_
   test('a stream delivers its events, and ends when the program retires', async () => {
     await troupe.queue(defineQueue('emails')).send('ann')
     const reader = (await get('/api/live?get=queues')).body?.pipeThrough(new TextDecoderStream()).getReader()
-    for (let text = ''; !text.includes('emails'); )
-      text += (await reader?.read())?.value ?? expect.unreachable('the stream has ended')
+    for (let text = ''; !text.includes('emails'); ) text += required((await reader?.read())?.value, 'an event')
     await troupe.retire({ notice: 0 })
     while ((await reader?.read())?.done === false);
     expect((await get('/api/queues')).status).toBe(200)

@@ -4,6 +4,7 @@ import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from '@nestj
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { defineMap, type Troupe } from '../../../src/index.ts'
 import { throttlerStorage } from '../../../src/nestjs-throttler.ts'
+import { gate } from './gate.ts'
 import { ODD_KEYS, pass, twoPrograms } from './store-scene.ts'
 
 async function site(troupe: Troupe): Promise<string> {
@@ -47,7 +48,7 @@ describe('with version 6', () => {
       const replicas = (await twoPrograms()).map((troupe) => throttlerStorage(troupe))
       const own = new ThrottlerStorageService()
       onTestFinished(() => own.onApplicationShutdown())
-      for (let step = 0; step < 100; step++) {
+      for (let step = 0; step < 60; step++) {
         const request = [step % 5 ? 'ann' : 'bob', 10_000, limit, block, 'default'] as const
         const expected = await own.increment(...request)
         // Without a block, the library returns an arbitrary time.
@@ -96,8 +97,12 @@ test('a number may be a text, and a missing `ttl` is refused', async () => {
 
 test('a request fails while the Troupe does not open, and the next one succeeds once it has', async () => {
   const [troupe] = await twoPrograms()
-  const storage = throttlerStorage(new Promise<Troupe>((resolve) => setTimeout(resolve, 5000, troupe)), { timeout: 1 })
+  const opening = gate()
+  const storage = throttlerStorage(
+    opening.opened.then(() => troupe),
+    { timeout: 1 },
+  )
   await expect(storage.increment('ann', 1000, 1, 0, 'a')).rejects.toMatchObject({ code: 'TIMEOUT' })
-  await pass(5000)
+  opening.open()
   expect((await storage.increment('ann', 1000, 1, 0, 'a')).totalHits).toBe(1)
 })

@@ -39,10 +39,12 @@ test.each(STORIES)("two replicas answer like the library's own limiter: %s", asy
   const [first, second, own] = [rateLimiter(a, options), rateLimiter(b, options), new RateLimiterMemory(options)]
   // Only the library's limiter in memory calls the start of a block a first request.
   const refusal = (refused: RateLimiterRes) => ({ ...refused.toJSON(), isFirstInDuration: undefined })
+  const answers = []
   for (const [at, step] of steps.entries()) {
     if (typeof step === 'number') await pass(step)
-    else expect(await step(at % 2 ? first : second).catch(refusal)).toEqual(await step(own).catch(refusal))
+    else answers.push([await step(at % 2 ? first : second).catch(refusal), await step(own).catch(refusal)])
   }
+  expect(answers.map(([ours]) => ours)).toEqual(answers.map(([, theirs]) => theirs))
 })
 
 test('a burst on two replicas that are still opening gets exactly the points', async () => {
