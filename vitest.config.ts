@@ -24,6 +24,7 @@ const ONLY_CAMPAIGNS = Object.values(CAMPAIGNS).flatMap((row: Campaign) =>
 const COMMON = {
   tags: [
     { name: 'long', description: 'runs in `npm run test:long` instead of `npm test`' },
+    { name: 'other-system', description: 'needs Windows or macOS; on Linux, test/process/system runs it' },
     { name: 'campaign', description: 'runs only in `npm run campaign`' },
   ],
   // Files share the modules that they load, because loading them anew for each file takes minutes.

@@ -77,6 +77,7 @@ async function run(words, output = 'inherit') {
   const report = join(mkdtempSync(join(scratch, 'run-')), 'count.json')
   const reporters = ['--reporter=default', '--hideSkippedTests', '--reporter=./scripts/test/reporter.mjs']
   const filter = process.env.CAMPAIGN === undefined ? ['--tagsFilter', '!campaign'] : []
+  if (process.platform === 'linux') filter.push('--tagsFilter', '!other-system')
   const vitest = spawn(
     process.execPath,
     [join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--mode', 'built', ...reporters, ...filter, ...words],

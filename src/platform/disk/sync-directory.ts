@@ -20,7 +20,11 @@ export function syncDirectorySync(directory: string): void {
 export async function syncDirectory(directory: string): Promise<void> {
   try {
     const handle = await open(directory, flags())
-    await handle.sync().finally(() => handle.close())
+    try {
+      await handle.sync()
+    } finally {
+      await handle.close()
+    }
   } catch (error) {
     if (!isUnsupported(error)) throw error
   }

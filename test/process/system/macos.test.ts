@@ -10,11 +10,11 @@ test.runIf(process.platform === 'linux')('disks, locks and real programs work on
     'scripts/test.mjs',
     'test/unit/platform/disk',
     'test/process/system/programs',
-   
+
     '--reporter=tap-flat',
   ]
   const { code, stdout, stderr } = await new OsProcess(process.execPath, words, fake, { terminal: true }).ended
-  expect(code, /^failed: .*/ms.exec(stdout)?.[0] ?? stderr).toBe(0)
-  // This test exists only if the fake is in effect.
-  expect(stdout).toMatch(/^ok .* a Mac that has changed its name/m)
+  if (code !== 0) throw new Error(/^failed: .*/ms.exec(stdout)?.[0] ?? stderr)
+  // This test runs only if the fake is in effect.
+  expect(stdout).toMatch(/^ok .* a Mac that has changed its name(?!.*SKIP)/m)
 })

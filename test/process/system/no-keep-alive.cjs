@@ -2,7 +2,6 @@
 
 const { Socket } = require('node:net')
 
-const { setKeepAlive } = Socket.prototype
-Socket.prototype.setKeepAlive = function (...settings) {
-  return this.connecting ? this : setKeepAlive.apply(this, settings)
+Socket.prototype.setKeepAlive = function () {
+  return this
 }

@@ -37,7 +37,7 @@ async function startNode(name: string, environment = {}): Promise<Record<string,
 
 async function outputOf(words: readonly string[], environment: Record<string, string>): Promise<string> {
   const { code, stdout, stderr } = await troupe(words, environment)
-  expect(code, stderr).toBe(0)
+  if (code !== 0) throw new Error(stderr)
   return stdout
 }
 

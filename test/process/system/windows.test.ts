@@ -14,19 +14,23 @@ const SHARE = [
   'house',
 ]
 
-async function expectToPass(selection: readonly string[]): Promise<void> {
+/** Returns the number of tests that have passed. Rejects if one fails. */
+async function passed(selection: readonly string[]): Promise<number> {
   const output = await runUnderWine(['scripts/test.mjs', '--maxWorkers', '1', ...selection])
   const [count] = /^\d+ passed, 0 failed, \d+ skipped$/m.exec(output) ?? []
-  expect(count, /^failed: .*/ms.exec(output)?.[0] ?? output).toBeDefined()
+  if (count === undefined) throw new Error(/^failed: .*/ms.exec(output)?.[0] ?? output)
   console.log(`under Wine: ${count}`)
+  return Number.parseInt(count, 10)
 }
 
-test.runIf(hasWine)("the README's program, backups and workers run with Node for Windows", () =>
-  expectToPass(['test/process/system/programs']),
-)
+test.runIf(hasWine)("the README's program, backups and workers run with Node for Windows", async () => {
+  expect(await passed(['test/process/system/programs'])).toBeGreaterThanOrEqual(8)
+})
 
 test.runIf(hasWine)(
   'the quick tests pass with Node for Windows, also three nodes with a kill',
   { timeout: 2_400_000 },
-  () => expectToPass([...QUICK, ...(IS_CAMPAIGN ? [] : SHARE.map((path) => `test/${path}`))]),
+  async () => {
+    expect(await passed([...QUICK, ...(IS_CAMPAIGN ? [] : SHARE.map((path) => `test/${path}`))])).toBeGreaterThan(800)
+  },
 )

@@ -3,7 +3,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { DirectoryLock, liveOwner } from '../../../../src/platform/disk/directory-lock.ts'
 
 const IN_USE = expect.objectContaining({ code: 'DIRECTORY_IN_USE' })
@@ -26,7 +26,7 @@ test('a lock from another system is not taken over at once, and the refusal leav
   expect(readdirSync(directory)).toEqual(['lock'])
 })
 
-if (process.platform !== 'linux') {
+describe.runIf(process.platform !== 'linux')('the lock of the kernel', { tags: 'other-system' }, () => {
   test('the kernel keeps a directory locked even if its lock file is deleted', () => {
     const lock = acquire()
     rmSync(join(directory, 'lock'))
@@ -48,9 +48,9 @@ if (process.platform !== 'linux') {
     leave({})
     expect(acquire).toThrow(IN_USE)
   })
-}
+})
 
-if (process.platform === 'darwin') {
+describe.runIf(process.platform === 'darwin')('on macOS', { tags: 'other-system' }, () => {
   test('a Mac that has changed its name still knows whether the owner runs', () => {
     const lock = acquire()
     leave({ kernel: 'darwin', namespace: 'former.local' })
@@ -58,4 +58,4 @@ if (process.platform === 'darwin') {
     lock.release()
     acquire().release()
   })
-}
+})

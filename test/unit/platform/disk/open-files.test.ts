@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { Notes } from '../../../../src/native/client/queue/notes.ts'
 import { FolderStore } from '../../../../src/platform/backup/folder.ts'
 import { type DirectoryDisk, openDirectory } from '../../../../src/platform/disk/disk.ts'
@@ -71,9 +71,9 @@ test('the notes can be opened twice, and each closes its file once', () => {
   expect(close).toHaveBeenCalledTimes(2)
 })
 
-if (process.platform === 'win32') {
+describe.runIf(process.platform === 'win32')('on Windows', { tags: 'other-system' }, () => {
   const backups = (): FolderStore => new FolderStore(directory, (_, request) => request(new AbortController().signal))
-  test.each([
+  test.each<[string, () => unknown, string[]]>([
     ['renaming', () => disk.rename('a', 'b'), ['b: a']],
     ['replacing', () => disk.rename('b', 'a'), ['a: b']],
     ['deleting', () => disk.remove('a'), ['b: b']],
@@ -87,4 +87,4 @@ if (process.platform === 'win32') {
     await change()
     expect(contents()).toEqual(expected)
   })
-}
+})
