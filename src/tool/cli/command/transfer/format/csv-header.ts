@@ -6,8 +6,10 @@ import type { Row } from './csv-rows.ts'
 
 /** Among how many rows the header must be. */
 export const FIRST_ROWS = 100
-/** The forms of e-mail addresses, URLs, dates and UUIDs. */
-const DATA = [/^[^\s@]{1,64}@[\w-]{1,63}\.\w/, /^https?:\/\//, /^\d{1,4}([-./])\d\d?\1\d/, /^[\da-f]{8}-[\da-f]{4}-/i]
+/** The forms of e-mail addresses and UUIDs. */
+const IDS = [/^[^\s@]{1,64}@[\w-]{1,63}\.[a-z]/i, /^[\da-f]{8}-[\da-f]{4}-/i]
+/** The same, and those of URLs and dates. */
+const DATA = [...IDS, /^https?:\/\//, /^\d{1,4}([-./])\d\d?\1\d/]
 const NUMBER = /^[-+]?\d[\d.,]*$/
 const NO_HEADER = 'name the columns with --columns'
 
@@ -39,11 +41,11 @@ function guessedHeader(line: CommandLine, rows: readonly Row[]): Row | undefined
   throw line.wrong(`line ${header.number} must be the header, but '${data}' looks like data: ${remedy}`)
 }
 
-/** Returns a cell that has the form of the data below it. Numbers can be names, such as years, but hardly before a text. */
+/** Returns a cell that has the form of the data below it. Beside a word, dates and URLs can be names. */
 function dataIn({ cells }: Row, below: Row): string | undefined {
-  const hasText = below.cells.some((cell) => /\p{L}/u.test(cell)) && !cells.every((cell) => NUMBER.test(cell))
+  const hasWord = cells.some((cell) => cell !== '' && ![...DATA, NUMBER].some((form) => form.test(cell)))
+  const forms = hasWord ? IDS : DATA
   return cells.find((cell, at) => {
-    const forms = at === 0 && hasText ? [...DATA, NUMBER] : DATA
     return !cell.startsWith(MEMBER_PREFIX) && forms.some((form) => form.test(cell) && form.test(below.cells[at] ?? ''))
   })
 }

@@ -37,6 +37,10 @@ export function csvItems(line: CommandLine, lines: Lines, { start, fields, onNot
     for (const row of sample) table.learn(row)
     const note = headerNote(line, header, first, table.hasRecords)
     if (note !== undefined) tell(note)
+    if (table.otherReading !== undefined) {
+      const options = `${header.number > 0 ? `--header-line ${header.number} ` : ''}--columns ${table.otherReading.join()}`
+      tell(`each row counts as a plain object: if the columns are the fields of records, give ${options}`)
+    }
     let hasIndex = false
     let last = header
     for await (const rows of all) {
@@ -72,6 +76,11 @@ function recordNames(given: readonly string[], fields: ReadonlySet<string>): rea
   return areFields && new Set(names).size === names.length ? all : undefined
 }
 
+/** A plain object has no member `value`, and in a map it has the member `key`. */
+function canBePlain(names: readonly string[], [needed]: ReadonlySet<string>): boolean {
+  return !names.includes('value') && (needed !== 'key' || names.includes(needed))
+}
+
 class Table {
   readonly #line: CommandLine
   readonly #header: Row
@@ -81,6 +90,8 @@ class Table {
   readonly #typed: ReadonlySet<string>
   /** Whether the columns are the fields of records, as in an export. */
   readonly hasRecords: boolean
+  /** The names that would make records of these plain objects. They differ only in their case. */
+  readonly otherReading: readonly string[] | undefined
 
   constructor(line: CommandLine, header: Row, fields: ReadonlySet<string>, numbers: CsvNumbers) {
     this.#line = line
@@ -88,8 +99,9 @@ class Table {
     this.#numbers = numbers
     const given = header.cells.map((cell) => cell.trim())
     const ofRecords = recordNames(given, fields)
-    this.hasRecords = ofRecords !== undefined
-    this.#names = ofRecords ?? given
+    this.hasRecords = ofRecords !== undefined && (ofRecords.join() === given.join() || !canBePlain(given, fields))
+    this.#names = (this.hasRecords && ofRecords) || given
+    this.otherReading = this.hasRecords ? undefined : ofRecords
     const names = this.#names.filter((name) => name !== '')
     if (new Set(names).size < names.length) {
       const sorted = names.toSorted()

@@ -31,9 +31,9 @@ export function separatorOf(line: CommandLine, start: readonly InputLine[]): str
     return best?.separator ?? ','
   const width = line.list('columns')?.length
   if (best.width === width && second.width !== width) return best.separator
-  // Commas that stand only between digits are decimal commas.
-  const isDecimal =
-    best.separator === ',' && !unquoted.slice(width === undefined ? 1 : 0).some((row) => /(?<!\d),|,(?!\d)/.test(row))
+  // Commas between digits are decimal commas, and those before a blank in the header belong to a name.
+  const hasCommas = unquoted.some((row, at) => /(?<!\d),|,(?!\d)/.test(at === 0 ? row.replaceAll(', ', '') : row))
+  const isDecimal = best.separator === ',' && !hasCommas
   if (isDecimal || (second.width === width && best.width !== width)) return second.separator
   if (best.width === width)
     throw line.wrong(
