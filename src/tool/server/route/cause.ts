@@ -8,13 +8,17 @@ import { kindOf } from '../schema/message.ts'
 
 const WORD = /[\p{L}\d_@+-]+(?:[.:]+[\p{L}\d_@+-]+)*/gu
 const WORD_OR_GAP = new RegExp(`…|${WORD.source}`, 'gu')
-/** Matches a status code, also in words such as `status:503`, `HTTP_503` and SMTP's `550-5.1.1`. */
-const STATUS = /^(?:(?:http|status|code)[_:-]?)*[1-5]\d\d(?:-\d\.[\d.]+)?$/i
-/** These texts before or after a number tell a status code from an id. */
-const BEFORE_STATUS =
-  /(?:^|https?(?:\/[\d.]+)?|smtp|status|code|error|respon[ds]\w*|returned|answered|replied|said|received|got|failed|with|[-=]>|\/\S*[: ] ?|[([])\W{0,3}$/i
-const AFTER_STATUS = /^ \(?(?:[A-Z][a-z]|\d\.\d\.\d)/
-const UNIT = /^ ?(?:ms|s|bytes|rows|items)\b/
+/** Matches words such as `status:503`, `HTTP_503` and SMTP's `550-5.1.1`. */
+const STATUS_WORD = /^(?:(?:(?:http|status|code)[_:-]?)+\d{3}|\d{3}-\d\.[\d.]+)$/i
+/** After these texts, any three digits are a status code. */
+const LABEL = /(?:https?(?:\/[\d.]+)?|smtp|status|code)\W{1,3}$/i
+/** The codes with which HTTP and SMTP fail. They can be ids too, so they need one of the hints below. */
+const FAILURE = /^(?:30[1-8]|4[0-2]\d|431|45[0-5]|499|5[0-3]\d|55[0-6])$/
+const HINT_BEFORE =
+  /(?:^|error|respon[ds]\w*|returned|answered|replied|said|gave|received|got|failed|with|unexpected|upstream|api|[-=]>|\/\S*[: ] ?|(?<!\w)[([])\W{0,3}$/i
+/** Matches the phrase after a code, as in `order 7: 503 Try Later`. */
+const PHRASE = /^ \(?(?:[A-Z][a-z]|\d\.\d\.\d)/
+const UNIT = /^ ?(?:ms|s|bytes|rows|items|errors|characters)\b/
 
 /** Names the cause of a message by a hash, which tells nothing of the error's text. */
 export function causeOf({ death, lastError }: InspectedQueueMessage): string {
@@ -61,11 +65,11 @@ function patternOf(message: unknown): string {
 }
 
 function isStatus(word: string, text: string, at: number): boolean {
-  if (!STATUS.test(word)) return false
+  if (!/^\d{3}$/.test(word)) return STATUS_WORD.test(word)
   const [before, after] = [text.slice(Math.max(0, at - 64), at), text.slice(at + word.length)]
-  if (/\D/.test(word)) return true
   if (/[/#]$/.test(before) || UNIT.test(after)) return false
-  return BEFORE_STATUS.test(before) || AFTER_STATUS.test(after)
+  if (LABEL.test(before)) return true
+  return FAILURE.test(word) && (HINT_BEFORE.test(before) || (/\W $/.test(before) && PHRASE.test(after)))
 }
 
 /** Keeps the words that two messages of one cause share. */

@@ -55,7 +55,7 @@ test('errors that differ only in ids and addresses have one cause, by which an a
 async function causesOf(errorOf: (status: number, id: number) => Error) {
   const { api, time } = await open()
   const queue = api.troupe.queue(defineQueue<[number, number]>('calls', { maxAttempts: 1 }))
-  for (const status of [503, 429]) for (const id of [404, 17]) await queue.send([status, id])
+  for (const status of [503, 429]) for (const id of [404, 117]) await queue.send([status, id])
   queue.work(({ value }) => Promise.reject(errorOf(...value)))
   await pass(time, 100)
   return (await api.get('GET /api/causes', '?queue=calls&payloads=true')).items
@@ -69,6 +69,13 @@ test.each([
   'POST https://a.org/orders/…: %',
   '{"statusCode":%,"id":…}',
   'mail … was refused (%)',
+  'Stripe API: % for order …',
+  'unexpected % from the bank for order …',
+  'upstream % for order …',
+  'status %: items[…] is missing',
+  'status %: User … Not Found',
+  'status %: no such id: …',
+  'status %: failed with … errors',
 ])('the cause `%s` keeps its status code, and loses its ids', async (text) => {
   const withStatus = (status: number): string => text.replace('%', `${status}`)
   const causes = await causesOf((status, id) => new Error(withStatus(status).replace('…', `${id}`)))
