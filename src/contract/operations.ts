@@ -209,6 +209,7 @@ export const FACETS: { readonly [Name in FacetName]: FacetRow<Facets[Name]> } = 
       peek: { args: ['name', 'plain', 'options'], within: 'reads', isSync: true },
       held: { args: ['name', 'options'], within: 'reads', isOptional: true, isSync: true },
       find: { args: ['name', 'plain', 'options'], within: 'reads', isOptional: true },
+      time: { args: ['name', 'options'], within: 'reads', isOptional: true },
       findLast: { args: ['name', 'plain', 'plain', 'options'], within: 'reads', isOptional: true },
       inspect: { args: ['name', 'plain', 'options'], within: 'reads' },
       move: { args: ['name', 'plain', 'plain', 'options'] },

@@ -96,6 +96,33 @@ function testQueuesAndTopics(address: () => string): void {
   })
 }
 
+function testMessages(address: () => string): void {
+  test('the HTTP API lists messages by time, and a quick count spares later ones', async () => {
+    const { troupe, ask } = await serve({ driver: await driverOfUrl(address()) })
+    const queue = troupe.queue(defineQueue('many'))
+    const get = async (path: string) => JSON.parse((await ask(`GET /api/${path}&queue=many`)).text)
+    const twoPages = async (state: string): Promise<unknown[]> => {
+      const path = `messages?order=time&limit=1&payloads=true&state=${state}`
+      const { items, next } = await get(path)
+      return [items[0].value, (await get(`${path}&after=${next}`)).items[0].value]
+    }
+    await queue.sendAll(Array.from({ length: 1001 }, (_, at) => at))
+    const { shown } = await get('selection?what=all&quick=true')
+    expect(shown).toMatch(/^until/)
+    expect(await twoPages('waiting')).toEqual([0, 1])
+    for (const dead of [1, 2]) {
+      await queue.send(dead, { ttl: 1 })
+      await expect.poll(() => queue.stats(), POLL).toMatchObject({ dead })
+    }
+    expect(await twoPages('dead')).toEqual([2, 1])
+    for await (const { id } of queue.peek({ limit: 2 })) await queue.remove(id)
+    const deletion = `POST /api/queue/delete?queue=many&shown=${shown}`
+    expect(await ask(deletion)).toMatchObject({ status: 409 })
+    await queue.purge('dead')
+    expect(await ask(deletion)).toMatchObject({ status: 200 })
+  })
+}
+
 describe.skipIf(Postgres.programs() === undefined)('the tools on PostgreSQL (skipped without it)', () => {
   let server: Postgres
   const inSchema = (schema: string): string => `${server.address}?schema=${schema}`
@@ -105,6 +132,7 @@ describe.skipIf(Postgres.programs() === undefined)('the tools on PostgreSQL (ski
   afterAll(() => server?.end())
 
   testQueuesAndTopics(() => server.address)
+  testMessages(() => server.address)
 
   test('`queue peek` and `export queue` include the message that a worker has', async () => {
     const { troupe } = await serve({ driver: await driverOfUrl(server.address) })
@@ -213,6 +241,7 @@ describe.skipIf(!hasRedis)('the tools on Redis (skipped without it)', () => {
   })
 
   testQueuesAndTopics(() => server.address)
+  testMessages(() => server.address)
 
   test('the HTTP API deletes the counted dead letters that fit a filter', async () => {
     const { troupe, ask } = await serve({ driver: await driverOfUrl(server.address) })

@@ -24,12 +24,12 @@ import { END_OF_MAP, type KeyPages, keyPages, readKeyPage } from './key-pages.ts
 import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { isExpired, type Row, readKeys } from './reads.ts'
+import { serverTime } from './server-time.ts'
 import type { PostgresWrites } from './writes.ts'
 
 /** The answer about a read that would also accept an older value: the server always has the newest one. */
 const CONCURRENT_READS = 4
 
-const TIME: Statement = { text: 'SELECT @.clock()::float8 AS time', isWrite: false, isUnlogged: true }
 const GET_WITHIN: Statement = {
   text: "SELECT encode(value, 'hex') AS hex FROM @.find_keys(ARRAY[$1], ARRAY[$2::bytea]) WHERE ttl IS NULL OR ttl > 0",
   isWrite: false,
@@ -118,9 +118,8 @@ export class PostgresMaps implements Maps {
     return scan(this.#parts, map, range, options)
   }
 
-  async time(_map: string, _key: string, options: CallOptions): Promise<WallMillis | undefined> {
-    const [row] = await this.#parts.database.query<{ time: WallMillis }>(options, TIME, [])
-    return row?.time
+  time(_map: string, _key: string, options: CallOptions): Promise<WallMillis | undefined> {
+    return serverTime(this.#parts.database, options)
   }
 
   list(options: CallOptions & { readonly enough?: number }): Promise<readonly MapSize[]> {

@@ -21,6 +21,7 @@ import { topicOf } from './notifier.ts'
 import type { PostgresParts } from './parts.ts'
 import { NEVER } from './schema/flow-outcomes.ts'
 import { full } from './sending.ts'
+import { serverTime } from './server-time.ts'
 
 const PAGE = 100
 /** The number of shards that ids of messages name: ids are unique in the whole database, so one is enough. */
@@ -129,6 +130,10 @@ export class PostgresMessages implements Messages {
   async findLast(queue: string, key: string, header: string, options: CallOptions): Promise<string | undefined> {
     const { id } = await this.#searches.add(queue, { key, header }, options)
     return id === null ? undefined : idOf(id)
+  }
+
+  time(_queue: string, options: CallOptions): Promise<WallMillis | undefined> {
+    return serverTime(this.#parts.database, options)
   }
 
   async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {

@@ -99,6 +99,10 @@ export class RedisQueueAdmin implements QueueAdmin, Messages {
     }
   }
 
+  async time(queue: string, options: CallOptions): Promise<number> {
+    return numberOf(await this.#scripts.run('time', { name: queue }, [], options))
+  }
+
   async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
     const reply = await this.#scripts.run('inspect', { name: queue }, [id], options)
     return reply === null ? undefined : inspected(reply)

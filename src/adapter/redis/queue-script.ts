@@ -298,6 +298,7 @@ export type QueueScript =
   | 'stats'
   | 'pause'
   | 'peek'
+  | 'time'
   | 'inspect'
   | 'move'
   | 'remove'
@@ -580,6 +581,9 @@ for _, id in ipairs(ids) do
   if #found == limit then return done({ false, found }) end
 end
 return done({ ids[500] or false, found })`,
+
+  time: `
+return whole(now)`,
 
   /** Returns a message: `id`. */
   inspect: `

@@ -152,6 +152,11 @@ export interface Messages {
    * `maps.getWithin` needs this method.
    */
   findLast?(queue: string, key: string, header: string, options: CallOptions): Promise<string | undefined>
+  /**
+   * Tells the time of the clock that sets `sentAt` and `diedAt`. Without it, the console reads all messages of an action
+   * before the user can confirm it.
+   */
+  time?(queue: string, options: CallOptions): Promise<WallMillis | undefined>
   /** Describes a message; undefined if the queue does not know it. */
   inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined>
   /**

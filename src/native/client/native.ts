@@ -64,7 +64,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
   const topics = lazy(() => new NativeTopics(router))
   let madeQueues: NativeQueues | undefined
   const queues = (): NativeQueues =>
-    (madeQueues ??= new NativeQueues(router, options, (name, call) => topics().prepare(name, call)))
+    (madeQueues ??= new NativeQueues(router, { ...options, maps }, (name, call) => topics().prepare(name, call)))
   if (options.notes !== undefined) queues()
   const eventualMaps = lazy(() => new NativeEventualMaps(router))
   const registers = lazy(() => new NativeRegisters(router))

@@ -245,6 +245,10 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     })
   }
 
+  time(_name: string, options: CallOptions): Promise<WallMillis> {
+    return this.#calls.answer(options, () => this.#ports.clock.wallTime())
+  }
+
   inspect(name: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
     return this.#calls.answer(options, () => {
       const { live, dead, done, deliveries } = this.#named(name)

@@ -21,7 +21,7 @@ import type { SpanRecord } from '../../telemetry/span.ts'
 import { ROOM } from '../server/service/peer-servers.ts'
 import type { Connected, ServerPorts } from '../server/service/services.ts'
 
-export interface Client extends Pick<Connected, 'troupe' | 'within' | 'room' | 'isClient' | 'engine'> {
+export interface Client extends Pick<Connected, 'troupe' | 'within' | 'room' | 'isClient' | 'engine' | 'queueTime'> {
   readonly metrics: Metrics
   /** Closes the server's own connections, and none of the application's drivers. */
   close(): Promise<void>
@@ -93,6 +93,7 @@ function clientOf(ports: ServerPorts, driver: FacetDriver, known: Known): Client
     within: (namespace) => open({ namespace }),
     room: open({ room: ROOM }),
     isClient: true,
+    queueTime: async (queue, options) => driver.messages?.time?.(queue, options),
     engine: others && profileOf(driver),
     metrics: new Metrics({ ...ports, source: metrics, measures: driver.measures?.bind(driver) }),
     close: async () => void (await Promise.all(opened.map((troupe) => troupe.close()))),

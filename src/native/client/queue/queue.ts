@@ -12,6 +12,7 @@ import type {
   EndOfChild,
   Flows as FlowFacet,
   InspectedMessage,
+  Maps,
   Messages,
   NamedQueue,
   NamedQueueStats,
@@ -92,6 +93,7 @@ interface Slices {
 }
 
 interface QueuePorts {
+  readonly maps: Required<Pick<Maps, 'time'>>
   readonly sizes?: PieceSizes | undefined
   /** A file whose content survives when this process is killed together with its node. */
   readonly notes?: NoteFile | undefined
@@ -100,6 +102,7 @@ interface QueuePorts {
 
 export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   readonly #router: Router
+  readonly #maps: QueuePorts['maps']
   readonly #rules: QueueRuleBook
   readonly #sender: Sender
   readonly #effects: EffectParts
@@ -120,6 +123,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
 
   constructor(router: Router, ports: QueuePorts, prepareTopic: EffectPorts['prepareTopic']) {
     this.#router = router
+    this.#maps = ports.maps
     const { sharedNotes = {} } = ports
     this.#startReports = new StartReports(router, sharedNotes)
     this.keepNotes = (file) => {
@@ -218,6 +222,11 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
         after = newest.id
       }
     }
+  }
+
+  /** All shards follow the cluster's time, so that of any key will do. */
+  time(queue: string, options: CallOptions): Promise<number | undefined> {
+    return this.#maps.time('troupe/time', queue, options)
   }
 
   async *held(queue: string, { limit, after, ...options }: CallOptions & PeekRange): AsyncIterable<InspectedMessage> {

@@ -6,7 +6,7 @@ import { badArgument, defined } from '../../../base/argument.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { MessageItem, MessagesAnswer } from '../schema/answer/queues.ts'
-import { idOf, partsOf } from '../service/messages.ts'
+import { idOf, partsOf, shardsOf } from '../service/messages.ts'
 import { PageBuilder } from './list.ts'
 
 /** How long a request reads messages to sort them. A longer list is sorted in sections. */
@@ -57,7 +57,7 @@ async function mergedPage(listing: Listing, options: CallOptions): Promise<Pick<
   if (after !== undefined && !/^[\d.,]+$/.test(after)) throw badCursor(after)
   const listed = new Map(after?.split(',').map((id) => [partsOf(id).shard, id]))
   const first = new FirstMessages(limit)
-  for await (const shard of shardsOf(listing, options)) {
+  for await (const shard of shardsOf((range) => queue.peek({ ...options, ...range, state }))) {
     let rank = 0
     const range = { state, limit: limit + 1, after: listed.get(shard) ?? idOf(shard, 0) }
     for await (const message of queue.peek({ ...options, ...range })) {
@@ -70,19 +70,6 @@ async function mergedPage(listing: Listing, options: CallOptions): Promise<Pick<
   const { items, last } = first.page(listing)
   for (const { id } of items) listed.set(partsOf(id).shard, id)
   return { items, ...(last && { next: [...listed.values()].join() }) }
-}
-
-/** Yields the shards that have messages in this state. */
-async function* shardsOf(
-  { queue, state }: Pick<Listing, 'queue' | 'state'>,
-  options: CallOptions,
-  after?: string,
-): AsyncGenerator<number | undefined> {
-  for await (const { id } of queue.peek({ ...options, state, limit: 1, ...defined({ after }) })) {
-    const { shard } = partsOf(id)
-    yield shard
-    if (shard !== undefined) yield* shardsOf({ queue, state }, options, idOf(shard, Number.MAX_SAFE_INTEGER))
-  }
 }
 
 /** Reads a whole section for each page, because messages die in any order. */

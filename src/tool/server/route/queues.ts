@@ -55,12 +55,14 @@ export const QUEUE_ROUTES: Routes = {
       what: WHAT,
       ...SELECTION_FIELDS,
       quick: flag(
-        "Whether the first answer names more than 1,000 messages by the server's time, without reading them.",
+        "Whether the first answer names more than 1,000 messages by the engine's time, without reading them.",
       ),
     },
-    answer: ({ troupe, clock }, { query, options }) => {
-      const count = query.quick && query.after === undefined ? countQuickly : countSome
-      return count(troupe.queue(queueNamed(query.queue)), query, options, clock)
+    answer: (services, { query, options }) => {
+      const queue = services.troupe.queue(queueNamed(query.queue))
+      return query.quick && query.after === undefined
+        ? countQuickly(queue, query, options, services)
+        : countSome(queue, query, options, services.clock)
     },
   }),
   'POST /api/queue/purge': route({

@@ -10,6 +10,7 @@ import type { CallOptions, DeathReason } from '../../../contract/contract.ts'
 import { DEATHS } from '../../../native/format/command/queue.ts'
 import type { ChangedSome, SelectionAnswer } from '../schema/answer/queues.ts'
 import { type Field, integer, optionalText } from '../schema/field.ts'
+import type { Services } from '../service/services.ts'
 import { causeOf } from './cause.ts'
 import { messagesOf, SHOWN, Shown, shownUntil, totalOf, type What } from './shown.ts'
 
@@ -121,12 +122,13 @@ export async function countQuickly(
   queue: TroupeQueue<unknown>,
   portion: Portion & { readonly what: What },
   options: CallOptions,
-  clock: Clock,
+  { clock, queueTime }: Services,
 ): Promise<SelectionAnswer> {
   const { what, reason, filter, error, cause } = portion
   const total = await totalOf(queue, what, options)
-  if (total <= MOST_QUICK) return countSome(queue, portion, options, clock)
-  const shown = shownUntil(clock.wallTime(), total)
+  const time = total > MOST_QUICK ? await queueTime?.(queue.name, options) : undefined
+  if (time === undefined) return countSome(queue, portion, options, clock)
+  const shown = shownUntil(time, total)
   if ((reason ?? filter ?? error ?? cause) === undefined) return { total, shown }
   return { total: 0, shown, next: what === 'dead' ? 'dead' : 'waiting' }
 }

@@ -1,15 +1,16 @@
 /**
  * Names the messages that a client has counted, so that its action leaves later ones alone. Ids and times grow within a
  * shard, so the highest id and the latest time of each shard name any number of messages. A client that cannot wait for
- * a count names them by the server's time instead.
+ * a count names them by the engine's time instead.
  */
 
 import type { InspectedQueueMessage } from '../../../api/message/queue/inspected-message.ts'
-import type { TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
+import type { PeekOptions, TroupeQueue } from '../../../api/message/queue/troupe-queue.ts'
 import { badArgument } from '../../../base/argument.ts'
+import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { type Field, optionalText } from '../schema/field.ts'
-import { idOf, partsOf, peekListed } from '../service/messages.ts'
+import { idOf, lastOf, partsOf, peekListed, shardsOf } from '../service/messages.ts'
 
 /** The states in the order in which messages pass through them, so that a scan meets a message that moves on. */
 const STATES = {
@@ -61,7 +62,10 @@ export class Shown {
 
   /** Whether the queue has no message that was sent later. Reads only the first message behind each mark. */
   async isAll(queue: TroupeQueue<unknown>, options: CallOptions): Promise<boolean> {
-    if (this.#moment !== undefined) return (await totalOf(queue, this.#what, options)) <= this.#moment.total
+    if (this.#moment !== undefined) {
+      const marked = await this.#marked(queue, this.#moment.time, options)
+      return (await marked.isAll(queue, options)) && (await totalOf(queue, this.#what, options)) <= this.#moment.total
+    }
     const starts = [{}, ...Array.from(this.#marks, ([shard, { number }]) => ({ after: idOf(shard, number) }))]
     for (const state of STATES[this.#what])
       for (const start of starts)
@@ -74,6 +78,23 @@ export class Shown {
     if (this.#moment !== undefined) return shownUntil(this.#moment.time, this.#moment.total)
     const marks = Array.from(this.#marks, ([shard, { number, time }]) => `${idOf(shard, number)}@${time}`)
     return marks.join(',') || 'none'
+  }
+
+  /** Marks the last message of each shard, unless it came after the moment. */
+  async #marked(queue: TroupeQueue<unknown>, time: number, options: CallOptions): Promise<Shown> {
+    const marked = new Shown(this.#what, 'none')
+    for (const state of STATES[this.#what]) {
+      const peek = (range: PeekOptions) => peekListed(queue, { ...options, ...range, state })
+      const shards: (number | undefined)[] = []
+      for await (const shard of shardsOf(peek)) shards.push(shard)
+      const found = await allEnded(shards.map((shard) => lastOf(peek, shard, marked.#marks.get(shard)?.number ?? 0)))
+      for (const last of found) {
+        if (last === undefined || !this.has(last)) continue
+        const { shard, number } = partsOf(last.id)
+        marked.#marks.set(shard, { number, time: time + 1 })
+      }
+    }
+    return marked
   }
 
   #timeOf({ diedAt, sentAt }: InspectedQueueMessage): number {

@@ -27,3 +27,36 @@ export function partsOf(id: string): { readonly shard: number | undefined; reado
 export function idOf(shard: number | undefined, number: number): string {
   return shard === undefined ? `${number}` : messageId(shard, number)
 }
+
+/** Lists the messages of one queue and state. */
+type Peek = (range: Pick<PeekOptions, 'after' | 'limit'>) => AsyncIterable<InspectedQueueMessage>
+
+/** Yields the shards that have messages. */
+export async function* shardsOf(
+  peek: Peek,
+  start: Pick<PeekOptions, 'after'> = {},
+): AsyncGenerator<number | undefined> {
+  for await (const { id } of peek({ ...start, limit: 1 })) {
+    const { shard } = partsOf(id)
+    yield shard
+    if (shard !== undefined) yield* shardsOf(peek, { after: idOf(shard, Number.MAX_SAFE_INTEGER) })
+  }
+}
+
+/** Finds a shard's last message if its number is above `least`. Engines list only forwards, so this is a binary search. */
+export async function lastOf(
+  peek: Peek,
+  shard: number | undefined,
+  least: number,
+): Promise<InspectedQueueMessage | undefined> {
+  let last: InspectedQueueMessage | undefined
+  let [low, high] = [least, Number.MAX_SAFE_INTEGER]
+  for (let probe = low; low < high; probe = low + Math.floor((high - low) / 2)) {
+    for await (const message of peek({ after: idOf(shard, probe), limit: 1 })) {
+      const found = partsOf(message.id)
+      if (found.shard === shard) [last, low] = [message, found.number]
+    }
+    if (low <= probe) high = probe
+  }
+  return last
+}

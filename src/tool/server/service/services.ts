@@ -4,6 +4,7 @@ import { retryOutages } from '../../../api/data/waiting.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { type Random, randomId } from '../../../base/random.ts'
 import type { Clock, TimePorts } from '../../../base/time.ts'
+import type { Messages } from '../../../contract/contract.ts'
 import type { EngineProfile } from '../../../contract/convention/profile.ts'
 import type { Histograms, LatencyQuery } from '../../../telemetry/metric/latency.ts'
 import type { Points } from '../../../telemetry/metric/series.ts'
@@ -32,6 +33,8 @@ export interface Services {
   readonly troupe: Troupe
   /** Describes the other engines of this program; undefined if it has none. */
   readonly engine?: EngineProfile | undefined
+  /** Reads the clock that dates the messages of a queue. */
+  readonly queueTime: Messages['time']
   /** The namespace of the client `troupe`; `''` for none. */
   readonly namespace: string
   /** Returns the same services for a token that is bound to this namespace. */
@@ -62,6 +65,7 @@ export interface Connected {
   /** Whether this process only uses a cluster, and has no node. */
   readonly isClient: boolean
   readonly engine?: EngineProfile | undefined
+  readonly queueTime?: Messages['time']
   /** Logs an action that the engine cannot keep in the audit. */
   readonly note?: (action: string) => void
   /** The traces that this server keeps. */
@@ -76,7 +80,19 @@ export interface Connected {
 /** Asks the node for its name until it answers. Rejects with `CLOSED` if the client `troupe` is closed before. */
 export async function openServices(
   ports: ServerPorts,
-  { troupe, within, room, isClient, engine, note, health, series, latency = () => undefined, store }: Connected,
+  {
+    troupe,
+    within,
+    room,
+    isClient,
+    engine,
+    queueTime,
+    note,
+    health,
+    series,
+    latency = () => undefined,
+    store,
+  }: Connected,
 ): Promise<Services> {
   const { clock, random } = ports
   const self = isClient
@@ -105,6 +121,7 @@ export async function openServices(
     clock,
     troupe,
     engine,
+    queueTime,
     namespace: '',
     nodes,
     holdings,

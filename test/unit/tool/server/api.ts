@@ -80,6 +80,7 @@ export class TestApi {
   signer = signer(new TextEncoder().encode('a key for tests'))
   readonly #ports: ServerPorts
   readonly #room: Troupe
+  readonly #queueTime: Connected['queueTime']
   readonly within: Connected['within']
   #api: ApiPorts | undefined
 
@@ -90,6 +91,7 @@ export class TestApi {
     this.#ports = { clock, scheduler: time ?? new RealScheduler(clock), random }
     this.troupe = createTroupe({ driver, ...this.#ports })
     this.within = (namespace) => createTroupe({ driver, ...this.#ports, namespace })
+    this.#queueTime = async (queue, options) => driver.messages?.time?.(queue, options)
     this.#room = createTroupe({ driver, ...this.#ports, room: ROOM })
   }
 
@@ -101,6 +103,7 @@ export class TestApi {
       troupe,
       within: api.within,
       room: api.#room,
+      queueTime: api.#queueTime,
       isClient: false,
       store: api.traces,
       series: api.series,

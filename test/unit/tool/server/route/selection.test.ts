@@ -4,10 +4,13 @@ import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
 import { pass, planCron } from '../../../api/message/world.ts'
 import { TestApi } from '../api.ts'
+import { openApiWorld } from '../cluster-api.ts'
 
-async function open(): Promise<{ readonly api: TestApi; readonly time: EventQueue }> {
+/** @param aheadMs how far the server's clock is ahead of the engine's */
+async function open(aheadMs = 0): Promise<{ readonly api: TestApi; readonly time: EventQueue }> {
   const time = new EventQueue()
-  const driver = memoryDriver({}, { clock: time, scheduler: time, planCron })
+  const clock = { now: () => time.now(), wallTime: () => time.wallTime() - aheadMs }
+  const driver = memoryDriver({}, { clock, scheduler: time, planCron })
   return { api: await TestApi.open(time, { driver }), time }
 }
 
@@ -72,22 +75,47 @@ test('the server refuses a query parameter with two values', async () => {
   expect((await api.ask('PUT /api/value?map=m&key=a&key=b', { body: 1 })).status).toBe(400)
 })
 
-test('a quick count names many messages without reading them, and its action leaves later ones', {
+test.for([60_000, -60_000])(
+  'a quick count names only earlier messages, although the server is %i ms ahead',
+  {
+    tags: 'long',
+  },
+  async (aheadMs) => {
+    const { api, time } = await open(aheadMs)
+    const queue = api.troupe.queue(mails)
+    const die = (length: number) => queue.sendAll(Array.from({ length }), { ttl: 1 }).then(() => pass(time, 10))
+    await die(1001)
+    const selection = '?queue=mails&what=dead&reason=expired'
+    const all = await api.get('GET /api/selection', '?queue=mails&what=all&quick=true')
+    const { total, shown, next } = await api.get('GET /api/selection', `${selection}&quick=true`)
+    expect([all.total, all.next, total]).toEqual([1001, undefined, 0])
+    await die(2)
+    expect(await api.get('GET /api/selection', `${selection}&shown=${shown}&after=${next}`)).toEqual({
+      total: 1001,
+      shown,
+    })
+    expect((await api.ask(`POST /api/queue/delete?queue=mails&shown=${all.shown}`)).status).toBe(409)
+    expect(await api.get('POST /api/queue/purge', `${selection}&shown=${shown}`)).toEqual({ changed: 1001 })
+  },
+)
+
+test('after a quick count, a new message keeps its queue from deletion, although an older one has gone', {
   tags: 'long',
 }, async () => {
-  const { api, time } = await open()
+  const { serve, settled, cluster } = await openApiWorld()
+  const api = await serve('n1')
   const queue = api.troupe.queue(mails)
-  const die = (length: number) => queue.sendAll(Array.from({ length }), { ttl: 1 }).then(() => pass(time, 10))
-  await die(1001)
-  const selection = '?queue=mails&what=dead&reason=expired'
-  const all = await api.get('GET /api/selection', '?queue=mails&what=all&quick=true')
-  const { total, shown, next } = await api.get('GET /api/selection', `${selection}&quick=true`)
-  expect([all.total, all.next, total]).toEqual([1001, undefined, 0])
-  await die(2)
-  expect(await api.get('GET /api/selection', `${selection}&shown=${shown}&after=${next}`)).toEqual({
-    total: 1001,
-    shown,
-  })
-  expect((await api.ask(`POST /api/queue/delete?queue=mails&shown=${all.shown}`)).status).toBe(409)
-  expect(await api.get('POST /api/queue/purge', `${selection}&shown=${shown}`)).toEqual({ changed: 1001 })
+  const old = await settled(queue.send('old', { key: 'ann' }))
+  await settled(Promise.all(Array.from({ length: 1000 }, (_, at) => queue.send(at, { key: `${at}` }))))
+  const { shown } = await settled(api.get('GET /api/selection', '?queue=mails&what=all&quick=true'))
+  const deletion = () => settled(api.ask(`POST /api/queue/delete?queue=mails&shown=${shown}`))
+  expect(shown).toMatch(/^until/)
+  await settled(queue.remove(old.id))
+  await cluster.run(10)
+  for (const options of [{ key: 'ann' }, { key: 'bob', delay: 3_600_000 }]) {
+    const { id } = await settled(queue.send('new', options))
+    expect((await deletion()).status).toBe(409)
+    await settled(queue.remove(id))
+  }
+  expect((await deletion()).body).toEqual({ changed: 1000 })
 })
