@@ -114,11 +114,12 @@ export const QUEUE_ROUTES: Routes = {
     access: ADMIN,
     query: { queue: QUEUE, id: text('The id of the message.') },
     isAction: true,
-    answer: async ({ troupe, clock }, { query: { queue: name, id }, options }) => {
+    answer: async ({ troupe, clock, queueTime }, { query: { queue: name, id }, options }) => {
       const queue = troupe.queue(queueNamed(name))
       // Moving a message would take it from its worker.
       if ((await queue.inspect(id, options))?.state === 'leased') return { changed: 0 }
-      if (await queue.move(id, { at: clock.wallTime() }, options)) return { changed: 1 }
+      const at = Math.floor((await queueTime?.(name, options)) ?? clock.wallTime())
+      if (await queue.move(id, { at }, options)) return { changed: 1 }
       return { changed: await queue.redrive({ ...options, ids: [id] }) }
     },
   }),

@@ -119,3 +119,12 @@ test('after a quick count, a new message keeps its queue from deletion, although
   }
   expect((await deletion()).body).toEqual({ changed: 1000 })
 })
+
+test("a retry delivers a delayed message now, although the server's clock is ahead", async () => {
+  const { api, time } = await open(60_000)
+  const queue = api.troupe.queue(mails)
+  const { id } = await queue.send(1, { delay: 3_600_000 })
+  await api.get('POST /api/queue/retry', `?queue=mails&id=${id}`)
+  await pass(time, 10)
+  expect(await queue.stats()).toMatchObject({ waiting: 1 })
+})
