@@ -19,6 +19,7 @@ import type { TroupeWith } from '../api/runtime/troupe-with.ts'
 import { required } from '../base/assert.ts'
 import { isTroupeError, messageOf, TroupeError } from '../base/error.ts'
 import { forCaller } from '../call/caller-stack.ts'
+import { publicCall } from '../call/public-call.ts'
 import type { Driver, FacetDriver, SpanExchange } from '../contract/contract.ts'
 import { combineDrivers, withBrokers } from '../contract/middleware/combined.ts'
 import type { CombinedDriver, Drivers } from '../contract/middleware/drivers.ts'
@@ -139,8 +140,7 @@ export function openNow<Given extends Drivers, Rest extends FacetDriver | Driver
 ): TroupeWith<CombinedDriver<Given, Rest>> & Opened
 export function openNow(options?: OpenOptions, hooks?: OpenHooks): Troupe & Opened
 export function openNow(options: AnyOptions = {}, hooks: OpenHooks = {}): Troupe & Opened {
-  const settings = settingsOf(options)
-  return detach(() => openEarly(startOf(settings, hooks)))
+  return publicCall(detach)(() => openEarly(startOf(settingsOf(options), hooks)))
 }
 
 type AnyOptions = OpenOptions | DriverOptions | DriversOptions

@@ -14,7 +14,7 @@ import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
-import { forCaller, type LastCall, rethrowing } from '../../../call/caller-stack.ts'
+import { forCaller, type LastCall, rejectForCaller, rethrowing } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type {
@@ -113,8 +113,8 @@ export interface HandleParts extends TimePorts {
 export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   static {
     publicCalls(MapHandle.prototype, {
-      except: ['get', 'set', 'delete', 'increment'],
-      application: ['update', 'remember'],
+      except: ['get', 'set', 'delete', 'increment', 'remember'],
+      application: ['update'],
     })
   }
 
@@ -283,16 +283,31 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     const expiry = expiryOf(this.#definition, options, this.#parts.driver)
     const end = endOfCall(this.#parts, options)
     const { computations, trimmer } = this.#parts
-    return await computations.remember({
-      map: this.name,
-      key,
-      end,
-      expiry,
-      read: (left) => this.get(key, left),
-      compute: async () => this.#bytesOf(key, await compute()),
-      decode: (bytes) => this.#read(key, bytes, end),
-      written: () => trimmer.written(this.#definition),
-    })
+    // A hit is as fast as `get`, so `publicCalls` would cost too much.
+    let thrown: unknown
+    try {
+      return await computations.remember({
+        map: this.name,
+        key,
+        end,
+        expiry,
+        read: (left) => this.get(key, left),
+        compute: async () => {
+          const value = await (async () => compute())().catch((error: unknown) => {
+            thrown = error
+            throw error
+          })
+          return this.#bytesOf(key, value)
+        },
+        decode: (bytes) => this.#read(key, bytes, end),
+        written: () => trimmer.written(this.#definition),
+      })
+    } catch (error) {
+      if (error === options.signal?.reason) throw error
+      return new Promise((resolve, reject) =>
+        rejectForCaller(resolve, reject, error, error === thrown ? 'application' : 'troupe'),
+      )
+    }
   }
 
   async clear(options: CallOptions = NO_OPTIONS): Promise<number> {

@@ -194,7 +194,8 @@ export class Router implements LinkHandler, RetryPorts {
   ): Promise<Result> {
     return this.noted(
       new Promise((resolve, reject) => {
-        const failed = rejecting(resolve, reject, options.signal)
+        // This function shares its context with the next one, which saves each read an object.
+        const failed = (error: unknown): void => rejecting(resolve, reject, options.signal)(error)
         const answered = (answer: Answer): void => {
           try {
             resolve(convert(answer))
