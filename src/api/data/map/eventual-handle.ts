@@ -12,6 +12,7 @@ import { timeOfStamp } from '../../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
+import { forCaller, rethrowing } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type {
@@ -222,10 +223,13 @@ abstract class Handle<Value, Input, Content extends object, Read> {
   }
 
   protected write(key: string, steps: Steps | Promise<Steps>, options: EventualSetOptions): Promise<EventualResult> {
-    return this.#send(key, steps, this.#timed(options)).then(({ change, receipt }) => ({
-      token: this.#tokens.of(options.after, change),
-      receipt,
-    }))
+    return this.#send(key, steps, this.#timed(options)).then(
+      ({ change, receipt }) => ({
+        token: this.#tokens.of(options.after, change),
+        receipt,
+      }),
+      rethrowing(options.signal),
+    )
   }
 
   /** Implements `setMany` for the maps that have `set`. */
@@ -341,7 +345,7 @@ export class EventualHandle<Value, Input>
   implements EventualMap<Value, Input>
 {
   static {
-    publicCalls(EventualHandle.prototype, { except: ['contentOf'] })
+    publicCalls(EventualHandle.prototype, { except: ['set', 'contentOf'] })
   }
 
   readonly #merge: EventualMapDefinition<Value, Input>['merge']
@@ -376,7 +380,7 @@ export class EventualHandle<Value, Input>
       const type = this.#merge === 'last-writer-wins' ? 'newest' : merged
       return this.write(key, stepsOf(type, this.bytesOf(key, value)), options)
     } catch (error) {
-      return Promise.reject(error)
+      return forCaller(Promise.reject(error), options?.signal)
     }
   }
 
