@@ -59,7 +59,7 @@ export function openEarly(start: Start): Troupe & { readonly opened: Promise<voi
     closing.abort(reason)
   }
   // An attempt to connect may end after the Troupe has closed.
-  ready.catch(() => connecting.finally(start.release)).catch(() => undefined)
+  ready.catch(() => connecting.then(start.release, start.release)).catch(() => undefined)
   const opening = { connected, ready, cancel }
   let troupe: Troupe
   try {

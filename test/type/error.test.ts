@@ -4,6 +4,7 @@ import { type ErrorCode, isTroupeError, TroupeError } from '../../src/index.ts'
 const error: unknown = new TroupeError('CONFLICT', 'taken')
 
 test('the code of an error narrows its details', () => {
+  expect(error instanceof TroupeError).toBe(true)
   if (isTroupeError(error, 'CONFLICT')) expectTypeOf(error.details.revision).toEqualTypeOf<bigint | undefined>()
   if (isTroupeError(error) && error.code === 'OUTCOME_UNKNOWN') expectTypeOf(error.details.operationId).toBeString()
   if (error instanceof TroupeError && error.code === 'VALIDATION') expectTypeOf(error.details.issues).toBeArray()

@@ -71,7 +71,14 @@ async function handlesOf(troupe: Troupe): Promise<Record<string, object>> {
   await Promise.all([queue.send(1), topic.publish(1)])
   const { cluster, actors, schedules, workflows } = troupe
   return {
-    ...{ troupe, cluster, actors, schedules, workflows, queue, topic, actor },
+    troupe,
+    cluster,
+    actors,
+    schedules,
+    workflows,
+    queue,
+    topic,
+    actor,
     map: troupe.map(stock),
     cached: troupe.map(defineMap('cached', { cache: true })),
     ranged: troupe.map(defineMap('ranged', { sharding: 'range' })),
