@@ -215,16 +215,19 @@ async function writeEngineSource() {
   write(`bundle/${ENGINE_SOURCE}.cjs`, `${comment}\nexports.ENGINE_SOURCE = '${packed.toString('base64')}'\n`)
 }
 
-/** Writes the declarations that the entries reach. */
+/** Writes the declarations that the entries reach. They share one folder, because each folder takes 4 kB. */
 function writeTypes() {
   const modules = new Set(libraries)
   for (const module of modules) {
     const file = `src/${module}.ts`
     const { code, errors } = isolatedDeclarationSync(file, read(file), { stripInternal: true })
     if (errors.length > 0) throw new Error(`${file}: ${errors.map(({ message }) => message).join('\n')}`)
-    write(`bundle/types/${module}.d.ts`, code)
-    for (const [, path = ''] of code.matchAll(/["'](\.\.?\/[\w./-]+)\.ts["']/g))
-      modules.add(posix.join(posix.dirname(module), path))
+    const linked = code.replace(/(?<=["'])(\.\.?\/[\w./-]+)\.ts(?=["'])/g, (_, path) => {
+      const imported = posix.join(posix.dirname(module), path)
+      modules.add(imported)
+      return `./${imported.replaceAll('/', '_')}.ts`
+    })
+    write(`bundle/types/${module.replaceAll('/', '_')}.d.ts`, linked)
   }
 }
 

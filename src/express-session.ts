@@ -1,6 +1,6 @@
 /** The entry `troupe/express-session` has a store for the sessions of express-session. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { SessionCallback, SessionCalls } from './integration/express-session/session-store.ts'
 export { sessionStore } from './integration/express-session/session-store.ts'

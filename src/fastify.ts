@@ -1,6 +1,6 @@
 /** The entry `troupe/fastify` has the plugins for Fastify. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { TroupeConsoleOptions } from './integration/fastify/console.ts'
 export { troupeConsole } from './integration/fastify/console.ts'

@@ -1,6 +1,6 @@
 /** The entry `troupe/nats` has the driver that keeps queues and topics in NATS JetStream. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { NatsLogin, NatsTls } from './adapter/nats/connect.ts'
 export type { NatsDriver, NatsOptions } from './adapter/nats/nats.ts'

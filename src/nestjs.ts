@@ -1,6 +1,6 @@
 /** The entry `troupe/nestjs` has the module, the decorators and the health indicator for NestJS. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { TroupeHealthResult } from './integration/nestjs/health.ts'
 export { TroupeHealthIndicator } from './integration/nestjs/health.ts'

@@ -1,6 +1,6 @@
 /** `troupe/postgres`: the driver that keeps maps, locks and queues in a PostgreSQL database. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { AnyPostgresTransaction, PostgresClient, PostgresTransaction } from './adapter/postgres/libraries.ts'
 export type { PostgresDriver, PostgresOptions } from './adapter/postgres/postgres.ts'

@@ -1,6 +1,6 @@
 /** The entry `troupe/rabbitmq` has the driver that keeps queues and topics in RabbitMQ. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { RabbitmqLogin } from './adapter/rabbitmq/address.ts'
 export type { RabbitmqDriver, RabbitmqOptions } from './adapter/rabbitmq/rabbitmq.ts'

@@ -1,6 +1,6 @@
 /** The entry `troupe/redis` has the driver that keeps maps and queues in Redis, as a best effort. */
 
-import { checkVersion } from './platform/library/versions.ts'
+import { checkVersion } from './platform/system/library-versions.ts'
 
 export type { RedisLogin } from './adapter/redis/connect.ts'
 export type { RedisDriver, RedisOptions } from './adapter/redis/redis.ts'

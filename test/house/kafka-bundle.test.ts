@@ -20,9 +20,9 @@ function loadedWith(file: string, found = new Set<string>()): Set<string> {
 test("`troupe/kafka` has Kafka's client, `troupe` loads none of it, and no type of the package needs it", () => {
   const hasClient = (entry: string): boolean => [...loadedWith(entry)].some((file) => read(file).includes('PLT_KFK_'))
   expect(['kafka.mjs', 'kafka.cjs', 'index.mjs', 'index.cjs'].map(hasClient)).toEqual([true, true, false, false])
-  const types = readdirSync(join(root, 'bundle/types/adapter/kafka'), { recursive: true, encoding: 'utf8' })
+  const types = readdirSync(join(root, 'bundle/types')).filter((name) => name.startsWith('adapter_kafka_'))
   const files = types.filter((file) => file.endsWith('.ts'))
-  expect(files.filter((file) => read(`types/adapter/kafka/${file}`).includes('@platformatic'))).toEqual([])
+  expect(files.filter((file) => read(`types/${file}`).includes('@platformatic'))).toEqual([])
 })
 
 test.each(['kafka.mjs', 'kafka.cjs'])(

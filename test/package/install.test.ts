@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { SUPPORTED } from '../../src/platform/library/versions.ts'
+import { SUPPORTED } from '../../src/platform/system/library-versions.ts'
 import { freePorts, root } from '../process/os-process.ts'
 import { command, PRINTED, Project, usePackedFile } from './project.ts'
 

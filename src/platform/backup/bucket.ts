@@ -5,7 +5,7 @@ import type { CompletedPart, S3, S3ServiceException } from '@aws-sdk/client-s3'
 import type { BackupSettings } from '../../api/runtime/backup-option.ts'
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import type { StoredFile } from '../../native/client/keeper/ports.ts'
-import { checkVersion } from '../library/versions.ts'
+import { checkVersion } from '../system/library-versions.ts'
 import { type Ask, PART_BYTES, type Store } from './store.ts'
 
 const MOST_PARTS = 10_000

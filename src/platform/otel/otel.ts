@@ -4,7 +4,7 @@ import type { Span as ApiSpan, Tracer as ApiTracer, Context, SpanContext, Tracer
 import { required } from '../../base/assert.ts'
 import { contextOf, flagsOf, type SpanKind, type SpanRecord, type TraceContext } from '../../telemetry/span.ts'
 import { type Sdk, type SdkSpan, SharedScope, type SpanStart, type TraceScope } from '../../telemetry/trace/scope.ts'
-import { warnOfVersion } from '../library/versions.ts'
+import { warnOfVersion } from '../system/library-versions.ts'
 import { requireApi } from './require-api.ts'
 
 export type OpenTelemetry = typeof import('@opentelemetry/api')

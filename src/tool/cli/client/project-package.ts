@@ -3,7 +3,7 @@
 import module from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { checkVersion, type Library } from '../../../platform/library/versions.ts'
+import { checkVersion, type Library } from '../../../platform/system/library-versions.ts'
 
 interface Context {
   readonly parentURL?: string | undefined

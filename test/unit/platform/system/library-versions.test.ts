@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { checkVersion, SUPPORTED } from '../../../../src/platform/library/versions.ts'
+import { checkVersion, SUPPORTED } from '../../../../src/platform/system/library-versions.ts'
 
 function warningsOf(version: string): string[] {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-'))

@@ -4,7 +4,7 @@
  */
 
 import { TroupeError } from '../../base/error.ts'
-import { installedVersion } from './installed.ts'
+import { installedVersion } from './installed-version.ts'
 
 /** The first supported version of each library, and the last major version if a later one is likely to differ. */
 export const SUPPORTED = {
