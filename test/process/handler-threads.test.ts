@@ -1,5 +1,6 @@
 /** Handlers in worker threads. */
 
+import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -58,9 +59,9 @@ test.each([
   ["return new Promise(() => setTimeout(() => { throw new Error('late') }))", { message: 'late' }],
   ['context.emit()', { code: 'UNSUPPORTED' }],
   ['context.result(1, { keep: -1 })', { code: 'INVALID_ARGUMENT' }],
-  ['return () => {}', { code: 'UNSERIALIZABLE' }],
+  ['context.progress(() => {})', { code: 'UNSERIALIZABLE' }],
 ])('`%s` fails one attempt', async (code, error) => {
-  const retry = vi.fn((_: unknown) => 0)
+  const retry = vi.fn<(error: unknown) => number>(() => 0)
   const queue = await queueOf({ retry })
   queue.work(
     inThread(
@@ -120,4 +121,44 @@ test("the result of a handler in a thread follows JSON's rules if its queue has 
   const queue = await queueOf({ values: 'json' } as QueueOptions)
   queue.work(inThread(moduleOf("export default (_, { result }) => result([new URL('a:b')])")))
   expect(await queue.request(1, PATIENT)).toEqual(['a:b'])
+})
+
+test('a flood of progress becomes a few reports, and the last one arrives', async () => {
+  const progress = vi.fn<(value: unknown) => void>()
+  const context = { signal: new AbortController().signal, dueAt: undefined, idempotencyKey: () => 'q/1/a', progress }
+  const code = 'performance.now = () => 0; export default (_, c) => { for (let n = 0; n <= 1000; n++) c.progress(n) }'
+  await inThread(moduleOf(code))({} as never, context)
+  expect(progress.mock.calls.flat()).toEqual([0, 1, 2, 3, 4, 1000])
+})
+
+test('a path in place of a handler is refused with the remedy', async () => {
+  const queue = await queueOf()
+  for (const path of [folder, new URL(import.meta.url)]) expect(() => queue.work(path as never)).toThrow('inThread')
+})
+
+/** Runs a program that prints the result of one message, and closes. */
+function runOnce(module: string, ...flags: string[]) {
+  const program = moduleOf(`
+    import { defineQueue, inThread, memoryDriver, open } from '${new URL('../../bundle/index.js', import.meta.url).href}'
+    const troupe = await open({ driver: memoryDriver() })
+    const queue = troupe.queue(defineQueue('q', { maxAttempts: 1 }))
+    queue.work(inThread(process.argv[2]))
+    console.log(await queue.request(1, { timeout: ${PATIENT.timeout} }))
+    await troupe.close()`)
+  return spawnSync(process.execPath, [...flags, program, module], { encoding: 'utf8', ...PATIENT })
+}
+
+test('a program prints all output of its handler, and only warns of a return value that cannot be copied', () => {
+  const code =
+    "export default (_, c) => { for (const line of 'abc') console.log(line); c.result('d'); return () => {} }"
+  expect(runOnce(moduleOf(code))).toMatchObject({
+    status: 0,
+    stdout: 'a\nb\nc\nd\n',
+    stderr: expect.stringContaining('CONTENT_DROPPED'),
+  })
+})
+
+test('a TypeScript module loads through a hook for `require`, as tsx and ts-node have', () => {
+  const hook = moduleOf("require.extensions['.ts'] = require.extensions['.js']", 'cjs')
+  expect(runOnce(moduleOf("exports.default = (_, c) => c.result('a')", 'ts'), '--require', hook).stdout).toBe('a\n')
 })

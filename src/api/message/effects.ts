@@ -217,7 +217,7 @@ function keepingTtl(earlier: Effect | Promise<Effect>, later: Effect | Promise<E
   return earlier.type === 'set' ? { ...earlier, value: later.value } : { ...later, keepTtl: false }
 }
 
-function unstorable(cause: unknown): Error {
+export function unstorable(cause: unknown): Error {
   return new Error(
     `the message is done, but its result cannot be stored: ${cause instanceof Error ? cause.message : String(cause)}`,
   )

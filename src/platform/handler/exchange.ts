@@ -28,7 +28,7 @@ export interface ContextCall {
   readonly troupe: 'call'
   readonly id: number
   readonly method: 'progress' | 'children' | 'childOutcomes'
-  readonly value: Uint8Array
+  readonly value: Uint8Array | undefined
 }
 
 /** The field `troupe` tells these messages from those that Node or the application post. */

@@ -7,6 +7,7 @@ import { clearTimeout, setTimeout } from 'node:timers'
 import { pathToFileURL } from 'node:url'
 import { type Worker, workerData } from 'node:worker_threads'
 import type { ValuesOption } from '../../api/data/values.ts'
+import { unstorable } from '../../api/message/effects.ts'
 import type { QueueMessage } from '../../api/message/queue.ts'
 import type { HandlerContext } from '../../api/message/worker/handler.ts'
 import { badArgument, invalidArgument } from '../../base/argument.ts'
@@ -106,7 +107,7 @@ class HandlerThreads {
     for await (const [sent] of on(thread, 'message', { signal: context.signal, close: ['exit'] })) {
       const report: FromThread | undefined = sent
       if (report?.troupe === 'end') return report.outcome
-      if (report?.troupe === 'result') context.result(this.#exchange.read(report.outcome), report.options)
+      if (report?.troupe === 'result') context.result(this.#resultOf(report.outcome), report.options)
       if (report?.troupe === 'call') void this.#answer(thread, report, context)
     }
     throw new TroupeError(
@@ -115,8 +116,13 @@ class HandlerThreads {
     )
   }
 
+  #resultOf(outcome: Outcome): unknown {
+    const value = this.#exchange.read(outcome)
+    return outcome.thrown === undefined ? value : unstorable(value)
+  }
+
   async #answer(thread: Worker, { id, method, value }: ContextCall, context: HandlerContext): Promise<void> {
-    const outcome = await this.#exchange.outcomeOf(() => context[method](this.#exchange.values.decode(value)))
+    const outcome = await this.#exchange.outcomeOf(() => context[method](value && this.#exchange.values.decode(value)))
     post(thread, { troupe: 'answer', id, outcome })
   }
 

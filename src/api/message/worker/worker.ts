@@ -1,6 +1,7 @@
 /** Runs handlers for the messages of a queue, and extends the leases of these messages meanwhile. */
 
 import {
+  badArgument,
   checkChoice,
   checkDuration,
   checkDurationOrInfinity,
@@ -105,6 +106,8 @@ export class QueueWorker<Value, Input> implements Worker {
     checkSignal(signal)
     if (onFailure !== undefined) checkFunction('onFailure', onFailure)
     if (batch !== undefined) checkBatch(batch)
+    if (typeof handler === 'string' || 'href' in Object(handler))
+      throw badArgument('handler', 'a function, such as `inThread(file)` for a module', String(handler))
     checkFunction('handler', handler)
     if (attemptTimeout !== undefined) checkDurationOrInfinity('attemptTimeout', attemptTimeout, 1)
     checkChoice('trace', options.trace ?? 'continue', ['continue', 'link'])
