@@ -51,6 +51,9 @@ const COMPARISON = `
   await together((t, at) => push(t, 'busy', 'left', 'item ' + at))
   await together((t) => zincrby(t, 'busy', 1, 'ann'))
   const popped = new Set(await together((t) => pop(t, 'busy', 'right')))
+  await troupe.map(ranking).setMany(Array.from({ length: 10_000 }, (_, at) => [keyOf('tied', sortable(0) + '/b' + at), 'b' + at]), { timeout: 120_000 })
+  await atomically((t) => zadd(t, 'tied', 0, 'a'))
+  assert.equal(await atomically((t) => zrank(t, 'tied', 'a')), 0)
   console.log('at once:', popped.size, await atomically((t) => zrangebyscore(t, 'busy', 0, 20)), await atomically((t) => zscore(t, 'busy', 'ann')))
   redis.disconnect()
   await troupe.close()`
@@ -63,5 +66,5 @@ test.skipIf(!hasRedis)('the recipes for hashes, sets, sorted sets and lists answ
   const page = blocks('docs/guide/data/from-redis.md', 'ts').join('\n').replace("{ dataDir: './data' }", '')
   const program = new OsProcess(process.execPath, [compileProgram('redis-recipes', page + COMPARISON), server.address])
   const { stdout, stderr } = await program.ended
-  expect(stdout, stderr).toContain("at once: 20 [ 'ann' ] 20")
+  expect(stdout + stderr).toContain("at once: 20 [ 'ann' ] 20")
 })
