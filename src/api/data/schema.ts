@@ -95,7 +95,8 @@ function copyOf(value: unknown): { readonly value: unknown } | undefined {
 
 function isEncodedAlike(codec: Gate['codec'], copy: unknown, value: unknown): boolean {
   try {
-    return equalBytes(codec.encode(copy), codec.encode(value))
+    // Lost content matters only if the copy is used, because the schema may convert the value itself.
+    return [codec.unchecked, codec].some((each) => equalBytes(each.encode(copy), each.encode(value)))
   } catch {
     // The value cannot be encoded. The caller finds that out when it encodes the value, and refuses it.
     return true

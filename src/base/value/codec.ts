@@ -31,6 +31,7 @@ const STAND_IN = 2.134e-310
 export interface Encoder {
   encode(value: unknown): Uint8Array
   convert(value: unknown): unknown
+  readonly unchecked: Pick<Encoder, 'encode'>
 }
 
 /** How a codec treats the objects of an application. Troupe's own records need no rules. */
@@ -86,7 +87,11 @@ export class ValueCodec {
 
   /** Returns an encoder with these arguments of `encode`. */
   encoder(limit: number | undefined, pool?: BytePool): Encoder {
-    return { encode: (value) => this.encode(value, limit, pool), convert: (value) => this.convert(value) }
+    return {
+      encode: (value) => this.encode(value, limit, pool),
+      convert: (value) => this.convert(value),
+      unchecked: { encode: (value) => this.unchecked.encode(value, limit) },
+    }
   }
 
   /** Applies JSON's rules, if this codec has them. `encode` does so itself. */
@@ -128,7 +133,8 @@ export class ValueCodec {
     }
     const losses = this.rules?.losses
     if (isBytes(value)) {
-      if (losses?.doubtsPlain(value, 'bytes') === true) this.#report(value)
+      const isBuiltIn = value.constructor === Uint8Array || value.constructor.name === 'Buffer'
+      if (!isBuiltIn || losses?.doubtsBuiltIn(value) === true) this.#report(value)
       return tagged(RAW, value, limit, pool)
     }
     const check = new SimpleCheck(this.#own(), limit, this.#standIns !== undefined, losses)

@@ -1,17 +1,22 @@
 /** Finds the content of an object that is outside its enumerable fields. Calls none of its getters and methods. */
 
+import { hashText } from '../binary/hash.ts'
 import { isTroupeError } from '../error.ts'
 
 /** The fields of an error that every encoding of errors has. */
 export const ERROR_FIELDS: ReadonlySet<string> = new Set(['name', 'message', 'cause', 'errors', 'stack'])
 
 /** Matches the use of a private name, unless it is called. */
-const PRIVATE_NAME = /\bthis\.#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$(])/gu
+const PRIVATE_NAME = /\.#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$(])/gu
+/** Matches the declaration of a private field of instances. */
+const PRIVATE_FIELD = /(?<!\.|\bstatic\s*)#([\p{ID_Continue}$]+)(?![\p{ID_Continue}$]|\s*\()/gu
+/** Properties that the language, compilers and fake timers add. */
+const NO_CONTENT: ReadonlySet<string> = new Set(['constructor', 'lastIndex', '__esModule'])
 /** Matches private fields as TypeScript, Babel, SWC and esbuild compile them, and as people write them by hand. */
 const WEAK_MAP = /\.get\(this\)|(?:private_?field_?(?:init|get)\w*\)?|__privateGet)\(this,/i
 /** Matches the same after a minifier, and some innocent calls. */
 const MINIFIED = /(?<!Reflect)\.set\(this,|[^\w$.][\w$]{1,2}\(this,[\w$]{1,2}[,)]/
-const BUILT_IN = /^function (?:Buffer\(|\w+\(\) \{\s*\[native code\])/
+const BUILT_IN = /^(?:function Buffer\(|class DOMException\b|function \w+\(\) \{\s*\[native code\])/
 /** Listing the fields of a typed array also lists each index, so only short ones of subclasses are examined. */
 const MOST_INDEXES = 4096
 
@@ -24,6 +29,8 @@ export interface Loss {
 
 /** The facts about a class, with the classes that it extends. */
 interface Traits {
+  /** Tells apart classes with the same name, or without one. */
+  sourceHash: string
   hasPrivateFields: boolean
   hasMethods: boolean
   /** The first member that may stand for content. */
@@ -39,16 +46,26 @@ export class HiddenContent {
   lossOf(value: object, keepsErrors: boolean): Loss | undefined {
     const kind = kindOf(value)
     if (kind === 'Error' && keepsErrors && isTroupeError(value)) return undefined
+    const dropped = droppedProperty(value, kind, keepsErrors)
+    if (kind === 'Error' && dropped !== undefined) return { what: dropped }
     const { hasPrivateFields, hasMethods, member, inherited } = this.#traitsOf(value)
     const isInstance = kind === 'Object' && (hasMethods || hasPrivateFields)
     if (isInstance && hasOnlyInternals(value)) return { what: 'the result of its `toJSON`', isTotal: true }
     const isEmpty = isInstance && Object.keys(value).length === 0
     if (hasPrivateFields) return { what: 'its private fields', isTotal: isEmpty }
-    const what = member ?? droppedProperty(value, kind, keepsErrors)
+    const what = member ?? dropped
     if (what !== undefined) return { what }
     const name = inherited.find((each) => !Object.hasOwn(value, each))
     if (name !== undefined) return { what: `its inherited property \`${name}\`` }
-    return isEmpty ? { what: 'any state that its methods keep elsewhere' } : undefined
+    // In the rows of node-postgres, an interval of zero has no fields.
+    return isEmpty && classOf(value) !== 'PostgresInterval'
+      ? { what: 'any state that its methods keep elsewhere' }
+      : undefined
+  }
+
+  /** Identifies the class of a value. A class that is declared again and again keeps its id. */
+  idOf(value: object): string {
+    return classOf(value) + this.#traitsOf(value).sourceHash
   }
 
   /** @param value a result of `toJSON`, or an object without that method */
@@ -65,7 +82,7 @@ export class HiddenContent {
     const prototype = Reflect.getPrototypeOf(value) ?? Object.prototype
     let traits = this.#classes.get(prototype)
     if (traits === undefined) {
-      traits = { hasPrivateFields: false, hasMethods: false, member: undefined, inherited: [] }
+      traits = { sourceHash: '', hasPrivateFields: false, hasMethods: false, member: undefined, inherited: [] }
       for (let level: object | null = prototype; level !== null; level = Reflect.getPrototypeOf(level))
         addTraits(traits, level, kindOf(value))
       this.#classes.set(prototype, traits)
@@ -107,6 +124,7 @@ function addTraits(traits: Traits, prototype: object, kind: string): void {
   const source = typeof maker === 'function' ? Function.prototype.toString.call(maker) : ''
   // Any other native class of ordinary objects belongs to an addon.
   if (kind === 'Object' ? source.startsWith('function Object(') : BUILT_IN.test(source)) return
+  traits.sourceHash += hashText(source)
   traits.hasPrivateFields ||= WEAK_MAP.test(source) || hasPrivateField(source)
   if (Object.hasOwn(members, 'toJSON')) traits.member = 'the result of its `toJSON`'
   for (const [name, found] of Object.entries(members)) {
@@ -120,8 +138,8 @@ function addTraits(traits: Traits, prototype: object, kind: string): void {
 
 /** JavaScript has no reflection for private fields, so this reads the source of the class. */
 function hasPrivateField(source: string): boolean {
-  const others = new Set(Array.from(source.matchAll(/\b(?:static|get)\s*#([\w$]+)/g), ([, name]) => name))
-  return Array.from(source.matchAll(PRIVATE_NAME)).some(([, name]) => !others.has(name))
+  const fields = new Set(Array.from(source.matchAll(PRIVATE_FIELD), ([, name]) => name))
+  return Array.from(source.matchAll(PRIVATE_NAME)).some(([, name]) => fields.has(name))
 }
 
 function droppedProperty(value: object, kind: string, keepsErrors: boolean): string | undefined {
@@ -131,15 +149,22 @@ function droppedProperty(value: object, kind: string, keepsErrors: boolean): str
 }
 
 function droppedName(value: object, kind: string, keepsErrors: boolean): string | undefined {
+  if (Object.getOwnPropertyDescriptor(value, 'toJSON')?.enumerable === false) return 'toJSON'
   if (Array.isArray(value)) return undefined
   const indexes = ArrayBuffer.isView(value) && 'length' in value ? Number(value.length) : 0
   if (indexes > MOST_INDEXES || (indexes > 0 && [kind, 'Buffer'].includes(classOf(value)))) return undefined
   const fields = Object.keys(value)
-  if (kind === 'Error') {
-    const isAggregate = (value as Error).name === 'AggregateError'
-    return fields.find((name) => (name === 'errors' ? !isAggregate : !keepsErrors && !ERROR_FIELDS.has(name)))
-  }
-  if (kind !== 'Object') return fields[indexes]
+  if (kind === 'Error') return droppedOfError(value as Error, keepsErrors)
+  if (kind !== 'Object' && fields.length > indexes) return fields[indexes]
   const names = Object.getOwnPropertyNames(value)
-  return names.length === fields.length ? undefined : names.find((name, at) => name !== fields[at])
+  if (names.length === fields.length) return undefined
+  return names.find((name) => !NO_CONTENT.has(name) && !Object.prototype.propertyIsEnumerable.call(value, name))
+}
+
+function droppedOfError(error: Error, keepsFields: boolean): string | undefined {
+  const dropped = Object.entries(Object.getOwnPropertyDescriptors(error)).filter(([name, { enumerable, value }]) => {
+    if (ERROR_FIELDS.has(name)) return name === 'errors' && enumerable && error.name !== 'AggregateError'
+    return enumerable ? !keepsFields : typeof value !== 'function' && !name.startsWith('_')
+  })
+  return (dropped.find(([name]) => name === 'code') ?? dropped[0])?.[0]
 }

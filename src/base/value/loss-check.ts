@@ -33,20 +33,30 @@ export class LossCheck {
   /** Whether `report` would say anything about this object itself. */
   doubts(value: object): boolean {
     const loss = this.#hidden.lossOf(value, false)
-    return loss !== undefined && (loss.isTotal === true || !this.#warned.get(classOf(value) + loss.what))
+    return loss !== undefined && (loss.isTotal === true || !this.#warned.get(this.#hidden.idOf(value) + loss.what))
   }
 
-  /**
-   * The same for an object without a class of the application, which is never refused. Frequent shapes are sampled,
-   * because listing the symbols of each object would slow encoding by a sixth.
-   *
-   * @param name with `size`, tells shapes apart: a key, or the type
-   */
-  doubtsPlain(value: object, name: string, size = 0): boolean {
+  /** A faster `doubts` for an object without a class. @param key any of its `size` enumerable keys */
+  doubtsPlain(value: object, key: string, size: number): boolean {
+    const isSuspect = size === 0 || Object.getOwnPropertyNames(value).length !== size
+    return (isSuspect || this.#isSampled(key, size)) && this.doubts(value)
+  }
+
+  /** A faster `doubts` for an object of a built-in class. */
+  doubtsBuiltIn(value: object): boolean {
+    const hasIndexes = Array.isArray(value) || ArrayBuffer.isView(value)
+    const isSuspect = hasIndexes
+      ? 'toJSON' in value && Object.hasOwn(value, 'toJSON')
+      : Object.getOwnPropertyNames(value).length > 0
+    return (isSuspect || this.#isSampled(hasIndexes ? 'list' : 'other', 0)) && this.doubts(value)
+  }
+
+  /** Whether to look for symbols, too. Listing those of each object would slow encoding by up to a half. */
+  #isSampled(name: string, size: number): boolean {
     const shape = (size * 131 + name.length * 31 + name.charCodeAt(0)) & (SHAPES - 1)
     const looks = (this.#looks[shape] ?? 0) + 1
     this.#looks[shape] = looks < FIRST_LOOKS + SAMPLE_EVERY - 1 ? looks : FIRST_LOOKS - 1
-    return looks <= FIRST_LOOKS && this.doubts(value)
+    return looks <= FIRST_LOOKS
   }
 
   /** Examines all objects of a value that could be encoded. Throws `UNSERIALIZABLE`, or warns. */
@@ -98,10 +108,10 @@ export class LossCheck {
   }
 
   #note(value: object, path: string, what: string, remedy: string): void {
-    const name = classOf(value)
-    if (this.#warned.get(name + what)) return
-    this.#warned.set(name + what, true)
-    this.#warn(`${path}, of class ${name}, is stored or sent without ${what}. ${remedy}`)
+    const key = this.#hidden.idOf(value) + what
+    if (this.#warned.get(key)) return
+    this.#warned.set(key, true)
+    this.#warn(`${path}, of class ${classOf(value)}, is stored or sent without ${what}. ${remedy}`)
   }
 }
 
@@ -123,6 +133,7 @@ export function refusal(
 }
 
 function remedyFor(value: object): string {
+  if (kindOf(value) === 'Error') return 'If the reader needs more than its name and message, pass that as plain data'
   return 'toJSON' in value
     ? "Pass the result of its `toJSON()`, or give the map, queue, topic, entity or workflow the option `values: 'json'`"
     : 'Leave it out, or replace it with plain data'

@@ -80,7 +80,7 @@ export class ShortEncoder {
     const prototype: unknown = Object.getPrototypeOf(value)
     if (prototype === Object.prototype) return this.#object(value as Readonly<Record<string, unknown>>)
     if (prototype !== Array.prototype || !Array.isArray(value) || value.length > MOST_BYTES) return false
-    if (this.#losses?.doubtsPlain(value, 'Array') === true) this.hasDoubts = true
+    if (this.#losses?.doubtsBuiltIn(value) === true) this.hasDoubts = true
     // Refuse an array that has properties besides its items. A hole is refused as undefined.
     return Object.values(value).length === value.length && this.#array(value)
   }

@@ -106,7 +106,7 @@ export class SimpleCheck {
 
   #areItemsKept(items: readonly unknown[], depth: number): boolean {
     this.#size.checkList(items.length)
-    if (this.#losses?.doubtsPlain(items, 'Array') === true) this.hasDoubts = true
+    if (this.#losses?.doubtsBuiltIn(items) === true) this.hasDoubts = true
     // Refuse an array with holes, or with properties besides its indexes.
     if (Object.values(items).length !== items.length) return false
     for (let at = 0; at < items.length; at++) {
@@ -117,9 +117,7 @@ export class SimpleCheck {
   }
 
   #isBuiltInKept(value: object, depth: number): boolean {
-    const shape =
-      value instanceof Error ? 'error' : value instanceof Map || value instanceof Set ? 'collection' : 'other'
-    if (this.#losses?.doubtsPlain(value, shape) === true) this.hasDoubts = true
+    if (this.#losses?.doubtsBuiltIn(value) === true) this.hasDoubts = true
     if (value instanceof Map) {
       for (const [key, item] of value)
         if (!(this.#isKept(key, depth + 1) && this.#isKept(item, depth + 1))) return false

@@ -211,7 +211,11 @@ export class Instance implements Before {
     try {
       const view = { id: this.id, state: this.#viewOf(record).state }
       const result = callable(definition.queries[request.handler])(view, ...request.input)
-      const reply = copyFor(request, synchronous(result, 'a query', definition.name), parts.codec.for(definition))
+      const reply = copyFor(
+        request,
+        synchronous(result, 'a query', definition.name),
+        parts.codec.for(definition).lenient,
+      )
       if (this.#shard.isHeld) pass(request, reply)
       else request.moved()
       return undefined

@@ -43,7 +43,7 @@ function scene(options: object) {
         self.state = sent
       },
     },
-    queries: { read: (self) => self.state },
+    queries: { read: (self) => self.state, show: (): unknown => sent },
     ...options,
   })
   const echo = defineWorkflow('echo', async (run, input: unknown) => input ?? (await run.signal('s')), options)
@@ -87,6 +87,7 @@ function scene(options: object) {
       jobs.work((_, { result }) => result(sent))
       return jobs.request(1)
     },
+    query: () => one.show(),
     reply: () => one.give(),
     step: async () => (await troupe.workflow(step).start()).result(),
     child: async () => (await troupe.workflow(parent).start()).result(),
@@ -110,7 +111,7 @@ const WRITES = [
   'input',
   'signal',
 ] as const
-const RESULTS = ['result', 'reply', 'step', 'child'] as const
+const RESULTS = ['result', 'reply', 'query', 'step', 'child'] as const
 
 describe('an object with only private fields', () => {
   test.each(WRITES)('is refused on the path `%s`', async (path) => {
@@ -146,6 +147,12 @@ test('a schema checks the JSON, and can restore a date from it', async () => {
         .then((run) => run.result()),
     ),
   ).toBe(0)
+})
+
+test('an object that an asynchronous schema converts causes no warning', async () => {
+  const map = open().map(defineMap('m', { schema: z.unknown().transform(async () => 1) }))
+  await map.set('k', Object.assign(new Money(), { currency: 'EUR' }))
+  expect(codes).toEqual([])
 })
 
 test('other rules are refused, and so is JSON for a CRDT', () => {

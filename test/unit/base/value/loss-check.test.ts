@@ -28,6 +28,7 @@ describe.each([
   test.each([
     'new class A { #a = 1; a() { return this.#a } }',
     'new class A extends class { #ä = 1; get a() { return this.#ä } } {}',
+    'new class A { #a = 1; static of(a) { return a.#a } }',
     'new class A { a() { return secrets.get(this) } }',
     'new class A { a() { return __classPrivateFieldGet(this, _A_a, "f") } }',
     'new class A { a() { return __privateGet(this, _a) } }',
@@ -47,6 +48,7 @@ describe.each([
     ['Object.defineProperty({ a: 1 }, "b", { value: 1 })', '`b`'],
     ['Object.create({ a: 1 })', 'inherited property `a`'],
     ['Object.assign(new Error("m"), { code: 1 })', '`code`'],
+    ['Object.defineProperty(new Error("m"), "issues", { value: [] })', '`issues`'],
     ['Object.assign(new Map(), { b: 1 })', '`b`'],
     ['new class A extends Date { zone = 1 }', '`zone`'],
     ['new class A extends Uint8Array { b = 1 }(2)', '`b`'],
@@ -60,6 +62,9 @@ describe.each([
 
   test.each([
     'new class A {}',
+    'new class A { a = "b.#c"; #b() {} b() { [].map(this.#b) } }',
+    'new class PostgresInterval { toISO() {} }',
+    'Object.defineProperty({ a: 1 }, "__esModule", { value: true })',
     'new class A { a = "#fff"; static #n; static n() { return this.#n } #b() {} b() { this.#b() } }',
     'new class A { constructor() { Reflect.set(this, "a", 1) } }',
     '{ get a() { return 1 } }',
@@ -82,6 +87,31 @@ test.each([
 test('a warning does not prevent a later refusal', () => {
   codec.lenient.encode(new Money())
   expect(() => codec.encode(new Money())).toThrow("values: 'json'")
+})
+
+test.each([
+  ['({ a: 1 })', 'Object.defineProperty({ a: 1 }, "toJSON", { value() {} })'],
+  ['({ a: 1n })', 'Object.defineProperty({ a: 1n }, "b", { get() {} })'],
+  ['({})', '({ [Symbol("gt")]: 5 })'],
+  ['[]', 'Object.defineProperty([], "toJSON", { value() {} })'],
+  ['new Date(5)', 'Object.defineProperty(new Date(5), "zone", { get() {} })'],
+  ['new Error("m")', 'Object.assign(new Error("m"), { status: 1 })'],
+  ['new Uint8Array(1)', 'new class A extends Uint8Array { toJSON() {} }(1)'],
+])('after many of `%s`, a single `%s` causes a warning', (usual, odd) => {
+  const value: unknown = runInThisContext(usual)
+  for (let n = 0; n < 1100; n++) codec.encode(value)
+  codec.encode(runInThisContext(odd))
+  expect(warnings).toHaveLength(1)
+})
+
+test('classes with the same name cause a warning each, unless their source is the same', () => {
+  for (const field of ['a', 'b', 'b']) codec.encode(runInThisContext(`new class t { ${field} = 1; toJSON() {} }`))
+  expect(warnings).toHaveLength(2)
+})
+
+test("the warning names an error's code, and the reason of an abort causes none", () => {
+  codec.encode([AbortSignal.abort().reason, Object.assign(new Error('m'), { length: 1, code: 2 })])
+  expect(warnings).toEqual([expect.stringContaining('`code`')])
 })
 
 test('symbols are still found in a frequent shape', () => {
