@@ -14,7 +14,7 @@ import type { BytePool } from '../../../base/binary/byte-pool.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis, TimePorts } from '../../../base/time.ts'
 import type { ValueCodec } from '../../../base/value/codec.ts'
-import { forCaller, type LastCall, rejectForCaller, rethrowing } from '../../../call/caller-stack.ts'
+import { forCaller, type LastCall, rethrow, rethrowing } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import type {
@@ -272,41 +272,44 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     return deleteMany(this.name, keys, (key) => this.delete(key, options))
   }
 
-  async remember(
+  remember(
     key: string,
     compute: () => Input | PromiseLike<Input>,
     options: RememberOptions = NO_OPTIONS,
   ): Promise<Value> {
-    checkKeyOf(this.name, key)
-    checkFunction('compute', compute)
-    checkWrite('map.remember', options)
-    const expiry = expiryOf(this.#definition, options, this.#parts.driver)
-    const end = endOfCall(this.#parts, options)
-    const { computations, trimmer } = this.#parts
     // A hit is as fast as `get`, so `publicCalls` would cost too much.
     let thrown: unknown
+    const failed = (error: unknown): Promise<never> => {
+      if (error === options?.signal?.reason) throw error
+      return rethrow(error, failed, error === thrown ? 'application' : 'troupe')
+    }
     try {
-      return await computations.remember({
-        map: this.name,
-        key,
-        end,
-        expiry,
-        read: (left) => this.get(key, left),
-        compute: async () => {
-          const value = await (async () => compute())().catch((error: unknown) => {
-            thrown = error
-            throw error
-          })
-          return this.#bytesOf(key, value)
-        },
-        decode: (bytes) => this.#read(key, bytes, end),
-        written: () => trimmer.written(this.#definition),
-      })
+      checkKeyOf(this.name, key)
+      checkFunction('compute', compute)
+      checkWrite('map.remember', options)
+      const expiry = expiryOf(this.#definition, options, this.#parts.driver)
+      const end = endOfCall(this.#parts, options)
+      const { computations, trimmer } = this.#parts
+      return computations
+        .remember({
+          map: this.name,
+          key,
+          end,
+          expiry,
+          read: (left) => this.get(key, left),
+          compute: async () => {
+            const value = await (async () => compute())().catch((error: unknown) => {
+              thrown = error
+              throw error
+            })
+            return this.#bytesOf(key, value)
+          },
+          decode: (bytes) => this.#read(key, bytes, end),
+          written: () => trimmer.written(this.#definition),
+        })
+        .catch(failed)
     } catch (error) {
-      if (error === options.signal?.reason) throw error
-      return new Promise((resolve, reject) =>
-        rejectForCaller(resolve, reject, error, error === thrown ? 'application' : 'troupe'),
-      )
+      return Promise.reject(error).catch(failed)
     }
   }
 

@@ -341,13 +341,13 @@ export function afterAll(operations: readonly Operation<unknown>[], task: () => 
   let left = operations.length
   if (left === 0) task()
   for (const operation of operations) {
-    const { resolve, reject } = operation
+    const earlier = { resolve: operation.resolve, reject: operation.reject }
     operation.resolve = (answer) => {
-      resolve(answer)
+      earlier.resolve(answer)
       if (--left === 0) task()
     }
     operation.reject = (error) => {
-      reject(error)
+      earlier.reject(error)
       if (--left === 0) task()
     }
   }

@@ -194,17 +194,16 @@ export class Router implements LinkHandler, RetryPorts {
   ): Promise<Result> {
     return this.noted(
       new Promise((resolve, reject) => {
-        // This function shares its context with the next one, which saves each read an object.
-        const failed = (error: unknown): void => rejecting(resolve, reject, options.signal)(error)
-        const answered = (answer: Answer): void => {
+        const answered = (answer: Answer | Failure): void => {
           try {
+            if (answer instanceof Failure) throw answer.error
             resolve(convert(answer))
           } catch (error) {
-            failed(error)
+            rejecting(resolve, reject, options.signal)(error)
           }
         }
         operation.resolve = answered
-        operation.reject = failed
+        operation.reject = resolveWithFailure
         this.admit(operation, options)
       }),
     )
@@ -460,4 +459,17 @@ export class Router implements LinkHandler, RetryPorts {
   #dial(): void {
     this.#links.dial(this.#topology?.nodes, new Set(this.routes.toShards.map(({ owner }) => owner.leader)))
   }
+}
+
+class Failure {
+  readonly error: unknown
+
+  constructor(error: unknown) {
+    this.error = error
+  }
+}
+
+/** Passes the error of a read to its `resolve`. A second function for each read would slow all reads down. */
+function resolveWithFailure(this: Pick<Operation<unknown>, 'resolve'>, error: unknown): void {
+  this.resolve(new Failure(error))
 }
