@@ -18,7 +18,7 @@ const LATER = [
   /^contract\/middleware\/combined/,
   /^native\/client\/(backup|lease|peer|queue|stream|topic)\//,
   /^native\/client\/(commit\/attempt|map\/(eventual-watch|scan)|migration\/(?!migration|shards))/,
-  /^platform\/(actor\/thread-peers|engine\/|handler\/|local-node|network\/(certificate|tls)|signals|system\/library|thread\/(?!watchdog))/,
+  /^platform\/(actor\/thread-peers|disk\/|engine\/|handler\/|local-node|network\/(certificate|tls)|signals|system\/library|thread\/(?!watchdog))/,
   /^testing\//,
   /node_modules\/msgpackr\//,
 ]
