@@ -1,4 +1,3 @@
-import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../../../src/base/identity.ts'
@@ -13,6 +12,7 @@ import {
 import type { NetworkLimits } from '../../../../src/platform/network/network-limits.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
 import { TcpNetwork } from '../../../../src/platform/network/tcp-network.ts'
+import { closing } from './closing.ts'
 
 const cleanups: (() => void)[] = []
 afterEach(() => {
@@ -59,14 +59,14 @@ describe('clients', () => {
     const node = await startNode({ silenceMs: 40 })
     const socket = await greetedSocket(node.address)
     socket.write(Uint8Array.of(100, 0, 0, 0, 1, 2, 3))
-    await once(socket.resume(), 'close')
+    await closing(socket.resume())
     expect(node.network.counters.clients).toBe(1)
   })
 
   test('a client is disconnected when the unfinished frames of all clients exceed their common budget', async () => {
     const node = await startNode({ clientsBudgetBytes: 2 ** 20 })
     const sockets = await Promise.all(Array.from({ length: 3 }, () => greetedSocket(node.address)))
-    const ended = Promise.race(sockets.map((socket) => once(socket.resume(), 'close')))
+    const ended = Promise.race(sockets.map((socket) => closing(socket.resume())))
     for (const socket of sockets) {
       socket.write(Uint8Array.of(0, 0, 32, 0))
       socket.write(new Uint8Array(600_000))

@@ -4,6 +4,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { expect, test } from 'vitest'
 import { emitChunksDirectly } from '../../../../src/platform/network/direct-socket.ts'
 import { readInTurns } from '../../../../src/platform/network/socket-turns.ts'
+import { closing } from './closing.ts'
 
 test('a large amount of data is read completely and in order, in several turns of the event loop', async () => {
   const sent = randomBytes(2_000_000)
@@ -30,7 +31,7 @@ test('a large amount of data is read completely and in order, in several turns o
   })
   emitChunksDirectly(socket)
   socket.resume()
-  await once(socket, 'close')
+  await closing(socket)
   server.close()
   expect(Buffer.concat(chunks).equals(sent)).toBe(true)
   expect(turns).toBeGreaterThan(5)

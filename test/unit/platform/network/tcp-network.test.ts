@@ -5,6 +5,7 @@ import { SeededRandom } from '../../../../src/base/random.ts'
 import { BufferReclaimer } from '../../../../src/platform/network/buffer-reclaimer.ts'
 import { connectChannel } from '../../../../src/platform/network/tcp-channel.ts'
 import { withSecret } from './certificate-files.ts'
+import { closing } from './closing.ts'
 import { cleanUp, cleanups, type Node, type NodeSettings, startNode, until } from './nodes.ts'
 
 afterEach(cleanUp)
@@ -377,7 +378,7 @@ describe('invalid data on the port', () => {
     const attack = async (): Promise<void> => {
       const socket = await rawSocket(a.address)
       socket.resume().end(mutate(recorded, random))
-      if (!socket.closed) await once(socket, 'close')
+      if (!socket.closed) await closing(socket)
       closed++
     }
     for (let at = 0; at < attempts; at += 40) await Promise.all(Array.from({ length: 40 }, attack))
@@ -394,7 +395,7 @@ describe('invalid data on the port', () => {
     socket.resume().write(await recordHandshake())
     await until(() => expect(node.network.counters.clients).toBe(1))
     socket.write(new Uint8Array(8).fill(255))
-    await once(socket, 'close')
+    await closing(socket)
     expect(node.network.counters.malformed).toBe(1)
   })
 
@@ -402,14 +403,14 @@ describe('invalid data on the port', () => {
     const node = await startNode('a')
     const socket = await rawSocket(node.address)
     socket.resume().write(Uint8Array.of(1, 16, 0, 0))
-    await once(socket, 'close')
+    await closing(socket)
     expect(node.network.counters.malformed).toBe(1)
   })
 
   test('silent connections are closed after a timeout, and the oldest ones earlier if there are too many', async () => {
     const node = await startNode('a', { limits: { handshakes: 4, handshake: { timeoutMs: 60, bytes: 4_096 } } })
     const sockets = await Promise.all(Array.from({ length: 10 }, () => rawSocket(node.address)))
-    await Promise.all(sockets.map(async (socket) => socket.closed || once(socket.resume(), 'close')))
+    await Promise.all(sockets.map(async (socket) => socket.closed || closing(socket.resume())))
     // On a slow machine, some connections time out before the last ones arrive. A real client would time out too.
     expect(node.network.counters.dropped + node.network.counters.refused).toBe(10)
     expect(node.network.counters.refused).toBeGreaterThanOrEqual(4)
