@@ -54,7 +54,6 @@ export interface Invitation {
 }
 
 const NAME = 'lock'
-const KERNEL_NAME = 'lock.kernel'
 /** How often a process asks for the kernel's lock: if the lock file names a running process, and if it does not. */
 const [FEW_ASKS, MOST_ASKS] = [10, 300]
 const ASK_MS: Millis = 10
@@ -216,7 +215,7 @@ export class DirectoryLock {
 /** Asks several times, because a process holds the lock for a moment while it checks the owner, starts or ends. */
 function awaitKernelLock(directory: string): KernelLock | undefined {
   for (let asks = 1; ; asks++) {
-    const lock = takeKernelLock(join(directory, KERNEL_NAME))
+    const lock = takeKernelLock(directory)
     if (lock !== 'taken') return lock
     const pid = readLockIn(directory)?.owner?.pid
     if (asks >= (pid !== undefined && exists(pid) ? FEW_ASKS : MOST_ASKS)) throw inUse(directory, pid)
@@ -338,7 +337,7 @@ function hasSameKernel(owner: Owner, directory: string): boolean {
 }
 
 function isKernelLockFree(directory: string): boolean {
-  const lock = takeKernelLock(join(directory, KERNEL_NAME))
+  const lock = takeKernelLock(directory)
   if (typeof lock !== 'object') return false
   lock.close()
   return true

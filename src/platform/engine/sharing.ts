@@ -19,7 +19,7 @@ import type { SharedNotes } from '../../native/client/queue/notes.ts'
 import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
-import { takeKernelLock } from '../disk/kernel-lock.ts'
+import { takeTurnOnMacOs } from '../disk/kernel-lock.ts'
 import { FREES_SOCKETS, listenLocally, passDoor, socketPath } from '../network/door.ts'
 import { processWide } from '../system/process-wide.ts'
 
@@ -150,7 +150,7 @@ async function startAlone<Node>(
   const name = socketPath(`start ${realPathOf(directory)}`)
   const turn = FREES_SOCKETS
     ? await listenLocally(name, (socket) => socket.destroy()).catch(takenOrNot)
-    : takeKernelLock(name)
+    : takeTurnOnMacOs(name)
   if (turn === 'taken') return undefined
   try {
     return keyOfHost(directory, invitation) === undefined ? { own: await start(invitation) } : undefined

@@ -12,6 +12,8 @@ import { endAll, freePorts, main, OsProcess, root, troupe, until } from '../os-p
 
 const PACKAGE = JSON.stringify(pathToFileURL(join(root, 'bundle/index.js')))
 const PATIENT = ['--timeout', '3m']
+/** Wine 8 has no `taskkill /t`, and its cmd.exe expands variables twice. */
+const IS_WINE = process.platform === 'win32' && process.env.WINEPREFIX !== undefined
 
 let folder: string
 beforeEach(() => {
@@ -111,20 +113,27 @@ test('`troupe queue work` runs a command that npm has installed, with its argume
   write('deliver', `#!/bin/sh\nexec "${process.execPath}" "${script}" "$@"\n`)
   write('deliver.cmd', `@"${process.execPath}" "%~dp0echo.cjs" %*\r\n`)
   const words = ['--to=ann', 'two words', '', 'a&b|c>d', 'say "hi"', 'C:\\my files\\']
+  if (!IS_WINE) words.push('%PATH%', '100%', '!PATH!', 'a^b', '"&echo no&"')
   await outputOf(['queue', 'send', 'mails', 'hello', ...PATIENT], node)
   const output = await outputOf(['queue', 'work', 'mails', '--limit', '1', '--', 'deliver', ...words], node)
   expect(output).toContain(JSON.stringify(['hello', ...words]))
 })
 
-test('`troupe queue work` ends a command that has lost its message', async () => {
-  const node = await startNode('data')
-  const id = await outputOf(['queue', 'send', 'mails', 'hello', ...PATIENT], node)
-  const command = [process.execPath, '-e', 'console.log(process.pid + " runs"); setTimeout(() => {}, 400_000)']
-  const worker = new OsProcess(process.execPath, [main, 'queue', 'work', 'mails', '--', ...command], node)
-  await worker.says('runs')
-  await outputOf(['queue', 'remove', 'mails', id.trim(), ...PATIENT], node)
-  await expect.poll(() => isRunning(Number.parseInt(worker.stdout, 10))).toBe(false)
-})
+test.each(IS_WINE ? ['a program'] : ['a program', "a script's child"])(
+  '`troupe queue work` ends %s that has lost its message',
+  async (kind) => {
+    const node = await startNode('data')
+    const id = await outputOf(['queue', 'send', 'mails', 'hello', ...PATIENT], node)
+    const program = write('wait.cjs', 'console.log(process.pid + " runs"); setTimeout(() => {}, 400_000)')
+    const script = write('wait', `#!/bin/sh\n"${process.execPath}" "${program}"\nexit\n`)
+    write('wait.cmd', `@"${process.execPath}" "%~dp0wait.cjs"\r\n`)
+    const command = kind === 'a program' ? [process.execPath, program] : [script]
+    const worker = new OsProcess(process.execPath, [main, 'queue', 'work', 'mails', '--', ...command], node)
+    await worker.says('runs')
+    await outputOf(['queue', 'remove', 'mails', id.trim(), ...PATIENT], node)
+    await expect.poll(() => isRunning(Number.parseInt(worker.stdout, 10))).toBe(false)
+  },
+)
 
 test('`troupe dev` lets its nodes close their directories', async () => {
   write('ports.json', JSON.stringify(await freePorts(3)))
