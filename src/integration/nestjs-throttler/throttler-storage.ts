@@ -2,21 +2,10 @@
 
 import * as throttler from '@nestjs/throttler'
 import { badArgument } from '../../base/argument.ts'
-import { required } from '../../base/assert.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
-import {
-  keyPart,
-  laterStoreMap,
-  lifetime,
-  prefixOf,
-  type StoreMap,
-  type StoreOptions,
-  type TroupeWithMaps,
-} from '../store/store-map.ts'
-import { type Answer, countHit, type Hits, type Rule } from './hits.ts'
-
-/** Ends an update without a write. */
-const UNCHANGED = new Error('the requests do not count')
+import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
+import { keyPart, laterStoreMap, prefixOf, type StoreOptions, type TroupeWithMaps } from '../store/store-map.ts'
+import { Clients } from './clients.ts'
 
 /**
  * Makes the value for the option `storage` of `ThrottlerModule`.
@@ -29,7 +18,8 @@ export function throttlerStorage(
   troupe: TroupeWithMaps | PromiseLike<TroupeWithMaps>,
   options: StoreOptions = {},
 ): throttler.ThrottlerStorage {
-  const clients = new Clients(laterStoreMap(troupe, options, { maker: 'throttlerStorage', name: 'nestjs-throttler' }))
+  const store = laterStoreMap<string>(troupe, options, { maker: 'throttlerStorage', name: 'nestjs-throttler' })
+  const clients = new Clients(store, options.timeout ?? DEFAULT_TIMEOUT_MS)
   // Version 5 changed the unit of `ttl` from seconds to milliseconds, and added this function.
   const unit = Reflect.has(throttler, 'seconds') ? 1 : 1000
   return {
@@ -47,50 +37,4 @@ export function throttlerStorage(
 function numberOf(option: string, given: unknown): number {
   if (Number.isNaN(Number(given))) throw badArgument(option, 'a number', given)
   return Number(given)
-}
-
-/** Requests of one client that share an update. */
-interface Round {
-  size: number
-  readonly answers: Promise<readonly Answer[]>
-}
-
-class Clients {
-  readonly #store: () => Promise<StoreMap<string>>
-  /** Updates of a key run one after the other. Requests join the next one, so that a burst needs few writes. */
-  readonly #next = new Map<string, Round>()
-
-  constructor(store: () => Promise<StoreMap<string>>) {
-    this.#store = store
-  }
-
-  async count(key: string, rule: Rule): Promise<Answer> {
-    const id = `${rule.ttl} ${rule.limit} ${rule.blockDuration} ${key}`
-    const close = (): number => {
-      if (this.#next.get(id) === round) this.#next.delete(id)
-      return round.size
-    }
-    const round: Round = this.#next.get(id) ?? { size: 0, answers: this.#update(key, rule, close).finally(close) }
-    this.#next.set(id, round)
-    const at = round.size++
-    return required((await round.answers)[at], 'the answer to a request')
-  }
-
-  /** @param close admits no more requests to this update, and returns their number */
-  async #update(key: string, rule: Rule, close: () => number): Promise<readonly Answer[]> {
-    const { map, call } = await this.#store()
-    let answers: readonly Answer[] = []
-    const change = (stored: string | undefined): string => {
-      const hits: Hits = stored === undefined ? { groups: [], resetAt: 0, blockedUntil: 0 } : JSON.parse(stored)
-      const now = Date.now()
-      answers = Array.from({ length: close() }, () => countHit(hits, rule, now))
-      const changed = JSON.stringify(hits)
-      if (changed === stored) throw UNCHANGED
-      return changed
-    }
-    await map.update(key, change, { ...call, ttl: lifetime(Math.max(rule.ttl, rule.blockDuration)) }).catch((error) => {
-      if (error !== UNCHANGED) throw error
-    })
-    return answers
-  }
 }

@@ -1,7 +1,7 @@
 import { Controller, Get, Module } from '@nestjs/common'
 import { APP_GUARD, NestFactory } from '@nestjs/core'
 import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from '@nestjs/throttler'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { defineMap, type Troupe } from '../../../src/index.ts'
 import { throttlerStorage } from '../../../src/nestjs-throttler.ts'
 import { gate } from './gate.ts'
@@ -79,8 +79,20 @@ test('the record of a busy client stays small, loses no hit, and expires', { tag
   for (let hit = 1; hit <= 600; hit++, await pass(10))
     expect((await storage.increment('ann', 6000, 1000, 0, 'a')).totalHits).toBe(hit)
   expect((await troupe.map(defineMap<string>('nestjs-throttler')).get('a|ann'))?.value.length).toBeLessThan(4000)
-  await pass(6000)
+  await pass(12_200)
   expect(await troupe.cluster.maps()).toEqual([])
+})
+
+test('a replica whose clock is ahead ends no window and no block', async () => {
+  const storage = throttlerStorage((await twoPrograms())[0])
+  const [now, clock] = [Date.now(), vi.spyOn(Date, 'now')]
+  onTestFinished(() => clock.mockRestore())
+  const blocked = []
+  for (const ahead of [0, 90_000, 0, 90_000]) {
+    clock.mockReturnValue(now + ahead)
+    blocked.push((await storage.increment('ann', 60_000, 2, 60_000, 'a')).isBlocked)
+  }
+  expect(blocked).toEqual([false, false, true, true])
 })
 
 test('each key and each named throttler counts by itself', async () => {

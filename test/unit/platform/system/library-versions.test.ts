@@ -32,7 +32,9 @@ test.each(['8.11.0', '8.100.1', '8.12.0-rc.1', 'next', '"'])('the version %s giv
 test('package.json names each library without a range, and the guide names its first version', () => {
   const read = (path: string): string => readFileSync(new URL(`../../../../${path}`, import.meta.url), 'utf8')
   const { peerDependencies, peerDependenciesMeta } = JSON.parse(read('package.json'))
-  expect([peerDependencies, Object.keys(peerDependenciesMeta)]).toEqual([undefined, Object.keys(SUPPORTED)])
+  // Without hoisting, pnpm gives Troupe's types only the declared packages.
+  const peers = [...Object.keys(SUPPORTED), '@types/express-session', '@types/pg'].sort()
+  expect([peerDependencies, Object.keys(peerDependenciesMeta)]).toEqual([undefined, peers])
   for (const [name, [first]] of Object.entries(SUPPORTED))
     expect(read('docs/guide/start/frameworks.md')).toContain(`| \`${name}\` | ${first} `)
 })
