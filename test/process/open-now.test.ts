@@ -50,6 +50,13 @@ test('after a failed opening that is handled, the process ends by itself', () =>
   expect(ended).toMatchObject({ status: 0, stdout: 'ADDRESS_IN_USE\n' })
 })
 
+test('drain during the opening lets the first message of a queue arrive', () => {
+  const ended = run(`const troupe = openNow({ dataDir: 'data' })
+    troupe.queue(defineQueue('jobs')).send(1, { timeout: 25000 }).then(() => console.log('sent'))
+    troupe.drain({ timeout: 25000 })`)
+  expect(ended).toMatchObject({ status: 0, stdout: 'sent\n' })
+})
+
 test('close at any time of the opening leaves nothing running', () => {
   const ended = run(`mute(async (address) => {
     for (const options of [{ dataDir: 'data' }, { connect: [address], waitForClusterMs: Infinity }])
