@@ -17,7 +17,7 @@ const LATER = [
   /^base\/(calendar\/|value\/value-table)/,
   /^contract\/middleware\/combined/,
   /^native\/client\/(backup|lease|peer|queue|stream|topic)\//,
-  /^native\/client\/(commit\/attempt|map\/(eventual-watch|scan)|migration\/(?!migration|shards))/,
+  /^native\/client\/(commit\/attempt|map\/(eventual|registers|scan)|migration\/(?!migration|shards))/,
   /^platform\/(actor\/thread-peers|disk\/|engine\/|handler\/|local-node|network\/(certificate|tls)|signals|system\/library|thread\/(?!watchdog))/,
   /^testing\//,
   /node_modules\/msgpackr\//,
