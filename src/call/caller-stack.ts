@@ -26,7 +26,8 @@ const FRAME_OF_RUNTIME = /\((node:internal\/(process|timers).*|<anonymous>|nativ
 /** The frames of the functions that have called `running`, or await its result. */
 export function callersOf(running: AnyFunction): readonly string[] {
   const holder: { stack?: string } = {}
-  Error.captureStackTrace(holder, running)
+  // The types of browsers, with which the console is checked, lack this function.
+  Reflect.get(Error, 'captureStackTrace')(holder, running)
   return framesOf(holder.stack)
 }
 

@@ -2,32 +2,40 @@
 
 import { callersOf, type Origin, rethrow, rethrowing, withCallers } from './caller-stack.ts'
 import { MappedIterator } from './map-stream.ts'
+import type { UnfinishedWrites } from './unfinished-writes.ts'
 
 type Method = (this: unknown, ...args: unknown[]) => unknown
 
 /** Methods that need more than the default. */
-interface Exceptions {
+interface Exceptions<Calls> {
   /** Methods that stay as they are. They name their callers themselves, or are not public. */
   readonly except?: readonly string[]
   /** Methods that run a function among their arguments, and fail with its error. */
   readonly application?: readonly string[]
   /** Methods that fail with the error of an actor, an entity or a workflow. */
   readonly handler?: readonly string[]
+  /** Methods for which `drain` waits. */
+  readonly writes?: { readonly names: readonly string[]; readonly of: (self: Calls) => UnfinishedWrites | undefined }
 }
 
 /** Wraps each method of an object or a prototype. */
-export function publicCalls<Calls extends object>(calls: Calls, exceptions: Exceptions = {}): Calls {
-  const { except = [], application = [], handler = [] } = exceptions
+export function publicCalls<Calls extends object>(calls: Calls, exceptions: Exceptions<Calls> = {}): Calls {
+  const { except = [], application = [], handler = [], writes } = exceptions
   for (const name of Object.getOwnPropertyNames(calls)) {
     const method: unknown = Object.getOwnPropertyDescriptor(calls, name)?.value
     if (typeof method !== 'function' || name === 'constructor' || except.includes(name)) continue
     const origin = application.includes(name) ? 'application' : handler.includes(name) ? 'handler' : 'troupe'
-    Reflect.set(calls, name, Object.defineProperty(publicCall(method as Method, origin), 'name', { value: name }))
+    const call = publicCall(method as Method, origin, writes?.names.includes(name) ? writes.of : undefined)
+    Reflect.set(calls, name, Object.defineProperty(call, 'name', { value: name }))
   }
   return calls
 }
 
-export function publicCall<Call extends (...args: never[]) => unknown>(method: Call, origin: Origin = 'troupe'): Call {
+export function publicCall<Call extends (...args: never[]) => unknown>(
+  method: Call,
+  origin: Origin = 'troupe',
+  writesOf?: (self: never) => UnfinishedWrites | undefined,
+): Call {
   function call(this: unknown, ...args: unknown[]): unknown {
     const thrown = origin === 'application' ? watchFunction(args) : undefined
     let result: unknown
@@ -39,7 +47,9 @@ export function publicCall<Call extends (...args: never[]) => unknown>(method: C
         : withCallers(error, callersOf(call), thrown?.last === error ? origin : 'troupe')
     }
     if (!(result instanceof Promise)) return isStream(result) ? publicStream(result, signalOf(args)) : result
-    return result.then(undefined, function failed(error: unknown) {
+    const end = this === undefined ? undefined : writesOf?.(this as never)?.begin()
+    return result.then(end, function failed(error: unknown) {
+      end?.()
       if (error === signalOf(args)?.reason) throw error
       return rethrow(error, failed, thrown === undefined || thrown.last === error ? origin : 'troupe')
     })

@@ -5,6 +5,7 @@ import type { Random } from '../../base/random.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
 import type { ValueCodec } from '../../base/value/codec.ts'
 import type { LastCall } from '../../call/caller-stack.ts'
+import type { UnfinishedWrites } from '../../call/unfinished-writes.ts'
 import type { CallOptions, Delivery } from '../../contract/contract.ts'
 import type { Combination } from '../../contract/middleware/combined.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
@@ -46,6 +47,7 @@ export interface MessageParts extends TimePorts {
   readonly untraced?: MessageParts['driver']
   readonly driver: CompleteDriver
   readonly lastCall?: LastCall
+  readonly unfinished?: UnfinishedWrites
   /** Undefined if the program has only one engine. */
   readonly engineOfQueue?: Combination['engineOfQueue'] | undefined
   readonly codec: ValueCodec

@@ -1,6 +1,7 @@
 /** Wraps the driver of a Troupe in the layers through which its calls pass. */
 
 import type { LastCall } from '../../call/caller-stack.ts'
+import { UnfinishedWrites } from '../../call/unfinished-writes.ts'
 import type { Emulation } from '../../contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../contract/middleware/complete.ts'
 import { isFeature, lackingDriver, unsupported } from '../../contract/middleware/lacking.ts'
@@ -20,6 +21,7 @@ export interface DriverLayers {
   readonly untraced: CompleteDriver
   readonly tracer: Tracer | undefined
   readonly lastCall: LastCall
+  readonly unfinished: UnfinishedWrites
 }
 
 /** From the inside out: defaults for missing facets, the wait for the opening, refusals, metrics, namespace, tracing. */
@@ -27,14 +29,21 @@ export function driverLayers(parts: TroupeParts): DriverLayers {
   const complete = withinDriver(checkedDriver(parts), parts.scheduler, parts.driver.joins)
   const counting = parts.metrics?.counting
   const { lastCall = { promise: undefined } } = parts
+  const unfinished = new UnfinishedWrites()
   const counted =
     counting?.isForCalls === true
-      ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock), lastCall)
+      ? measuredDriver(complete, new CallMeters(counting.meters, parts.clock), lastCall, unfinished)
       : complete
   const untraced = namespacedDriver(counted, parts.namespace ?? '')
   const tracer = parts.tracing && new Tracer({ ...parts, ...parts.tracing, outlet: parts.spans ?? untraced.spans })
   if (tracer !== undefined && counting !== undefined) counting.meters.onNotable = (call) => traceNotable(tracer, call)
-  return { driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer), untraced, tracer, lastCall }
+  return {
+    driver: tracer === undefined ? untraced : tracedDriver(untraced, tracer),
+    untraced,
+    tracer,
+    lastCall,
+    unfinished,
+  }
 }
 
 /** Refuses the features that the driver lacks, and logs what it emulates. */

@@ -3,6 +3,7 @@
 import { LONGEST_MS } from '../../base/argument.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis, TimePorts } from '../../base/time.ts'
+import type { UnfinishedWrites } from '../../call/unfinished-writes.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
 import { stopActors } from '../actor/process/stop.ts'
 import type { Trimmer } from '../data/map/trimmer.ts'
@@ -22,6 +23,7 @@ interface Running {
 }
 
 export interface EndingPorts extends TimePorts {
+  readonly unfinished: UnfinishedWrites
   /** Tells the node in this process when it must stop, so that its data can move while handlers finish. */
   readonly announceStop?: ((timeout: Millis) => void) | undefined
   /** Lets the node in this process finish its work and hand over its leaderships. Absent if there is none. */
@@ -100,7 +102,7 @@ export class Ending {
     await Promise.allSettled(handled)
     const { actors } = this.#running()
     if (actors !== undefined) await stopActors(actors.program, left())
-    await waitAtMost(this.#ports, left(), driver.settled())
+    await waitAtMost(this.#ports, left(), Promise.all([this.#ports.unfinished.settled(), driver.settled()]))
     await drain?.(left())
   }
 

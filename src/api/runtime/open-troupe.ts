@@ -106,6 +106,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       except: ['map', 'queue', 'topic', 'entity', 'whereis', 'campaign', 'singleton'],
       application: ['transaction', 'tenantTransaction', 'withLock', 'once', 'trace'],
       handler: ['spawn'],
+      writes: { names: ['transaction', 'tenantTransaction', 'schedule'], of: (self) => self.#parts.unfinished },
     })
     defineAliases(OpenTroupe.prototype, (troupe) => troupe.#groups)
   }
@@ -132,9 +133,9 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
   #workflows: Workflows | undefined
 
   constructor(parts: TroupeParts) {
-    const { driver: traced, untraced, tracer, lastCall } = driverLayers(parts)
+    const { driver: traced, untraced, tracer, ...calls } = driverLayers(parts)
     const counting = parts.metrics?.counting
-    this.#ending = new Ending({ ...parts, closing: () => tracer?.flush() }, () => ({
+    this.#ending = new Ending({ ...parts, ...calls, closing: () => tracer?.flush() }, () => ({
       driver: untraced,
       actors: this.#actors,
       trimmer: this.#parts.trimmer,
@@ -147,7 +148,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     this.#parts = {
       handlers: counting && new HandlerMeters(counting.meters),
       tracer,
-      lastCall,
+      ...calls,
       untraced,
       program: parts.program,
       ...ports,

@@ -35,9 +35,7 @@ export function openingDriver(driver: CompleteDriver, opening: Opening, ports: T
     status: (options) => statuses.call(options, driver.status),
     ping: (options) => calls.call(options, async (left) => driver.ping?.(left)),
     outcome: (id, options) => calls.call(options, (left) => driver.outcome(id, left)),
-    settled: async () => {
-      await Promise.all([calls.settled(), calls.isEmpty ? driver.settled() : calls.enter({}, driver.settled)])
-    },
+    settled: () => (calls.isEmpty ? driver.settled() : calls.enter({}, driver.settled)),
     close: () => {
       opening.cancel(closed())
       return driver.close()
@@ -49,16 +47,12 @@ export function openingDriver(driver: CompleteDriver, opening: Opening, ports: T
   )
 }
 
-function lateMethod(line: Line, { facet, args: roles, isSync, label }: Operation, method: Method): Method {
+function lateMethod(line: Line, { facet, args: roles, isSync }: Operation, method: Method): Method {
   const at = roles.length - (roles.at(-1) === 'convert' ? 2 : 1)
   return (...args) => {
     if (facet === 'peers') return lateMembership(line, () => method(...args) as Membership)
     const options = args[at] as CallOptions
-    if (isSync !== true) {
-      const call = line.call(options, (left) => method(...args.with(at, left)) as Promise<unknown>)
-      // The other calls may wait for another program without an end.
-      return label !== undefined && facet !== 'locks' ? line.track(call) : call
-    }
+    if (isSync !== true) return line.call(options, (left) => method(...args.with(at, left)) as Promise<unknown>)
     // Only the streams that end by themselves have a timeout.
     const limit = roles[at] === 'options' ? options : { ...options, timeout: Number.POSITIVE_INFINITY }
     return { [Symbol.asyncIterator]: () => lateIterator(line, limit, () => method(...args) as AsyncIterable<unknown>) }
@@ -126,7 +120,6 @@ function lateMembership(line: Line, join: () => Membership): Membership {
 class Line {
   readonly #ports: TimePorts
   readonly #waiting = new Set<() => void>()
-  readonly #tracked = new Set<Promise<void>>()
   #isOpen = false
   #failure: unknown
 
@@ -147,21 +140,6 @@ class Line {
   /** Whether a new call would overtake no other. */
   get isFree(): boolean {
     return this.#isOpen && this.isEmpty
-  }
-
-  /** Lets `settled` wait for a call. A driver's own `settled` may miss a write that it has only just received. */
-  track<Result>(call: Promise<Result>): Promise<Result> {
-    let end = (): void => {}
-    const ended = new Promise<void>((resolve) => (end = resolve))
-    this.#tracked.add(ended)
-    return call.finally(() => {
-      this.#tracked.delete(ended)
-      end()
-    })
-  }
-
-  settled(): Promise<unknown> {
-    return Promise.all(this.#tracked)
   }
 
   /** Calls `send` in its turn, with the rest of the `timeout`. */

@@ -66,7 +66,7 @@ export class CallMeters {
     measured: Measured,
     name: string,
     call: () => Promise<Result>,
-    rethrow?: (error: unknown) => Promise<never>,
+    { rethrow, ended }: { rethrow?: (error: unknown) => Promise<never>; ended?: (() => void) | undefined } = {},
   ): Promise<Result> {
     const begun = this.#clock.now()
     try {
@@ -79,6 +79,8 @@ export class CallMeters {
       this.fail(measured, name, this.#clock.now() - begun, error)
       if (rethrow === undefined) throw error
       return Promise.reject(error).catch(rethrow)
+    } finally {
+      ended?.()
     }
   }
 

@@ -17,6 +17,7 @@ import type { ValueCodec } from '../../../base/value/codec.ts'
 import { forCaller, type LastCall, rethrow, rethrowing } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
+import { forWriter, type UnfinishedWrites } from '../../../call/unfinished-writes.ts'
 import type {
   Absent,
   Accepted,
@@ -103,6 +104,7 @@ export interface HandleParts extends TimePorts {
   readonly closed: AbortSignal
   readonly updates: Pick<UpdateQueues, 'enter' | 'guesses'>
   readonly lastCall?: LastCall
+  readonly unfinished?: UnfinishedWrites
   readonly writes: WriteQueues
   readonly trimmer: Trimmer
   readonly computations: Computations
@@ -115,6 +117,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
     publicCalls(MapHandle.prototype, {
       except: ['get', 'set', 'delete', 'increment', 'remember'],
       application: ['update'],
+      writes: {
+        names: ['update', 'touch', 'getAndSet', 'getAndDelete', 'setMany', 'deleteMany', 'clear'],
+        of: (self) => self.#parts.unfinished,
+      },
     })
   }
 
@@ -171,7 +177,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   set(key: string, value: Input, options: LeaderWriteOptions): Promise<Accepted>
   set(key: string, value: Input, options?: MapWriteOptions): Promise<Written>
   set(key: string, value: Input, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
-    return forCaller(this.#set(key, value, options), options?.signal, this.#parts.lastCall)
+    return forWriter(this.#set(key, value, options), options?.signal, this.#parts)
   }
 
   #set(key: string, value: Input, options: AnyWriteOptions): Promise<Accepted> {
@@ -187,7 +193,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   delete(key: string, options: LeaderWriteOptions): Promise<Accepted>
   delete(key: string, options?: MapWriteOptions): Promise<Written & { readonly existed: boolean }>
   delete(key: string, options: AnyWriteOptions = NO_OPTIONS): Promise<Accepted> {
-    return forCaller(this.#delete(key, options), options?.signal, this.#parts.lastCall)
+    return forWriter(this.#delete(key, options), options?.signal, this.#parts)
   }
 
   #delete(key: string, options: AnyWriteOptions): Promise<Accepted> {
@@ -216,7 +222,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   }
 
   increment(key: string, by = 1, options: IncrementOptions = NO_OPTIONS): Promise<Versioned<number>> {
-    return forCaller(this.#increment(key, by, options), options?.signal, this.#parts.lastCall)
+    return forWriter(this.#increment(key, by, options), options?.signal, this.#parts)
   }
 
   #increment(key: string, by: number, options: IncrementOptions): Promise<Versioned<number>> {

@@ -17,11 +17,11 @@ import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
-import { forCaller } from '../../../call/caller-stack.ts'
 import { DENIAL_MS } from '../../../call/denial.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCalls } from '../../../call/public-call.ts'
 import { inSteps } from '../../../call/steps.ts'
+import { forWriter } from '../../../call/unfinished-writes.ts'
 import type {
   CallOptions,
   Delivery,
@@ -93,7 +93,11 @@ const WORDS: Words<Sent> = { noun: 'messages', verb: 'send', participle: 'sent',
 
 export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<Value, Input, Result> {
   static {
-    publicCalls(QueueHandle.prototype, { except: ['send'], application: ['sendFlow'] })
+    publicCalls(QueueHandle.prototype, {
+      except: ['send'],
+      application: ['sendFlow'],
+      writes: { names: ['sendAll', 'sendFlow', 'move', 'remove'], of: (self) => self.#parts.unfinished },
+    })
   }
 
   readonly name: string
@@ -115,7 +119,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   // `send` is called very often, so it is not an `async` function, which would cost another promise.
 
   send(value: Input, options: SendOptions = NO_OPTIONS): Promise<Sent> {
-    return forCaller(this.#send(value, options), options?.signal, this.#parts.lastCall)
+    return forWriter(this.#send(value, options), options?.signal, this.#parts)
   }
 
   #send(value: Input, options: SendOptions): Promise<Sent> {

@@ -12,9 +12,9 @@ import {
 } from '../../../base/argument.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
-import { forCaller } from '../../../call/caller-stack.ts'
 import { mapStream } from '../../../call/map-stream.ts'
 import { publicCall, publicCalls } from '../../../call/public-call.ts'
+import { forWriter } from '../../../call/unfinished-writes.ts'
 import type {
   CallOptions,
   GroupOffsets,
@@ -69,7 +69,10 @@ const SUBSCRIBE_OPTIONS: ReadonlySet<string> = new Set([
 
 export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   static {
-    publicCalls(TopicHandle.prototype, { except: ['publish'] })
+    publicCalls(TopicHandle.prototype, {
+      except: ['publish'],
+      writes: { names: ['publishAll'], of: (self) => self.#parts.unfinished },
+    })
   }
 
   readonly name: string
@@ -87,7 +90,7 @@ export class TopicHandle<Value, Input> implements TroupeTopic<Value, Input> {
   }
 
   publish(value: Input, options: PublishOptions = NO_OPTIONS): Promise<Published> {
-    return forCaller(this.#publish(value, options), options?.signal, this.#parts.lastCall)
+    return forWriter(this.#publish(value, options), options?.signal, this.#parts)
   }
 
   #publish(value: Input, options: PublishOptions): Promise<Published> {
