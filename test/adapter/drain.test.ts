@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import type { Driver } from '../../src/driver.ts'
 import { defineMap, defineQueue, defineTopic, open, openNow, type Troupe } from '../../src/index.ts'
 import { postgres } from '../../src/postgres.ts'
 import { endAll } from '../process/os-process.ts'
@@ -29,10 +28,10 @@ describe.skipIf(Postgres.programs() === undefined)('`drain` (skipped without Pos
   })
 
   test.each(Object.entries(WRITES))('finishes a first `%s` on a node and on PostgreSQL', async (_, write) => {
-    const starts = [() => open(), async () => openNow(), () => open({ driver: postgres(server.address) as Driver })]
+    const starts = [() => open(), async () => openNow(), () => open({ driver: postgres(server.address) })]
     for (const start of starts) {
       const troupe = await start()
-      const [outcome] = await Promise.allSettled([write(troupe), troupe.drain(PATIENT)])
+      const [outcome] = await Promise.allSettled([write(troupe as unknown as Troupe), troupe.drain(PATIENT)])
       expect(outcome, String(start)).toMatchObject({ status: 'fulfilled' })
     }
   })

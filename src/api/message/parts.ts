@@ -63,7 +63,7 @@ export interface MessageParts extends TimePorts {
   /** The messages and records with a key that wait for a schema, or for earlier ones. */
   readonly sends: WriteQueues
   readonly problems: WorkerProblems
-  readonly histories: QueueHistories
+  readonly histories: () => QueueHistories
   readonly returned: ReturnedValues
   readonly trimmer: Pick<Trimmer, 'written'>
   readonly definitions?: Pick<Definitions, 'use'> | undefined

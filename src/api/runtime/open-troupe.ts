@@ -1,5 +1,6 @@
 import { badArgument, checkFunction, refuseUnknownOptions } from '../../base/argument.ts'
 import { BytePool } from '../../base/binary/byte-pool.ts'
+import { lazy } from '../../base/lazy.ts'
 import { DEFAULT_DRAIN_MS, detached, type Millis } from '../../base/time.ts'
 import { publicCall, publicCalls } from '../../call/public-call.ts'
 import type { CallOptions, Fence, OperationOutcome } from '../../contract/contract.ts'
@@ -165,7 +166,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
       mismatches: new Map(),
       problems: new WorkerProblems(parts.clock),
       engineOfQueue: parts.driver.engineOfQueue,
-      histories: new Histories(() => this.#parts, untraced),
+      histories: lazy(() => new Histories(() => this.#parts, untraced)),
       returned: new ReturnedValues(parts.log),
       log: parts.log,
       handling: parts.handling,
@@ -282,7 +283,7 @@ class OpenTroupe implements Omit<Troupe, keyof DeprecatedCalls> {
     options: ScheduleOptions<Input>,
   ): Promise<void> {
     checkDefinition('queue', queue, 'queue')
-    this.#parts.histories.use(queue)
+    this.#parts.histories().use(queue)
     return setSchedule(this.#parts, queue, { id, time }, options)
   }
 

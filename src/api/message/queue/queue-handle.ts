@@ -113,7 +113,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     this.#parts = parts
     this.#largeCodec = parts.codec.for(definition).encoder(PAYLOAD_LIMIT_BYTES, parts.pool)
     this.#queue = { name: definition.name, rules: definition.rules }
-    if (definition.history !== undefined) parts.histories.use(definition)
+    if (definition.history !== undefined) parts.histories().use(definition)
   }
 
   // `send` is called very often, so it is not an `async` function, which would cost another promise.
@@ -127,7 +127,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       checkCall('queue.send', options, SEND_OPTIONS)
       checkFence(options.fence)
       checkDueInTime(options, this.#parts.clock)
-      if (this.#definition.history !== undefined) this.#parts.histories.use(this.#definition)
+      if (this.#definition.history !== undefined) this.#parts.histories().use(this.#definition)
       const { queues } = this.#parts.driver
       const message = outgoingMessage(this.#definition, value, options, this.#largeCodec)
       const call = fencedCallOf(options)
@@ -251,11 +251,11 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
   }
 
   history(options: HistoryOptions = NO_OPTIONS): AsyncIterable<FinishedMessage> {
-    return readHistory(this.#parts, (call) => this.#parts.histories.find(this.#definition, call), options)
+    return readHistory(this.#parts, (call) => this.#parts.histories().find(this.#definition, call), options)
   }
 
   events(options: QueueEventOptions = NO_OPTIONS): AsyncIterable<QueueEvent> {
-    return readEvents(this.#parts, (call) => this.#parts.histories.find(this.#definition, call), options)
+    return readEvents(this.#parts, (call) => this.#parts.histories().find(this.#definition, call), options)
   }
 
   receive(options: ReceiveOptions = NO_OPTIONS): AsyncIterable<ReceivedMessage<Value>> {
@@ -277,7 +277,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     const consume = { ...signals, consumer, credit: prefetch, begins: true }
     const { histories, driver } = this.#parts
     const start = (): AsyncIterable<Delivery> =>
-      histories.record(this.#definition, consumer, () => driver.queues.consume(this.#queue, consume))
+      histories().record(this.#definition, consumer, () => driver.queues.consume(this.#queue, consume))
     const loop = (unsettled: Unsettled): AsyncIterable<ReceivedMessage<Value>> =>
       mapStream(
         () => new RetryingConsumer(this.#parts, this.name, start, DENIAL_MS),
@@ -386,7 +386,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
     checkCall('queue.delete', options, CALL_OPTIONS)
     return inSteps(async (step) => {
       const count = await step(this.#parts.driver.queueAdmin.delete(this.name, options))
-      await this.#parts.histories.delete(this.name, options)
+      await this.#parts.histories().delete(this.name, options)
       return count
     })
   }

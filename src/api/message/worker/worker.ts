@@ -199,7 +199,7 @@ export class QueueWorker<Value, Input> implements Worker {
     const options = { consumer, credit, begins: true, draining: this.#draining.signal }
     const consume = (): AsyncIterable<Delivery> => this.#parts.driver.queues.consume({ name, rules }, options)
     // A worker outlasts any denial, because no caller would learn of its end.
-    const record = (): AsyncIterable<Delivery> => this.#parts.histories.record(this.#definition, consumer, consume)
+    const record = (): AsyncIterable<Delivery> => this.#parts.histories().record(this.#definition, consumer, consume)
     return new RetryingConsumer(this.#parts, name, record, Number.POSITIVE_INFINITY)
   }
 
