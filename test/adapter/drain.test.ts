@@ -32,7 +32,7 @@ describe.skipIf(Postgres.programs() === undefined)('`drain` (skipped without Pos
     for (const start of starts) {
       const troupe = await start()
       const [outcome] = await Promise.allSettled([write(troupe as unknown as Troupe), troupe.drain(PATIENT)])
-      expect(outcome, String(start)).toMatchObject({ status: 'fulfilled' })
+      expect(outcome).toMatchObject({ status: 'fulfilled' })
     }
   })
 })

@@ -13,7 +13,7 @@ import { endAll, freePorts, main, OsProcess, root, troupe, until } from '../os-p
 const PACKAGE = JSON.stringify(pathToFileURL(join(root, 'bundle/index.js')))
 const PATIENT = ['--timeout', '3m']
 /** Wine 8 has no `taskkill /t`, and its cmd.exe expands variables twice. */
-const IS_WINE = process.platform === 'win32' && process.env.WINEPREFIX !== undefined
+const IS_WINE = process.platform === 'win32' && existsSync('C:/windows/system32/wineboot.exe')
 
 let folder: string
 beforeEach(() => {
