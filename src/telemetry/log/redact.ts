@@ -8,9 +8,9 @@ const LONGEST_TEXT = 2_000
 const SAFE_NAME = /^[A-Za-z_$][\w$]{0,63}$/
 const SAFE_CODE = /^[A-Z][A-Z0-9_]{1,63}$/
 /** Matches a line of a stack, with the file and the line of the code. */
-const FRAME = /^ +at (?:.* \()?(?:async )?((?:file:\/\/|\/|[A-Z]:\\)[^()?]*?)(?:\?[^():]*)?(:\d+:\d+)\)?$/
+const FRAME = /^ +at (?:.* \()?(?:async )?((?:file:\/\/|\/|[A-Za-z]:[\\/])[^()?]*?)(?:\?[^():]*)?(:\d+:\d+)\)?$/
 /** Matches lines of a stack that say nothing about the application: those of packages and of Node. */
-const FOREIGN = /\/node_modules\/|^node:/
+const FOREIGN = /[\\/]node_modules[\\/]|^node:/
 
 const SECRETS: readonly (readonly [pattern: RegExp, replacement: string])[] = [
   [/(\w:\/\/)[^\s/]+@/g, '$1…@'],
@@ -53,7 +53,9 @@ function placeIn(stack: string, message: string): string | undefined {
   const lines = (end === -1 ? stack : stack.slice(end + message.length)).split('\n')
   const frames = lines.flatMap((line) => {
     const [, file, position] = FRAME.exec(line) ?? []
-    return file === undefined || position === undefined ? [] : [`${file.replace(/^file:\/\//, '')}${position}`]
+    return file === undefined || position === undefined
+      ? []
+      : [`${file.replace(/^file:\/\/(\/(?=\w:))?/, '')}${position}`]
   })
   return frames.find((frame) => !FOREIGN.test(frame)) ?? frames[0]
 }

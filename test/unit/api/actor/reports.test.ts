@@ -16,7 +16,9 @@ test('the log names the type of an actor that crashed and the line of code, but 
   })
   const actor = await troupe.spawn(cart)
   await expect(actor.call.add()).rejects.toThrow('SECRET')
-  expect(warnings).toEqual([expect.stringMatching(/^cart has crashed: TypeError at \/.*reports\.test\.ts:\d+:\d+$/)])
+  expect(warnings).toEqual([
+    expect.stringMatching(/^cart has crashed: TypeError at (\w:)?\/.*reports\.test\.ts:\d+:\d+$/),
+  ])
 })
 
 test('the log has at most 50 different reports of actors in 10 s, and then says how many it left out', async () => {

@@ -51,7 +51,7 @@ test('a log event names its time and node, and reaches every store of events', (
 test('an error of the application appears with its type, code and place, and without its texts', () => {
   const error = new TypeError('SECRET\n    at SECRET (/SECRET.js:1:1)', { cause: new Error('SECRET') })
   Object.assign(error, { code: 'ECONNREFUSED' })
-  expect(redactError(error)).toMatch(/^TypeError ECONNREFUSED at \/.*log\.test\.ts:\d+:\d+$/)
+  expect(redactError(error)).toMatch(/^TypeError ECONNREFUSED at (\w:)?\/.*log\.test\.ts:\d+:\d+$/)
   expect(redactError('SECRET')).toBe('a value of type string')
   const odd = Object.assign(new Error('SECRET'), { name: 'SECRET text', code: 'SECRET text', stack: 'SECRET' })
   expect(redactError(odd)).toBe('Error')
@@ -61,6 +61,15 @@ test('an error of the application appears with its type, code and place, and wit
     },
   })
   expect(redactError(unreadable)).toBe('an unreadable error')
+})
+
+test.each([
+  ['c:\\app\\a.js', 'c:\\app\\a.js'],
+  ['C:/app/a.js', 'C:/app/a.js'],
+  ['file:///C:/app/a.js', 'C:/app/a.js'],
+])('the place of an error on Windows is the file %s, and not that of a package', (file, place) => {
+  const stack = `Error: x\n    at f (C:\\app\\node_modules\\b.js:1:1)\n    at g (${file}:2:3)`
+  expect(redactError(Object.assign(new Error('x'), { stack }))).toBe(`Error at ${place}:2:3`)
 })
 
 test("the log shows the texts of the application's errors only if the program allows that", () => {
