@@ -1,0 +1,34 @@
+import { CLOSE, type Pages } from './page.ts'
+
+export const OPERATE: Pages = {
+  'docs/guide/operate/namespaces.md': { end: 'await shop.close()' },
+  'docs/guide/operate/tracing.md': {
+    reader: `
+      import { createServer, type ServerResponse } from 'node:http'
+      import { defineQueue, open } from 'troupe'
+      const troupe = await open()
+      const answer = async (_: unknown, response: ServerResponse) => {
+        await troupe.queue(defineQueue('orders')).send('order 1')
+        response.end('accepted')
+      }`,
+    end: `
+      await new Promise<void>((listening) => server.listen(0, '127.0.0.1', listening))
+      const { port } = server.address() as { port: number }
+      console.log(await (await fetch('http://127.0.0.1:' + port)).text())
+      server.close()
+      ${CLOSE}`,
+    prints: ['accepted'],
+  },
+  'docs/guide/operate/containers.md': {
+    reader: `
+      import { open } from 'troupe'
+      const troupe = await open()`,
+    end: `
+      await new Promise<void>((listening) => server.listen(0, '127.0.0.1', listening))
+      const { port } = server.address() as { port: number }
+      console.log((await fetch('http://127.0.0.1:' + port)).status)
+      server.close()
+      ${CLOSE}`,
+    prints: ['200'],
+  },
+}
