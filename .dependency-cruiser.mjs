@@ -8,7 +8,19 @@ const PEERS = Object.keys(
 
 /** The subfolders of each folder, from the lowest layer to the highest. Folders of one layer do not see each other. */
 const LAYERS = {
-  src: ['base', 'telemetry', 'call', 'contract', 'api native', 'testing', 'platform', 'adapter', 'tool', 'integration'],
+  src: [
+    'base',
+    'telemetry',
+    'call',
+    'contract',
+    'api native',
+    'testing',
+    'platform',
+    'adapter',
+    'tool',
+    'integration',
+    'entry',
+  ],
   'src/api': ['data', 'message', 'link', 'actor entity', 'workflow', 'runtime'],
   'src/native': ['format', 'client engine'],
   'src/native/engine': ['records', 'protocol', 'machine', 'wire', 'host', 'cluster'],
@@ -94,7 +106,11 @@ export default {
       name: 'no-index-or-utils',
       comment: 'Name a file after what it contains, not index, utils, helpers, common or misc.',
       severity: 'error',
-      module: { path: '^src/.+/(index|utils?|helpers?|common|misc)[./]', numberOfDependentsLessThan: 100 },
+      module: {
+        path: '^src/.+/(index|utils?|helpers?|common|misc)[./]',
+        pathNot: '^src/entry/index',
+        numberOfDependentsLessThan: 100,
+      },
       from: {},
     },
   ],

@@ -8,7 +8,7 @@ export default {
   workspaces: {
     '.': {
       entry: [
-        'src/*.ts!',
+        'src/entry/*.ts!',
         'src/{platform,tool,adapter/postgres}/*-thread.ts!',
         'src/tool/cli/main.ts!',
         'test/**/*.test.ts',

@@ -16,12 +16,12 @@ const packageJsonFullPath = join(root, 'package.json')
 /** @type {{ exports: Record<string, string | { types: string }> }} */
 const { exports } = JSON.parse(readFileSync(packageJsonFullPath, 'utf8'))
 const entries = Object.values(exports).flatMap((target) =>
-  typeof target === 'string' ? [] : [join(root, 'dist', basename(target.types))],
+  typeof target === 'string' ? [] : [join(root, 'dist/entry', basename(target.types))],
 )
 // `troupe` also exports all types of the driver contract, without naming them.
 const contract = join(root, 'dist/contract/facet')
 const facets = readdirSync(contract).filter((name) => name.endsWith('.d.ts'))
-const main = [join(root, 'dist/index.d.ts'), ...facets.map((name) => join(contract, name))]
+const main = [join(root, 'dist/entry/index.d.ts'), ...facets.map((name) => join(contract, name))]
   .map((file) => readFileSync(file, 'utf8').replace(/\{[^}]*\}/g, (names) => names.replace(/\s+/g, ' ')))
   .join('\n')
 const changed = entries.filter((types) => !isAsCommitted(types))

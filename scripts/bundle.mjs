@@ -33,7 +33,7 @@ const PROGRAMS = {
 }
 /** The code of an actor's thread. It must have the same format as the `troupe` that the actor's module imports. */
 const ISOLATED = 'platform/actor/isolated'
-const LIBRARIES = Object.fromEntries([...libraries, ISOLATED].map((name) => [name, name]))
+const LIBRARIES = { ...Object.fromEntries(libraries.map((name) => [name, `entry/${name}`])), [ISOLATED]: ISOLATED }
 /**
  * As deep as the sources that find files of the package by their own place. The hash keeps a running program from loading
  * a chunk of another version.
@@ -156,6 +156,8 @@ write('bundle/licenses.md', licences.join('\n'))
 chmodSync(join(root, 'bundle/cli/main.js'), 0o755)
 // Deployments and bundler settings also name them in `dist`.
 for (const name of Object.keys(PROGRAMS)) write(`dist/${name}.js`, `import '../../bundle/${name}.js'\n`)
+// Programs that were written for the first version load the entries of a checkout by these paths.
+for (const name of libraries) write(`dist/${name}.js`, `export * from './entry/${name}.js'\n`)
 
 /**
  * @param {Record<string, string>} entries the source of each output
@@ -217,7 +219,8 @@ async function writeEngineSource() {
 
 /** Writes the declarations that the entries reach. They share one folder, because each folder takes 4 kB. */
 function writeTypes() {
-  const modules = new Set(libraries)
+  const flat = (/** @type {string} */ module) => module.replace(/^entry\//, '').replaceAll('/', '_')
+  const modules = new Set(libraries.map((name) => `entry/${name}`))
   for (const module of modules) {
     const file = `src/${module}.ts`
     const { code, errors } = isolatedDeclarationSync(file, read(file), { stripInternal: true })
@@ -225,9 +228,9 @@ function writeTypes() {
     const linked = code.replace(/(?<=["'])(\.\.?\/[\w./-]+)\.ts(?=["'])/g, (_, path) => {
       const imported = posix.join(posix.dirname(module), path)
       modules.add(imported)
-      return `./${imported.replaceAll('/', '_')}.ts`
+      return `./${flat(imported)}.ts`
     })
-    write(`bundle/types/${module.replaceAll('/', '_')}.d.ts`, linked)
+    write(`bundle/types/${flat(module)}.d.ts`, linked)
   }
 }
 

@@ -4,7 +4,7 @@
  */
 
 /**
- * @typedef {import('../src/index.ts').Troupe} Troupe
+ * @typedef {import('../src/entry/index.ts').Troupe} Troupe
  * @typedef {readonly [edge: 'begin' | 'end', kind: string, id: number, at: number]} Note
  *
  * @typedef {object} Ports
@@ -30,7 +30,7 @@ const EVERY_MS = 100
 const KEYS = 7
 
 /**
- * @param {typeof import('../src/index.ts')} library
+ * @param {typeof import('../src/entry/index.ts')} library
  * @param {Ports} ports
  */
 export function defineWork({ defineActor, defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow }, ports) {

@@ -4,7 +4,7 @@
  */
 
 import { expect } from 'vitest'
-import type { MapDefinition, Transaction, Troupe } from '../src/index.ts'
+import type { MapDefinition, Transaction, Troupe } from '../src/entry/index.ts'
 
 export interface IsolationStage {
   /** Two programs on one engine. */

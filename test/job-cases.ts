@@ -9,7 +9,7 @@ import {
   fixedDelay,
   type QueueEvent,
   type Troupe,
-} from '../src/index.ts'
+} from '../src/entry/index.ts'
 
 export interface Stage {
   /** Opens a further program on the engine. */

@@ -97,11 +97,11 @@ function median(numbers) {
  * @returns {Promise<Works>}
  */
 async function troupe(driver) {
-  /** @type {typeof import('../../src/index.ts')} */
+  /** @type {typeof import('../../src/entry/index.ts')} */
   const { defineMap, defineQueue, defineTopic, open } = await built('index')
   const app = await open({ driver })
   const [map, topic] = [defineMap('bench'), defineTopic('bench')]
-  /** @type {Record<string, import('../../src/index.ts').QueueDefinition<string>>} */
+  /** @type {Record<string, import('../../src/entry/index.ts').QueueDefinition<string>>} */
   const queues = {}
   for (const name of ['sent', 'drained']) queues[name] = defineQueue(`bench-${name}`, { order: 'none' })
   /** @param {string} name */

@@ -7,11 +7,11 @@ import { rate } from '../harness/rate.mjs'
 import { eventually } from '../harness/site.mjs'
 import { serveFrom } from '../system/troupe.mjs'
 
-/** @typedef {import('../../src/index.ts').Troupe} Troupe */
+/** @typedef {import('../../src/entry/index.ts').Troupe} Troupe */
 /** @typedef {{ call: () => Promise<unknown>, end?: () => Promise<unknown> }} Load */
 /** @typedef {{ troupe: Troupe, addresses: string[] }} Cluster */
 
-/** @type {typeof import('../../src/index.ts')} */
+/** @type {typeof import('../../src/entry/index.ts')} */
 const { defineMap, defineQueue, open } = await import(new URL('index.js', PACKAGE).href)
 const FACTORS = [1, 10, 100]
 const ROUNDS = 3

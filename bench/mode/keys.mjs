@@ -23,7 +23,7 @@ const CACHING_READS = 1 / 4
 const IDLE_SECONDS = 12
 const PATIENCE_MS = 600_000
 
-/** @type {typeof import('../../src/index.ts')} */
+/** @type {typeof import('../../src/entry/index.ts')} */
 const { defineMap, open } = await import(new URL('index.js', PACKAGE).href)
 const KEYS = defineMap('keys')
 const value = new Uint8Array(VALUE_BYTES).fill(1)

@@ -34,7 +34,7 @@ export async function benchOutage({ rounds, json }) {
 
 /** Writes to each kind of map all the time, on three new nodes of which one is killed. */
 async function killLeader() {
-  /** @type {typeof import('../../src/index.ts')} */
+  /** @type {typeof import('../../src/entry/index.ts')} */
   const { defineMap, open } = await built('index')
   const site = new Site()
   try {

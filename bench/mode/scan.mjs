@@ -55,7 +55,7 @@ export async function printScan(site, { keys, json }) {
  */
 async function filledTroupe(site, keys) {
   const addresses = await serve(site, undefined)
-  /** @type {typeof import('../../src/index.ts')} */
+  /** @type {typeof import('../../src/entry/index.ts')} */
   const { defineMap, open } = await import(new URL('index.js', PACKAGE).href)
   const troupe = await eventually(() => open({ connect: addresses }), PATIENCE_MS)
   const definition = defineMap('scanned', { sharding: 'range' })

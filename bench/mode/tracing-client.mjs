@@ -10,7 +10,7 @@ const INFLIGHT = 64
 
 /** @type {import('./tracing.mjs').Variant} */
 const { dist, mode } = JSON.parse(String(process.argv[2]))
-/** @type {typeof import('../../src/index.ts')} */
+/** @type {typeof import('../../src/entry/index.ts')} */
 const api = await import(`${dist}index.js`)
 const troupe = await api.open({ engine: 'inline', ...(mode === 'plain' ? {} : { http: '127.0.0.1:0' }) })
 const runs = runsOf(troupe, api)

@@ -13,7 +13,7 @@ export async function serve(site) {
 
 /** @param {string} dataDir */
 export async function connect(dataDir) {
-  /** @type {typeof import('../../src/index.ts')} */
+  /** @type {typeof import('../../src/entry/index.ts')} */
   const api = await built('index')
   return runsOf(await api.open({ dataDir, engine: 'inline' }), api)
 }

@@ -38,7 +38,7 @@ export async function connect(place) {
  * @param {Place} place
  */
 export async function start({ node, dataDir, join }) {
-  /** @type {typeof import('../../src/index.ts')} */
+  /** @type {typeof import('../../src/entry/index.ts')} */
   const api = await import(new URL('index.js', PACKAGE).href)
   const entity = api.defineEntity('bench', {
     state: () => ({ value: /** @type {Uint8Array} */ (new Uint8Array(0)), writes: 0 }),

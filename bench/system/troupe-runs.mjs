@@ -3,7 +3,7 @@
 import { VALUE_BYTES } from '../harness/built.mjs'
 import { Inbox, Roundtrips, repeat } from '../harness/inbox.mjs'
 
-/** @typedef {import('../../src/index.ts').Troupe} Troupe */
+/** @typedef {import('../../src/entry/index.ts').Troupe} Troupe */
 /** @typedef {import('../harness/system.d.ts').Run} Run */
 /** @typedef {Awaited<ReturnType<typeof import('./programs.mjs').start>>['entity']} BenchEntity */
 
@@ -62,23 +62,23 @@ export const workloads = /** @type {import('../harness/system.d.ts').WorkloadNam
 /**
  * @typedef {object} Parts
  * @property {Troupe} troupe
- * @property {typeof import('../../src/index.ts').defineMap} defineMap
- * @property {import('../../src/index.ts').TroupeMap<Uint8Array>} map
+ * @property {typeof import('../../src/entry/index.ts').defineMap} defineMap
+ * @property {import('../../src/entry/index.ts').TroupeMap<Uint8Array>} map
  * @property {() => { set(key: string, value: Uint8Array): Promise<unknown> }} eventual opens an eventually consistent map
- * @property {(name: string) => import('../../src/index.ts').TroupeQueue<unknown>} queue
- * @property {(name: string) => import('../../src/index.ts').TroupeTopic<unknown>} topic
+ * @property {(name: string) => import('../../src/entry/index.ts').TroupeQueue<unknown>} queue
+ * @property {(name: string) => import('../../src/entry/index.ts').TroupeTopic<unknown>} topic
  * @property {BenchEntity | undefined} entity
  * @property {{ published: number, groups: number }} consumed counts the records of the topic to consume, and its groups
  */
 
 /**
  * @param {Troupe} troupe
- * @param {typeof import('../../src/index.ts')} api of the version that opened it
+ * @param {typeof import('../../src/entry/index.ts')} api of the version that opened it
  * @param {BenchEntity} [entity]
  * @returns {import('../harness/system.d.ts').SystemClient}
  */
 export function runsOf(troupe, { defineMap, defineQueue, defineTopic }, entity) {
-  /** @type {import('../../src/index.ts').MapDefinition<Uint8Array>} */
+  /** @type {import('../../src/entry/index.ts').MapDefinition<Uint8Array>} */
   const definition = defineMap('bench')
   const parts = {
     troupe,
@@ -111,7 +111,7 @@ async function readCached({ troupe, defineMap }) {
  * @returns {Promise<Run>}
  */
 async function transfer({ troupe, defineMap }, inflight) {
-  /** @type {import('../../src/index.ts').MapDefinition<number>} */
+  /** @type {import('../../src/entry/index.ts').MapDefinition<number>} */
   const accounts = defineMap('bench-accounts')
   /** @param {string} key */
   const shardOf = async (key) => (await troupe.map(accounts).set(key, 0)).receipt.shard

@@ -66,7 +66,7 @@ export async function serveFrom(dist, system, site, { profileDirectory, environm
  * @param {string[]} addresses
  */
 export async function connectFrom(dist, addresses) {
-  /** @type {typeof import('../../src/index.ts')} */
+  /** @type {typeof import('../../src/entry/index.ts')} */
   const api = await import(new URL('index.js', dist).href)
   const troupe = await eventually(() => api.open({ connect: addresses }), 20_000)
   await eventually(() => troupe.map(api.defineMap('ready')).set('ready', true), 20_000)

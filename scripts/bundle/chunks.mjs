@@ -38,7 +38,7 @@ export function chunkNames(sources) {
   let reached
   return (id, graph) => {
     const reach = (/** @type {RegExp[]} */ ends) => {
-      const found = new Set([join(sources, 'index.ts')])
+      const found = new Set([join(sources, 'entry/index.ts')])
       for (const module of found)
         for (const next of graph.getModuleInfo(module)?.importedIds ?? [])
           if (!ends.some((end) => end.test(pathOf(next)))) found.add(next)
@@ -46,7 +46,7 @@ export function chunkNames(sources) {
     }
     reached ??= { first: reach(LATER), all: reach([]) }
     const path = pathOf(id)
-    if (!reached.all.has(id) || path === 'index.ts') return null
+    if (!reached.all.has(id) || path === 'entry/index.ts') return null
     if (reached.first.has(id)) return 'client'
     const depth = path.startsWith('native/client/') ? 3 : 2
     return /.*node_modules\/([^/]+)/.exec(path)?.[1] ?? posix.dirname(path).split('/').slice(0, depth).join('-')

@@ -22,7 +22,7 @@ function load(dist, module) {
  * @returns {Promise<string[]>}
  */
 export async function workloadsOf(dist) {
-  const { WORKLOADS } = await load(dist, 'simulation.js')
+  const { WORKLOADS } = await load(dist, 'entry/simulation.js')
   return ['map', 'differing', ...WORKLOADS, 'register', 'founding', 'runs']
 }
 
@@ -80,7 +80,7 @@ export async function runSeed(dist, { seed, workload }, choice = {}) {
   if (workload === 'founding')
     return (await load(dist, 'testing/simulation/run/founding.js')).simulateFounding(seed, choice.print)
   if (workload === 'runs') return (await load(dist, 'testing/runs/simulate.js')).simulateRuns(seed, choice)
-  const { simulate, simulateWorkload } = await load(dist, 'simulation.js')
+  const { simulate, simulateWorkload } = await load(dist, 'entry/simulation.js')
   // An emptied cluster is idle for more than an hour, which one node simulates twenty times as fast as three.
   const options = { ...(workload === 'emptied' ? { nodes: 1 } : {}), ...choice, seed }
   if (!hasRegisters(workload)) return simulateWorkload({ ...options, workload })

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineTopic, open, openNow, type Troupe } from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
+import { defineMap, defineQueue, defineTopic, open, openNow, type Troupe } from '../../src/entry/index.ts'
+import { postgres } from '../../src/entry/postgres.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

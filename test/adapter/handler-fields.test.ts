@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { memoryDriver } from '../../src/driver.ts'
+import { memoryDriver } from '../../src/entry/driver.ts'
 import { COMMON_FIELDS, fieldsOn } from './handler-fields.ts'
 
 test("a handler sees the same fields on Troupe's own engine as on the others", async () => {

@@ -2,8 +2,8 @@
 
 import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { defineQueue, open, type Troupe } from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
+import { defineQueue, open, type Troupe } from '../../src/entry/index.ts'
+import { postgres } from '../../src/entry/postgres.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { defineEntity, defineWorkflow, open } from '../../src/index.ts'
+import { defineEntity, defineWorkflow, open } from '../../src/entry/index.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, expect, test } from 'vitest'
 import { isTroupeError } from '../../src/base/error.ts'
-import { postgres, postgresSetup } from '../../src/postgres.ts'
+import { postgres, postgresSetup } from '../../src/entry/postgres.ts'
 import { conformance, type FacetCase, type FacetContext } from '../../src/testing/conformance/suite.ts'
 import { sizeOf } from '../campaign.ts'
 import { endAll } from '../process/os-process.ts'

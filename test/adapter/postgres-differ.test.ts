@@ -1,7 +1,7 @@
 /** Compares PostgreSQL with the memory driver. Replay a seed: `npm run campaign -- postgres-differ --seed N --size 1`. */
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineQueue } from '../../src/index.ts'
+import { defineQueue } from '../../src/entry/index.ts'
 import { optionOf, sizeOf } from '../campaign.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'

@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineMap, open, type Troupe } from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
+import { defineMap, open, type Troupe } from '../../src/entry/index.ts'
+import { postgres } from '../../src/entry/postgres.ts'
 import { ISOLATION_CASES } from '../isolation-cases.ts'
 import { Postgres } from '../process/postgres.ts'
 

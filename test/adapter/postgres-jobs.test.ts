@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { defineQueue, type Troupe } from '../../src/index.ts'
+import { defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { open } from '../../src/platform/open.ts'
 import { listening, testJobs, until } from '../job-cases.ts'
 import { endAll } from '../process/os-process.ts'

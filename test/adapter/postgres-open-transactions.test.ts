@@ -3,8 +3,8 @@
 import { randomBytes } from 'node:crypto'
 import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { defineMap, defineQueue, open, type QueueOptions } from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
+import { defineMap, defineQueue, open, type QueueOptions } from '../../src/entry/index.ts'
+import { postgres } from '../../src/entry/postgres.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

@@ -5,7 +5,7 @@ import { Client } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
 import type { AcquireOptions } from '../../src/contract/contract.ts'
-import { defineMap, defineQueue, defineTopic, open } from '../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, open } from '../../src/entry/index.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

@@ -2,7 +2,7 @@ import { Client } from 'pg'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { inSchema } from '../../src/adapter/postgres/database.ts'
 import { VERSIONS } from '../../src/adapter/postgres/migration.ts'
-import { postgres, postgresSetup } from '../../src/postgres.ts'
+import { postgres, postgresSetup } from '../../src/entry/postgres.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

@@ -10,8 +10,8 @@ import {
   type StepContext,
   type StepOptions,
   type WorkflowRun,
-} from '../../src/index.ts'
-import { type PostgresDriver, postgres } from '../../src/postgres.ts'
+} from '../../src/entry/index.ts'
+import { type PostgresDriver, postgres } from '../../src/entry/postgres.ts'
 import { endAll, OsProcess, root, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

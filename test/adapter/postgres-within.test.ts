@@ -2,8 +2,8 @@
 
 import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap, defineQueue, defineTopic, open, type ProcessSelf } from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
+import { defineMap, defineQueue, defineTopic, open, type ProcessSelf } from '../../src/entry/index.ts'
+import { postgres } from '../../src/entry/postgres.ts'
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { Pgbouncer } from './pgbouncer.ts'

@@ -1,6 +1,6 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { defineQuery, defineUpdate, defineWorkflow, open } from '../../src/index.ts'
+import { defineQuery, defineUpdate, defineWorkflow, open } from '../../src/entry/index.ts'
 import { gather } from '../../src/testing/conformance/case.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'

@@ -1,6 +1,6 @@
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineQueue, defineWorkflow, open, type Troupe } from '../../src/index.ts'
+import { defineQueue, defineWorkflow, open, type Troupe } from '../../src/entry/index.ts'
 import { until } from '../process/os-process.ts'
 import { browserPath, Site } from './site.ts'
 

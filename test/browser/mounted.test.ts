@@ -5,8 +5,8 @@ import express, { type Request } from 'express'
 import session from 'express-session'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { createHandler } from '../../src/http.ts'
-import { defineQueue, open, type Troupe } from '../../src/index.ts'
+import { createHandler } from '../../src/entry/http.ts'
+import { defineQueue, open, type Troupe } from '../../src/entry/index.ts'
 import { browserPath, launchBrowser } from './site.ts'
 
 const emails = defineQueue<string>('emails')

@@ -1,6 +1,6 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
-import { defineQueue, defineWorkflow, open } from '../../src/index.ts'
+import { defineQueue, defineWorkflow, open } from '../../src/entry/index.ts'
 import { endAll, freePorts, troupe as run } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { browserPath, launchBrowser } from './site.ts'

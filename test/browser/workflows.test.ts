@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Locator, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { defineWorkflow, fixedDelay, open, type RunHandle, type RunStatus, type Troupe } from '../../src/index.ts'
+import { defineWorkflow, fixedDelay, open, type RunHandle, type RunStatus, type Troupe } from '../../src/entry/index.ts'
 import { until } from '../process/os-process.ts'
 import { voucher } from '../unit/tool/workflows.ts'
 import { SCRIPT } from './data.ts'

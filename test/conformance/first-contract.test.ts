@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { type Driver, type FacetDriver, keyValueConformance } from '../../src/driver.ts'
-import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
+import { type Driver, type FacetDriver, keyValueConformance } from '../../src/entry/driver.ts'
+import { defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/entry/index.ts'
 import { listDriver } from './list-driver.ts'
 
 /** A function of a program that was written for version 0.1.0 of the driver contract. */

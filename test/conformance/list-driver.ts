@@ -8,7 +8,7 @@ import {
   type Receipt,
   TroupeError,
   type WriteOptions,
-} from '../../src/driver.ts'
+} from '../../src/entry/driver.ts'
 
 const RECEIPT: Receipt = { guarantee: 'linearizable', shard: 0, ageMs: 0, durability: 'memory' }
 

@@ -3,7 +3,7 @@
 import { defineMap, type MapDefinition, type TroupeMap } from '../../src/api/data/map/map.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
-import { defineEntity } from '../../src/index.ts'
+import { defineEntity } from '../../src/entry/index.ts'
 
 /** The value of the key before each operation, and the value that operations write. */
 export const OLD = 41

@@ -12,7 +12,7 @@ test.each(['ARCHITECTURE.md', ...decisions])('every file that %s names exists', 
   const named = [...readFileSync(join(root, page), 'utf8').matchAll(/`(?<path>[a-z-]+\/[a-z/.-]+)`/g)]
   const missing = named
     .map(({ groups }) => groups?.path ?? '')
-    .map((path) => path.replace(/^troupe\/(?=[a-z]+$)/, ''))
+    .map((path) => path.replace(/^troupe\/(?=[a-z]+$)/, 'entry/'))
     .filter((path) => ![path, `src/${path}`, `src/${path}.ts`].some((name) => existsSync(join(root, name))))
   expect(missing).toEqual([])
 })

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { memoryDriver, open } from '../../src/index.ts'
+import { memoryDriver, open } from '../../src/entry/index.ts'
 import { COMMANDS } from '../../src/tool/cli/run.ts'
 import { root } from '../process/os-process.ts'
 

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** @type {typeof import('../../src/index.ts')} */
+/** @type {typeof import('../../src/entry/index.ts')} */
 const { defineMap, defineQueue, isTroupeError, open } = await import(
   new URL('../../bundle/index.js', import.meta.url).href
 )
@@ -11,9 +11,9 @@ const { defineMap, defineQueue, isTroupeError, open } = await import(
  * @typedef {object} Task
  * @property {keyof typeof ROLES} role
  * @property {readonly string[]} addresses
- * @property {{ readonly name: string, readonly options?: import('../../src/index.ts').QueueOptions }} [queue]
- * @property {{ readonly name: string, readonly options?: import('../../src/index.ts').QueueOptions }} [next]
- * @property {{ readonly name: string, readonly options?: import('../../src/index.ts').MapOptions }} [map]
+ * @property {{ readonly name: string, readonly options?: import('../../src/entry/index.ts').QueueOptions }} [queue]
+ * @property {{ readonly name: string, readonly options?: import('../../src/entry/index.ts').QueueOptions }} [next]
+ * @property {{ readonly name: string, readonly options?: import('../../src/entry/index.ts').MapOptions }} [map]
  * @property {number} [count]
  * @property {number} [ttl]
  */

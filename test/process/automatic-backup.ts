@@ -12,7 +12,7 @@ import {
   type OpenOptions,
   open,
   type Troupe,
-} from '../../src/index.ts'
+} from '../../src/entry/index.ts'
 import { freePorts, main, OsProcess, until } from './os-process.ts'
 
 const SECRET = 'a secret that is only for testing backups'

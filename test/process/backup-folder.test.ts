@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { defineMap, defineQueue, open } from '../../src/index.ts'
+import { defineMap, defineQueue, open } from '../../src/entry/index.ts'
 import {
   backupOf,
   failsWith,

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { Troupe } from '../../src/index.ts'
+import type { Troupe } from '../../src/entry/index.ts'
 import { HAS_S3, type S3Server, startS3 } from '../s3.ts'
 import {
   backupOf,

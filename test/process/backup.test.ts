@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineMap, defineQueue, open } from '../../src/index.ts'
+import { defineMap, defineQueue, open } from '../../src/entry/index.ts'
 import { ProcessCluster } from './cluster.ts'
 import { freePorts, main, OsProcess, troupe } from './os-process.ts'
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineMap, defineQueue, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { Application } from './application.ts'
 import { ProcessCluster } from './cluster.ts'
 

@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } f
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { open } from '../../src/index.ts'
+import { open } from '../../src/entry/index.ts'
 import { endAll, main, OsProcess, root, troupe, until } from './os-process.ts'
 
 let directory: string

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { open, type Troupe } from '../../src/index.ts'
+import { open, type Troupe } from '../../src/entry/index.ts'
 import { endAll, main, OsProcess, troupe, until } from './os-process.ts'
 
 let directory: string

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { type ClusterStatus, defineQueue, open } from '../../src/index.ts'
+import { type ClusterStatus, defineQueue, open } from '../../src/entry/index.ts'
 import { endAll, freePorts, OsProcess, root, troupe, until } from './os-process.ts'
 
 /** A folder within the package, so that the programs can import `troupe` by name. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { defineEntity, type Troupe } from '../../src/index.ts'
+import { defineEntity, type Troupe } from '../../src/entry/index.ts'
 import { sizeOf } from '../campaign.ts'
 import { groundsOf, NAMES, Site } from './site.ts'
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineQueue, type QueueDefinition, type SendOptions, type Troupe } from '../../src/index.ts'
+import { defineQueue, type QueueDefinition, type SendOptions, type Troupe } from '../../src/entry/index.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { ProcessCluster } from './cluster.ts'
 import { until } from './os-process.ts'

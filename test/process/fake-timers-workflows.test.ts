@@ -3,7 +3,7 @@
 import { mock } from 'node:test'
 import { setImmediate as realTurn } from 'node:timers/promises'
 import { afterEach, expect, test, vi } from 'vitest'
-import { defineMap, defineWorkflow, memoryDriver, open } from '../../src/index.ts'
+import { defineMap, defineWorkflow, memoryDriver, open } from '../../src/entry/index.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR

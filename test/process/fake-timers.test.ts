@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { defineActor, defineMap, defineQueue, memoryDriver, open } from '../../src/index.ts'
+import { defineActor, defineMap, defineQueue, memoryDriver, open } from '../../src/entry/index.ts'
 
 const places = defineMap<string>('places')
 const mails = defineQueue<string>('mails')

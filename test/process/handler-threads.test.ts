@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
-import { defineQueue, inThread, memoryDriver, open, type QueueOptions } from '../../src/index.ts'
+import { defineQueue, inThread, memoryDriver, open, type QueueOptions } from '../../src/entry/index.ts'
 
 const PATIENT = { timeout: 120_000 }
 const folder = mkdtempSync(join(tmpdir(), 'troupe #threads '))

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineEntity, defineQueue, open, type Troupe } from '../../src/index.ts'
+import { defineEntity, defineQueue, open, type Troupe } from '../../src/entry/index.ts'
 import { endAll, freePorts, OsProcess, root, until } from './os-process.ts'
 
 const NAMES = ['n1', 'n2', 'n3']

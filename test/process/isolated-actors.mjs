@@ -16,7 +16,7 @@ export const worker = defineActor('worker', {
     },
     give: (_self, /** @type {unknown} */ value) => value,
     self: (self) => self.ref,
-    ask: (_self, /** @type {import('../../src/index.ts').ActorRef<any>} */ other, /** @type {number} */ by) =>
+    ask: (_self, /** @type {import('../../src/entry/index.ts').ActorRef<any>} */ other, /** @type {number} */ by) =>
       other.call.add?.(by),
     compute: () => {
       for (;;);

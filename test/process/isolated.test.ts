@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import type { Logger, Troupe } from '../../src/index.ts'
+import type { Logger, Troupe } from '../../src/entry/index.ts'
 import { findHidden, trapper, worker } from './isolated-actors.mjs'
 
 /** Use the built package, because the threads of the actors do so, too. */
-const { defineActor, defineSupervisor, open }: typeof import('../../src/index.ts') = await import(
+const { defineActor, defineSupervisor, open }: typeof import('../../src/entry/index.ts') = await import(
   new URL('../../bundle/index.js', import.meta.url).href
 )
 

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineQueue, type Troupe } from '../../src/index.ts'
+import { defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { ProcessCluster } from './cluster.ts'
 import { until } from './os-process.ts'
 

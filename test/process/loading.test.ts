@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { afterEach, expect, onTestFinished, test } from 'vitest'
-import * as sources from '../../src/index.ts'
+import * as sources from '../../src/entry/index.ts'
 import { endAll, freePorts, main, OsProcess, root } from './os-process.ts'
 
 afterEach(endAll)

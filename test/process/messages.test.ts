@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { defineMap, defineQueue, fixedDelay, type QueueDefinition, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, fixedDelay, type QueueDefinition, type Troupe } from '../../src/entry/index.ts'
 import { Application } from './application.ts'
 import { ProcessCluster } from './cluster.ts'
 import { until } from './os-process.ts'

@@ -1,7 +1,7 @@
 /** Makes up the orders that `order-node.mjs` executes, and audits the traces that they leave in a cluster. */
 
 import { required } from '../../src/base/assert.ts'
-import { defineMap, defineQueue, defineWorkflow, type RunState, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, defineWorkflow, type RunState, type Troupe } from '../../src/entry/index.ts'
 import { until } from './os-process.ts'
 
 /** The state in which an order with each fate must end. A `late` order is confirmed after all deploys. */

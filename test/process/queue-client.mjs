@@ -16,7 +16,7 @@ import { LedgerFile, now } from './ledger-file.mjs'
  * @property {number} seconds over which they are spread
  */
 
-/** @type {typeof import('../../src/index.ts')} */
+/** @type {typeof import('../../src/entry/index.ts')} */
 const { defineQueue, isTroupeError, open } = await built('index')
 /** @type {typeof import('../../src/base/value/codec.ts')} */
 const { ValueCodec } = await built('base/value/codec')
@@ -33,7 +33,7 @@ const FAILING = 499
 const SLOW = 16
 const SLOW_MS = 100
 
-/** @type {import('../../src/index.ts').QueueDefinition<{ key: number, serial: number, filling: string }>} */
+/** @type {import('../../src/entry/index.ts').QueueDefinition<{ key: number, serial: number, filling: string }>} */
 const work = defineQueue('work', { lease: 5_000, maxAttempts: 1_000 })
 const filling = 'x'.repeat(200)
 const NOTHING = new Uint8Array(0)

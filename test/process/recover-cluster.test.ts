@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { hostname, tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { defineMap, open, type Troupe } from '../../src/index.ts'
+import { defineMap, open, type Troupe } from '../../src/entry/index.ts'
 import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 
 const texts = defineMap<string>('texts')

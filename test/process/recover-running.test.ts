@@ -1,6 +1,6 @@
 import { rmSync } from 'node:fs'
 import { afterEach, expect, test } from 'vitest'
-import { defineMap, type Troupe } from '../../src/index.ts'
+import { defineMap, type Troupe } from '../../src/entry/index.ts'
 import { ProcessCluster } from './cluster.ts'
 import { type Ended, troupe, until } from './os-process.ts'
 

@@ -14,7 +14,7 @@ import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { defineMap, open } from '../../src/index.ts'
+import { defineMap, open } from '../../src/entry/index.ts'
 import { endAll, freePorts, main, OsProcess, troupe } from './os-process.ts'
 
 let directory: string

@@ -9,7 +9,7 @@ import {
   defineWorkflow,
   type MapDefinition,
   type Troupe,
-} from '../../src/index.ts'
+} from '../../src/entry/index.ts'
 import { gather } from '../../src/testing/conformance/case.ts'
 
 /** The lifetime of keys, histories and runs in the archives. */

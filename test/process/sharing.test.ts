@@ -4,7 +4,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import type { OpenOptions } from '../../src/api/runtime/options.ts'
-import { defineActor, defineEntity, defineMap, defineQueue, defineTopic, open, type Troupe } from '../../src/index.ts'
+import {
+  defineActor,
+  defineEntity,
+  defineMap,
+  defineQueue,
+  defineTopic,
+  open,
+  type Troupe,
+} from '../../src/entry/index.ts'
 import { Handshake } from '../../src/native/format/wire/handshake.ts'
 import { passDoor, socketPath } from '../../src/platform/network/door.ts'
 import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../src/platform/network/handshake.ts'

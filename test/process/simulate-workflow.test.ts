@@ -3,8 +3,15 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { describe, expect, test, vi } from 'vitest'
-import { defineMap, defineQuery, defineQueue, defineUpdate, defineWorkflow, type WorkflowRun } from '../../src/index.ts'
-import { simulateWorkflow } from '../../src/simulation.ts'
+import {
+  defineMap,
+  defineQuery,
+  defineQueue,
+  defineUpdate,
+  defineWorkflow,
+  type WorkflowRun,
+} from '../../src/entry/index.ts'
+import { simulateWorkflow } from '../../src/entry/simulation.ts'
 
 const DAY = 86_400_000
 const stock = defineMap<number>('stock')

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
-import { defineMap, open } from '../../src/index.ts'
+import { defineMap, open } from '../../src/entry/index.ts'
 import { Client } from '../unit/integration/socket.io/servers.ts'
 import { endAll, freePorts, OsProcess, root, until } from './os-process.ts'
 

@@ -51,7 +51,7 @@ test(
   'three nodes can be upgraded one by one under load, and downgraded until all have the new version, without a lost write or a failed call',
   staged(async (stage) => {
     const [cluster, restart] = await startEarlier(stage)
-    const { open } = await importEarlier<typeof import('../../src/index.ts')>('index.js')
+    const { open } = await importEarlier<typeof import('../../src/entry/index.ts')>('index.js')
     await using earlier = await open({ connect: cluster.addresses })
     const client = await cluster.client()
     const half = { workers: FULL_LOAD.workers / 2, writesPerSecond: FULL_LOAD.writesPerSecond / 2 }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { OpenOptions } from '../../src/api/runtime/options.ts'
-import { defineMap, open, type Troupe } from '../../src/index.ts'
+import { defineMap, open, type Troupe } from '../../src/entry/index.ts'
 import { freePorts, until } from './os-process.ts'
 
 const FOR_EVER = { waitForClusterMs: Number.POSITIVE_INFINITY }

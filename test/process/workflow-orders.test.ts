@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { Troupe } from '../../src/index.ts'
+import type { Troupe } from '../../src/entry/index.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { audit, forEach, type Order, ordering, orderOf, PATIENT } from './order-books.ts'
 import { until } from './os-process.ts'

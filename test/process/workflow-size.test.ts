@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, expect, test } from 'vitest'
 import { cpuSeconds } from '../../bench/harness/cpu.mjs'
-import { defineWorkflow, open } from '../../src/index.ts'
+import { defineWorkflow, open } from '../../src/entry/index.ts'
 import { sizeOf } from '../campaign.ts'
 import { endAll, freePorts, OsProcess, root } from './os-process.ts'
 

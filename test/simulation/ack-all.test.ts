@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 test("a write with `ack: 'all'` does not wait until the spare has the later writes of other programs", async () => {

@@ -1,5 +1,5 @@
 import { afterEach, expect, expectTypeOf, test } from 'vitest'
-import { type Accepted, defineMap, type TroupeError, type Written } from '../../src/index.ts'
+import { type Accepted, defineMap, type TroupeError, type Written } from '../../src/entry/index.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
 const values = defineMap<number | Uint8Array>('values')

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { defineActor, defineSupervisor, isTroupeError } from '../../src/index.ts'
-import { type Application, simulateApplication } from '../../src/simulation.ts'
+import { defineActor, defineSupervisor, isTroupeError } from '../../src/entry/index.ts'
+import { type Application, simulateApplication } from '../../src/entry/simulation.ts'
 
 /** Runs an application whose nodes send growing numbers to each other's actors. Returns what the actors have heard. */
 async function heardWith(seed: number): Promise<readonly string[]> {

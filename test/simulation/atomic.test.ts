@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineEntity, defineMap, defineQueue, fixedDelay, type Troupe } from '../../src/index.ts'
+import { defineEntity, defineMap, defineQueue, fixedDelay, type Troupe } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { sizeOf } from '../campaign.ts'
 import { type Application, Scene } from './scene.ts'

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, defineTopic } from '../../src/index.ts'
+import { defineMap, defineTopic } from '../../src/entry/index.ts'
 import { checkBackup } from '../../src/native/client/backup/check.ts'
 import { Audit } from '../../src/tool/server/service/audit.ts'
 import { backUp, reading, restored, SHARDS } from './backup-scene.ts'

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { crdt, defineMap } from '../../src/index.ts'
+import { crdt, defineMap } from '../../src/entry/index.ts'
 import { MemoryBudget } from '../../src/native/engine/cluster/node/shared/memory-budget.ts'
 import { backUp, operator, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'

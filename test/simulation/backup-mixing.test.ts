@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap, type MapDefinition } from '../../src/index.ts'
+import { defineMap, type MapDefinition } from '../../src/entry/index.ts'
 import { backUp, operator, reading, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

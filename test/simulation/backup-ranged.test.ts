@@ -1,7 +1,7 @@
 /** Restores the state that maps have beside their keys: leases, the marks of conversions, and the catalogue. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Troupe } from '../../src/entry/index.ts'
 import { backUp, operator, reading, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

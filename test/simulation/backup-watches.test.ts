@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineWorkflow, type Troupe, type WorkflowDefinition } from '../../src/index.ts'
+import { defineWorkflow, type Troupe, type WorkflowDefinition } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { crdt, defineMap, defineQueue, defineTopic, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { crdt, defineMap, defineQueue, defineTopic, type Troupe, type TroupeMap } from '../../src/entry/index.ts'
 import { backUp, operator, reading, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

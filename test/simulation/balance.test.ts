@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import type { GroupStatus } from '../../src/contract/model/status.ts'
-import { defineMap, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type TroupeMap } from '../../src/entry/index.ts'
 import { BALANCE_LIMITS, type BalanceLimits } from '../../src/native/engine/cluster/member/balancer.ts'
 import type { NodeEvent } from '../../src/native/engine/cluster/node/shared/ports.ts'
 import { Scene, SPREAD } from './scene.ts'

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap, defineQueue, type ReceivedMessage, type TroupeError } from '../../src/index.ts'
+import { defineMap, defineQueue, type ReceivedMessage, type TroupeError } from '../../src/entry/index.ts'
 import { StartReports } from '../../src/native/client/queue/start-reports.ts'
 import { Link } from '../../src/native/client/route/link.ts'
 import { Router } from '../../src/native/client/route/router.ts'

@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineEntity, defineMap, type Transaction } from '../../src/index.ts'
+import { defineEntity, defineMap, type Transaction } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 

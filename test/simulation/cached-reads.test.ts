@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { defineMap, type MapDefinition, type MapOptions, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type MapOptions, type Troupe, type TroupeMap } from '../../src/entry/index.ts'
 import { backUp, operator, reading, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

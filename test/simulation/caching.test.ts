@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { defineMap, type MapOptions } from '../../src/index.ts'
+import { defineMap, type MapOptions } from '../../src/entry/index.ts'
 import { held, keysOf, STORIES, type Stage } from '../unit/api/data/cache-stories.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'

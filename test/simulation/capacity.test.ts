@@ -5,7 +5,7 @@
 
 import { expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
-import { defineMap, type Troupe } from '../../src/index.ts'
+import { defineMap, type Troupe } from '../../src/entry/index.ts'
 import { FRAME } from '../../src/native/format/wire/request.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Millis } from '../../src/base/time.ts'
-import { defineMap, defineQueue } from '../../src/index.ts'
+import { defineMap, defineQueue } from '../../src/entry/index.ts'
 import { EPOCH } from '../../src/testing/simulation/world/event-queue.ts'
 import { backUp, operator, reading } from './backup-scene.ts'
 import { Scene } from './scene.ts'

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
 import type { Millis } from '../../src/base/time.ts'
-import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/entry/index.ts'
+import { simulateWorkload } from '../../src/entry/simulation.ts'
 import { LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
-import { simulateWorkload } from '../../src/simulation.ts'
 import { EPOCH } from '../../src/testing/simulation/world/event-queue.ts'
 import { Scene } from './scene.ts'
 

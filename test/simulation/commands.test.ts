@@ -1,7 +1,7 @@
 /** Runs `troupe top`, `where` and `plan` on a simulated cluster, so that they show what its nodes have counted. */
 
 import { afterEach, expect, test, vi } from 'vitest'
-import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Troupe } from '../../src/entry/index.ts'
 import { elapsed, size } from '../../src/tool/cli/terminal/text.ts'
 import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 import { Scene, type SceneOptions } from './scene.ts'

@@ -3,7 +3,14 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
-import { defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow, type Transaction } from '../../src/index.ts'
+import {
+  defineEntity,
+  defineMap,
+  defineQueue,
+  defineTopic,
+  defineWorkflow,
+  type Transaction,
+} from '../../src/entry/index.ts'
 import { Attempt } from '../../src/native/client/commit/attempt.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'

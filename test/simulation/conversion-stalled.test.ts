@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
-import { defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 import { PATIENT, stall } from './stalled-run.ts'
 

@@ -11,7 +11,7 @@ import {
   type MapDefinition,
   type MapOptions,
   type Troupe,
-} from '../../src/index.ts'
+} from '../../src/entry/index.ts'
 import type { LogEvent } from '../../src/telemetry/log/event.ts'
 import { Log } from '../../src/telemetry/log/log.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, type Troupe } from '../../src/entry/index.ts'
 import { TestCluster } from '../unit/native/engine/cluster/cluster.ts'
 import { Scene } from './scene.ts'
 import { WorkCounter } from './work-counter.ts'

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, defineQueue, fixedDelay } from '../../src/index.ts'
+import { defineMap, defineQueue, fixedDelay } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const films = defineQueue<Uint8Array>('films', { maxAttempts: 2, retry: fixedDelay(100) })

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Millis } from '../../src/base/time.ts'
-import { defineMap, isTroupeError } from '../../src/index.ts'
+import { defineMap, isTroupeError } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const values = defineMap<number>('values')

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const VALUE = 'x'.repeat(2000)

@@ -2,7 +2,7 @@
 
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { required } from '../../src/base/assert.ts'
-import * as library from '../../src/index.ts'
+import * as library from '../../src/entry/index.ts'
 import { LeaderTasks } from '../../src/native/engine/cluster/leader/tasks.ts'
 import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { defineWork, drive, LIMIT_MS, longestOf, type Note, serve } from '../deploy-work.mjs'

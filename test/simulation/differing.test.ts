@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineQueue } from '../../src/index.ts'
+import { defineQueue } from '../../src/entry/index.ts'
 import {
   compare,
   type Difference,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineQueue, type Troupe } from '../../src/index.ts'
+import { defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineEntity } from '../../src/index.ts'
+import { defineEntity } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 

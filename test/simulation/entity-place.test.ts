@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { Millis } from '../../src/base/time.ts'
-import { defineEntity } from '../../src/index.ts'
+import { defineEntity } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene, SPREAD } from './scene.ts'
 

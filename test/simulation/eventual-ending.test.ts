@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { crdt, defineMap } from '../../src/index.ts'
+import { crdt, defineMap } from '../../src/entry/index.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

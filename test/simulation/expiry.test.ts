@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import { standing } from '../../src/call/standing.ts'
-import { defineMap, type MapOptions, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type MapOptions, type TroupeMap } from '../../src/entry/index.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineEntity, defineMap } from '../../src/index.ts'
+import { defineEntity, defineMap } from '../../src/entry/index.ts'
 import { SHARD_LIMITS } from '../../src/native/engine/machine/shard/shard.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'

@@ -1,7 +1,7 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Leaderless } from '../../src/native/engine/cluster/node/store/leaderless.ts'
 import { Scene } from './scene.ts'
 

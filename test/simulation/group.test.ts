@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest'
-import { defineTopic, type TopicBatch } from '../../src/index.ts'
+import { defineTopic, type TopicBatch } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const GROUP = 'billing'

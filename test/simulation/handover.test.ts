@@ -1,7 +1,14 @@
 /** Tests how work moves away from a program that stops or dies. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { defineActor, defineEntity, defineMap, defineQueue, defineTopic, defineWorkflow } from '../../src/index.ts'
+import {
+  defineActor,
+  defineEntity,
+  defineMap,
+  defineQueue,
+  defineTopic,
+  defineWorkflow,
+} from '../../src/entry/index.ts'
 import { Replica } from './replica.ts'
 import { Scene } from './scene.ts'
 

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { compareKeys } from '../../src/base/key/key-order.ts'
-import { defineMap, type MapScanOptions, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type MapScanOptions, type Troupe, type TroupeMap } from '../../src/entry/index.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import type { TroupeError } from '../../src/base/error.ts'
-import { defineMap, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type Troupe, type TroupeMap } from '../../src/entry/index.ts'
 import { Link } from '../../src/native/client/route/link.ts'
 import { Router } from '../../src/native/client/route/router.ts'
 import { refusal } from '../../src/native/engine/cluster/stream/refusal.ts'

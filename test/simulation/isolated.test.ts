@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const values = defineMap<number>('values')

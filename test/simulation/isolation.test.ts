@@ -1,7 +1,7 @@
 /** The isolation of transactions on a simulated cluster, and the protection of ranges while it changes. */
 
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { defineMap, type MapDefinition, type Transaction, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Transaction, type Troupe } from '../../src/entry/index.ts'
 import { INTENT_MS } from '../../src/native/format/command/intent.ts'
 import { ISOLATION_CASES, scanBusyRange } from '../isolation-cases.ts'
 import { Scene, type SceneOptions } from './scene.ts'

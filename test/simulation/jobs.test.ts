@@ -1,7 +1,7 @@
 /** Runs dead-letter hooks and histories on a simulated cluster. */
 
 import { expect, test } from 'vitest'
-import { defineQueue } from '../../src/index.ts'
+import { defineQueue } from '../../src/entry/index.ts'
 import { all, listening, type Stage, testJobs, until } from '../job-cases.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene, type SceneOptions } from './scene.ts'

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Shard } from '../../src/native/engine/machine/shard/shard.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'

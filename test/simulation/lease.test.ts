@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Millis } from '../../src/base/time.ts'
-import { defineActor } from '../../src/index.ts'
+import { defineActor } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 /** The times at which the leader is cut off, each at another moment of its regular work. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineQueue, type QueueOptions, type Troupe } from '../../src/index.ts'
+import { defineQueue, type QueueOptions, type Troupe } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const NODES = 10

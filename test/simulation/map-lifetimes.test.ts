@@ -1,7 +1,7 @@
 /** Tests expiry, limits and caches where they meet the start of a cluster, a conversion, and the end of a program. */
 
 import { afterEach, expect, test } from 'vitest'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const HOUR = 3_600_000

@@ -1,7 +1,7 @@
 /** Runs the commands that name a sharded map, or change its shards, on a simulated cluster. */
 
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { defineMap, type Troupe, TroupeError } from '../../src/index.ts'
+import { defineMap, type Troupe, TroupeError } from '../../src/entry/index.ts'
 import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'
 import { Scene } from './scene.ts'
 

@@ -2,7 +2,7 @@
 
 import { afterEach, assert, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { crdt, defineMap, type TroupeMap } from '../../src/index.ts'
+import { crdt, defineMap, type TroupeMap } from '../../src/entry/index.ts'
 import { Router } from '../../src/native/client/route/router.ts'
 import { Scene } from './scene.ts'
 

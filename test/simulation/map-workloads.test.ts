@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type FaultKind, simulateWorkload } from '../../src/simulation.ts'
+import { type FaultKind, simulateWorkload } from '../../src/entry/simulation.ts'
 import type { AccountEvent } from '../../src/testing/simulation/check/accounts.ts'
 import { transactionsOf } from '../../src/testing/simulation/check/accounts.ts'
 import type { AtomicCall } from '../../src/testing/simulation/check/atomics.ts'

@@ -3,7 +3,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { MovedItem } from '../../src/contract/contract.ts'
-import { defineEntity, defineMap, defineQueue } from '../../src/index.ts'
+import { defineEntity, defineMap, defineQueue } from '../../src/entry/index.ts'
 import type { LogEvent } from '../../src/telemetry/log/event.ts'
 import { Log } from '../../src/telemetry/log/log.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'

@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Troupe } from '../../src/entry/index.ts'
 import { RetryTimer } from '../../src/native/client/route/retry-timer.ts'
 import { LEVEL, LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
 import { ClientConnections } from '../../src/testing/simulation/cluster/client-connections.ts'

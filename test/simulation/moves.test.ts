@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, type MapDefinition, type Troupe } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Troupe } from '../../src/entry/index.ts'
 import { sizeOf } from '../campaign.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineActor } from '../../src/index.ts'
+import { defineActor } from '../../src/entry/index.ts'
 import { sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 

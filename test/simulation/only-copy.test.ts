@@ -13,7 +13,7 @@ import {
   fixedDelay,
   type MapDefinition,
   type Troupe,
-} from '../../src/index.ts'
+} from '../../src/entry/index.ts'
 import { checkBackup } from '../../src/native/client/backup/check.ts'
 import type { Group } from '../../src/native/engine/cluster/group/group.ts'
 import { examineDirectory, giveUpDamage } from '../../src/native/engine/cluster/rescue/repair-directory.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineQueue, fixedDelay } from '../../src/index.ts'
+import { defineQueue, fixedDelay } from '../../src/entry/index.ts'
 import { quantile } from '../../src/tool/cli/command/observe/measure.ts'
 import { Scene } from './scene.ts'
 

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const strict = defineMap<string>('strict')

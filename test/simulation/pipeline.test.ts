@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { defineQueue, isTroupeError, type Troupe } from '../../src/index.ts'
-import { type ApplicationContext, type FaultKind, simulateApplication } from '../../src/simulation.ts'
+import { defineQueue, isTroupeError, type Troupe } from '../../src/entry/index.ts'
+import { type ApplicationContext, type FaultKind, simulateApplication } from '../../src/entry/simulation.ts'
 
 const quick = { lease: 3000, maxAttempts: 1000, retry: () => 200 }
 const raw = defineQueue<string>('raw', quick)

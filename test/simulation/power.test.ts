@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineMap, isTroupeError } from '../../src/index.ts'
+import { defineMap, isTroupeError } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const values = defineMap<number>('values')

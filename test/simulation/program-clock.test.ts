@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { TroupeParts } from '../../src/api/runtime/parts.ts'
 import { required } from '../../src/base/assert.ts'
-import { defineEntity, defineWorkflow, type WorkflowRun } from '../../src/index.ts'
+import { defineEntity, defineWorkflow, type WorkflowRun } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 

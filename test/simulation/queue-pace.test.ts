@@ -1,7 +1,7 @@
 /** Priorities, rates and a message's own attempts in a cluster with several shards. */
 
 import { expect, test } from 'vitest'
-import { defineQueue, type SendOptions, type TroupeQueue } from '../../src/index.ts'
+import { defineQueue, type SendOptions, type TroupeQueue } from '../../src/entry/index.ts'
 import { CORRECTED_LEVEL } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'
 

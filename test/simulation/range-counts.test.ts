@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { knownMap } from '../../src/api/data/map/definitions.ts'
-import { defineMap, type Troupe } from '../../src/index.ts'
+import { defineMap, type Troupe } from '../../src/entry/index.ts'
 import { Router } from '../../src/native/client/route/router.ts'
 import { Proposals } from '../../src/native/engine/cluster/group/proposals.ts'
 import { Scene } from './scene.ts'

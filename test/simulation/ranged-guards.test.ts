@@ -1,7 +1,7 @@
 /** Fences and leases of maps whose shards have intervals of keys. */
 
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { defineMap, type MapDefinition } from '../../src/index.ts'
+import { defineMap, type MapDefinition } from '../../src/entry/index.ts'
 import { placeOfLock } from '../../src/native/format/command/lease.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { Scene } from './scene.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap } from '../../src/index.ts'
+import { defineMap } from '../../src/entry/index.ts'
 import { History } from '../../src/testing/simulation/check/history.ts'
 import { checkLinearizable } from '../../src/testing/simulation/check/linearizability.ts'
 import { simulate } from '../../src/testing/simulation/run/simulate.ts'

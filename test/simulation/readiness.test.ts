@@ -1,7 +1,7 @@
 /** When a program is ready, and what still works while some shards are down. */
 
 import { afterEach, expect, test, vi } from 'vitest'
-import { defineMap, defineQueue, defineTopic, defineWorkflow, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, defineWorkflow, type Troupe } from '../../src/entry/index.ts'
 import { Fleet } from '../../src/testing/simulation/cluster/fleet.ts'
 import { Replica } from './replica.ts'
 import { Scene } from './scene.ts'

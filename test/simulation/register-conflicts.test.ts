@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { crdt, defineMap } from '../../src/index.ts'
+import { crdt, defineMap } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import type { Client } from '../../src/tool/cli/line/command.ts'
 import { FakeTerminal } from '../unit/tool/cli/fake-terminal.ts'

@@ -2,7 +2,7 @@
 
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, type PaxosMap } from '../../src/index.ts'
+import { defineMap, type PaxosMap } from '../../src/entry/index.ts'
 import { Paxos } from '../../src/native/engine/protocol/paxos/paxos.ts'
 import { LOSSLESS_LEVEL } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'

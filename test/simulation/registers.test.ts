@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, type PaxosMap } from '../../src/index.ts'
-import { simulate } from '../../src/simulation.ts'
+import { defineMap, type PaxosMap } from '../../src/entry/index.ts'
+import { simulate } from '../../src/entry/simulation.ts'
 import { sizeOf } from '../campaign.ts'
 import { Scene } from './scene.ts'
 

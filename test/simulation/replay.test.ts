@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineTopic, type Troupe } from '../../src/index.ts'
+import { defineTopic, type Troupe } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const HOUR = 3_600_000

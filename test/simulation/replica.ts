@@ -3,7 +3,7 @@
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
 import type { TroupeParts } from '../../src/api/runtime/parts.ts'
 import type { Millis } from '../../src/base/time.ts'
-import type { Troupe } from '../../src/index.ts'
+import type { Troupe } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import type { Scene } from './scene.ts'
 

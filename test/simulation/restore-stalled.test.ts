@@ -1,7 +1,7 @@
 /** Stalls a restoration or its cancellation at one point after the other, and lets it go on after another run. */
 
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
-import { defineMap, type MapDefinition, type Troupe, TroupeError } from '../../src/index.ts'
+import { defineMap, type MapDefinition, type Troupe, TroupeError } from '../../src/entry/index.ts'
 import { backUp, reading } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 import { PATIENT, stall, type Tool, toolOf } from './stalled-run.ts'

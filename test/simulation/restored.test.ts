@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, TroupeError } from '../../src/index.ts'
+import { defineMap, TroupeError } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const map = defineMap<number>('m')

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineQueue } from '../../src/index.ts'
+import { defineQueue } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const jobs = defineQueue<number>('jobs')

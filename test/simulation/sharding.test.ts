@@ -1,7 +1,7 @@
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, type MissingShard, type Troupe, type TroupeMap } from '../../src/index.ts'
+import { defineMap, type MissingShard, type Troupe, type TroupeMap } from '../../src/entry/index.ts'
 import { Activity } from '../../src/native/engine/cluster/node/serve/activity.ts'
 import { OPERATION } from '../../src/native/format/wire/request.ts'
 import { allocateMeters, readMeters } from '../../src/telemetry/metric/memory.ts'

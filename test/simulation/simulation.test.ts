@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { SeededRandom } from '../../src/base/random.ts'
-import { defineMap } from '../../src/index.ts'
-import { FAULTS, type FaultKind, type RareState, simulate, simulateApplication } from '../../src/simulation.ts'
+import { defineMap } from '../../src/entry/index.ts'
+import { FAULTS, type FaultKind, type RareState, simulate, simulateApplication } from '../../src/entry/simulation.ts'
 import { drawScenario } from '../../src/testing/simulation/world/scenario.ts'
 
 /** Describes the result, with the command that replays a failure. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { simulateWorkload, type WorkloadName } from '../../src/simulation.ts'
+import { simulateWorkload, type WorkloadName } from '../../src/entry/simulation.ts'
 
 const workloads: readonly WorkloadName[] = ['mixed', 'queue', 'topic']
 

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import { META_GROUP, type NodeId } from '../../src/base/identity.ts'
-import { defineMap, type Troupe } from '../../src/index.ts'
+import { defineMap, type Troupe } from '../../src/entry/index.ts'
 import type { Group } from '../../src/native/engine/cluster/group/group.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, defineQueue } from '../../src/index.ts'
+import { defineMap, defineQueue } from '../../src/entry/index.ts'
 import { EventualMaps } from '../../src/native/engine/cluster/eventual/eventual-maps.ts'
 import { Transport } from '../../src/native/engine/cluster/node/contact/transport.ts'
 import { RESERVE_NAME } from '../../src/native/engine/host/reserve.ts'

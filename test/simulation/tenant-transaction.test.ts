@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from 'vitest'
-import { defineMap, type TenantTransaction, type Troupe } from '../../src/index.ts'
+import { defineMap, type TenantTransaction, type Troupe } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
 
 const accounts = defineMap<number>('accounts', { sharding: 'directory' })

@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineTopic, type TopicDefinition } from '../../src/index.ts'
+import { defineTopic, type TopicDefinition } from '../../src/entry/index.ts'
 import { GROUP_MAP } from '../../src/native/format/command/topic.ts'
 import { HashSharding } from '../../src/native/format/sharding/hash.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'

@@ -4,7 +4,7 @@ import { afterEach, expect, test } from 'vitest'
 import type { Troupe } from '../../src/api/runtime/troupe.ts'
 import { TURN_LIMIT_MS } from '../../src/base/limit.ts'
 import type { Millis } from '../../src/base/time.ts'
-import { defineMap, defineQueue, type Transaction } from '../../src/index.ts'
+import { defineMap, defineQueue, type Transaction } from '../../src/entry/index.ts'
 import type { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { type Application, Scene, type SceneOptions } from './scene.ts'
 

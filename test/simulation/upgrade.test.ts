@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest'
 import type { NodeId } from '../../src/base/identity.ts'
-import { defineMap, defineQueue } from '../../src/index.ts'
+import { defineMap, defineQueue } from '../../src/entry/index.ts'
 import { CORRECTED_LEVEL, LEVEL } from '../../src/native/format/command/level.ts'
 import { Scene } from './scene.ts'
 

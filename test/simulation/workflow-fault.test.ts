@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../src/api/runtime/open-troupe.ts'
-import { defineMap, defineWorkflow, fixedDelay, type StepContext, type WorkflowRun } from '../../src/index.ts'
+import { defineMap, defineWorkflow, fixedDelay, type StepContext, type WorkflowRun } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'

@@ -1,7 +1,7 @@
 /** Seeds of the workload `workflows`, whose orders end in each possible way. */
 
 import { expect, test } from 'vitest'
-import { type FaultKind, simulateWorkload } from '../../src/simulation.ts'
+import { type FaultKind, simulateWorkload } from '../../src/entry/simulation.ts'
 import type { RunCall } from '../../src/testing/simulation/check/workflows.ts'
 
 test.each<[string, number, readonly FaultKind[]]>([

@@ -1,5 +1,11 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { type FaultKind, type RareState, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/simulation.ts'
+import {
+  type FaultKind,
+  type RareState,
+  simulateWorkload,
+  WORKLOADS,
+  type WorkloadName,
+} from '../../src/entry/simulation.ts'
 
 /** Describes the result, with the command that replays a failure. */
 const resultOf = (workload: string, seed: number, failure: string | undefined): string =>

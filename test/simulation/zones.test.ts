@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import type { NodeId } from '../../src/base/identity.ts'
-import { type ClusterStatus, defineMap, defineQueue, type Troupe } from '../../src/index.ts'
+import { type ClusterStatus, defineMap, defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { zoneProblems } from '../../src/tool/server/diagnosis/zones.ts'
 import { sizeOf } from '../campaign.ts'
 import { Scene, type SceneOptions } from './scene.ts'

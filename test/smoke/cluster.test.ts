@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { defineMap, defineQueue, type Troupe } from '../../src/index.ts'
+import { defineMap, defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { ProcessCluster } from '../process/cluster.ts'
 
 /** So long that no call fails only because the machine is busy. */

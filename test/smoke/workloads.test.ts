@@ -1,7 +1,7 @@
 /** One or two seeds of each workload of `npm run sim`. `test/simulation` has more. */
 
 import { describe, expect, test } from 'vitest'
-import { simulate, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/simulation.ts'
+import { simulate, simulateWorkload, WORKLOADS, type WorkloadName } from '../../src/entry/simulation.ts'
 import { compare, describeDifference, drawProgram } from '../../src/testing/simulation/run/differing.ts'
 import { simulateFounding } from '../../src/testing/simulation/run/founding.ts'
 

@@ -1,6 +1,6 @@
 import { describe, expectTypeOf, test } from 'vitest'
-import type { ActorRef, HandlersOf } from '../../src/index.ts'
-import { defineActor, defineMachine } from '../../src/index.ts'
+import type { ActorRef, HandlersOf } from '../../src/entry/index.ts'
+import { defineActor, defineMachine } from '../../src/entry/index.ts'
 
 const counter = defineActor('counter', {
   state: (first: number) => ({ n: first }),

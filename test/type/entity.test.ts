@@ -1,5 +1,5 @@
 import { expectTypeOf, test } from 'vitest'
-import { defineEntity, type EntityCalls, type EntitySelf, type TimerOptions } from '../../src/index.ts'
+import { defineEntity, type EntityCalls, type EntitySelf, type TimerOptions } from '../../src/entry/index.ts'
 
 type Self = EntitySelf<{ n: number }>
 

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, test } from 'vitest'
-import { type ErrorCode, isTroupeError, TroupeError } from '../../src/index.ts'
+import { type ErrorCode, isTroupeError, TroupeError } from '../../src/entry/index.ts'
 
 const error: unknown = new TroupeError('CONFLICT', 'taken')
 

@@ -1,6 +1,6 @@
 import { expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
-import { defineQueue, type TroupeQueue } from '../../src/index.ts'
+import { defineQueue, type TroupeQueue } from '../../src/entry/index.ts'
 import { openWorld } from '../unit/api/message/world.ts'
 
 const { troupe } = openWorld()

@@ -1,9 +1,9 @@
 import { expectTypeOf, test } from 'vitest'
-import type { TroupeMap, TroupeTopic, TroupeWith } from '../../src/index.ts'
-import type { kafka } from '../../src/kafka.ts'
-import type { postgres } from '../../src/postgres.ts'
-import type { createAdapter } from '../../src/socket.io.ts'
-import type { EventOptions } from '../../src/sse.ts'
+import type { TroupeMap, TroupeTopic, TroupeWith } from '../../src/entry/index.ts'
+import type { kafka } from '../../src/entry/kafka.ts'
+import type { postgres } from '../../src/entry/postgres.ts'
+import type { createAdapter } from '../../src/entry/socket.io.ts'
+import type { EventOptions } from '../../src/entry/sse.ts'
 
 type Accepted = Parameters<typeof createAdapter>[0]
 type Item<Options extends { readonly toEvent?: (item: never) => unknown }> = Parameters<

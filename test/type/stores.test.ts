@@ -3,7 +3,7 @@ import type { postgres } from '../../src/adapter/postgres/postgres.ts'
 import type { redis } from '../../src/adapter/redis/redis.ts'
 import type { sqs } from '../../src/adapter/sqs/sqs.ts'
 import type { TroupeWith } from '../../src/api/runtime/troupe-with.ts'
-import type { sessionStore } from '../../src/express-session.ts'
+import type { sessionStore } from '../../src/entry/express-session.ts'
 
 type Needed = Parameters<typeof sessionStore>[0]
 

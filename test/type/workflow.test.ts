@@ -14,9 +14,9 @@ import {
   type Troupe,
   type WorkflowDefinition,
   type WorkflowRun,
-} from '../../src/index.ts'
-import { postgres } from '../../src/postgres.ts'
-import { redis } from '../../src/redis.ts'
+} from '../../src/entry/index.ts'
+import { postgres } from '../../src/entry/postgres.ts'
+import { redis } from '../../src/entry/redis.ts'
 
 interface Order {
   readonly item: string

@@ -1,7 +1,7 @@
 /** Measures actors of Troupe: reads lines such as `call:1000`, and prints what an operation costs. */
 
 import { createInterface } from 'node:readline'
-import { defineActor, defineDynamicSupervisor, memoryDriver, open } from '../../../dist/index.js'
+import { defineActor, defineDynamicSupervisor, memoryDriver, open } from '../../../dist/entry/index.js'
 
 const troupe = await open({ driver: memoryDriver() })
 const NO_LIMIT = { timeout: Number.POSITIVE_INFINITY }
@@ -10,10 +10,10 @@ const BATCH = 1_000
 const RING = 1_000
 
 /** @typedef {{ readonly left: number }} Message */
-/** @typedef {import('../../../dist/index.js').ActorRef} ActorRef */
+/** @typedef {import('../../../dist/entry/index.js').ActorRef} ActorRef */
 /**
  * @template Message
- * @typedef {import('../../../dist/index.js').ProcessSelf<Message>} ProcessSelf
+ * @typedef {import('../../../dist/entry/index.js').ProcessSelf<Message>} ProcessSelf
  */
 
 /** Actors that pass a message around. */

@@ -7,7 +7,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { defineActor, open } from '../../../dist/index.js'
+import { defineActor, open } from '../../../dist/entry/index.js'
 
 const counter = defineActor('counter', {
   state: () => ({ n: 0 }),
@@ -19,7 +19,7 @@ const counter = defineActor('counter', {
   },
 })
 
-/** @param {import('../../../dist/index.js').Troupe} troupe */
+/** @param {import('../../../dist/entry/index.js').Troupe} troupe */
 const start = (troupe) => troupe.spawn(counter)
 
 async function serve() {

@@ -2,7 +2,7 @@
 
 import { built } from '../../harness/built.mjs'
 
-/** @type {[typeof import('../../../src/index.ts'), typeof import('../../../src/postgres.ts')]} */
+/** @type {[typeof import('../../../src/entry/index.ts'), typeof import('../../../src/entry/postgres.ts')]} */
 const [{ open, defineEntity, defineQueue, defineWorkflow }, { postgres }] = await Promise.all([
   built('index'),
   built('postgres'),

@@ -12,7 +12,7 @@ const PATIENT = { timeout: 60_000 }
 
 /** @param {string} address */
 export async function connect(address) {
-  /** @type {[typeof import('../../../src/index.ts'), typeof import('../../../src/postgres.ts')]} */
+  /** @type {[typeof import('../../../src/entry/index.ts'), typeof import('../../../src/entry/postgres.ts')]} */
   const [{ open, defineQueue }, { postgres }] = await Promise.all([built('index'), built('postgres')])
   const driver = postgres(address)
   await driver.connect?.({ timeout: 30_000 })

@@ -15,7 +15,7 @@ export function serve(site) {
 
 /** @param {string} address */
 export async function connect(address) {
-  /** @type {typeof import('../../../src/postgres.ts')} */
+  /** @type {typeof import('../../../src/entry/postgres.ts')} */
   const { postgres } = await built('postgres')
   const driver = postgres(address)
   // Wait for the server, which has only just been started.

@@ -20,15 +20,15 @@ export async function serve(site) {
   return { dataDir: site.folder(name) }
 }
 
-/** @typedef {typeof import('../../../src/index.ts')} Api */
-/** @typedef {import('../../../src/index.ts').WorkflowDefinition<number, number>} Counting */
+/** @typedef {typeof import('../../../src/entry/index.ts')} Api */
+/** @typedef {import('../../../src/entry/index.ts').WorkflowDefinition<number, number>} Counting */
 
 /** @param {Place} place */
 export function connect(place) {
   return countOn(({ open }, workflows) => open({ ...place, workflows }))
 }
 
-/** @param {(api: Api, workflows: Counting[]) => Promise<Pick<import('../../../src/index.ts').Troupe, 'workflow'>>} open */
+/** @param {(api: Api, workflows: Counting[]) => Promise<Pick<import('../../../src/entry/index.ts').Troupe, 'workflow'>>} open */
 export async function countOn(open) {
   /** @type {Api} */
   const api = await built('index')

@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import type { FacetDriver } from '../../../src/contract/contract.ts'
-import { defineMap, defineQueue, defineTopic, open } from '../../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, open } from '../../../src/entry/index.ts'
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'

@@ -12,7 +12,7 @@ import {
   type QueueDefinition,
   TroupeError,
   type WorkflowRun,
-} from '../../../src/index.ts'
+} from '../../../src/entry/index.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
 import { all, closeAll, type Engine, engineOf, type Kind, MigratingTerminal, migrate, PATIENT } from './stage.ts'

@@ -17,7 +17,7 @@ import {
   defineWorkflow,
   open,
   type Troupe,
-} from '../../../src/index.ts'
+} from '../../../src/entry/index.ts'
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'

@@ -14,7 +14,7 @@ import {
   open,
   type Troupe,
   TroupeError,
-} from '../../../src/index.ts'
+} from '../../../src/entry/index.ts'
 
 const [stock, jobs, news] = [defineMap('stock'), defineQueue('jobs'), defineTopic('news')]
 const never = (): Promise<never> => new Promise(() => {})

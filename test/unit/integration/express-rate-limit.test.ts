@@ -3,7 +3,7 @@ import express from 'express'
 import { type Options, rateLimit } from 'express-rate-limit'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { rateLimitStore, type StoreOptions } from '../../../src/express-rate-limit.ts'
+import { rateLimitStore, type StoreOptions } from '../../../src/entry/express-rate-limit.ts'
 import { ODD_KEYS, pass, serve, twoPrograms } from './store-scene.ts'
 import { Visitor } from './visitor.ts'
 

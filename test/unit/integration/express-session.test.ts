@@ -3,7 +3,7 @@ import express, { type ErrorRequestHandler } from 'express'
 import session, { type CookieOptions } from 'express-session'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { type SessionStoreOptions, sessionStore } from '../../../src/express-session.ts'
+import { type SessionStoreOptions, sessionStore } from '../../../src/entry/express-session.ts'
 import { pass, Stop, serve, twoPrograms } from './store-scene.ts'
 import { Visitor } from './visitor.ts'
 

@@ -2,7 +2,7 @@ import rateLimit, { type RateLimitPluginOptions } from '@fastify/rate-limit'
 import fastify, { type FastifyInstance } from 'fastify'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { rateLimitStore } from '../../../src/fastify-rate-limit.ts'
+import { rateLimitStore } from '../../../src/entry/fastify-rate-limit.ts'
 import { pass, twoPrograms } from './store-scene.ts'
 
 /** Without a Troupe, the application has the plugin's own store. */

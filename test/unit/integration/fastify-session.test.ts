@@ -3,7 +3,7 @@ import session from '@fastify/session'
 import fastify from 'fastify'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { sessionStore } from '../../../src/fastify-session.ts'
+import { sessionStore } from '../../../src/entry/fastify-session.ts'
 import { pass, Stop, serve, twoPrograms } from './store-scene.ts'
 import { Visitor } from './visitor.ts'
 

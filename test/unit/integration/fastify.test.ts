@@ -2,8 +2,8 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import Fastify, { type FastifyInstance } from 'fastify'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { type TroupePluginOptions, troupePlugin } from '../../../src/fastify.ts'
-import { defineMap, defineQueue, memoryDriver, open, type Troupe } from '../../../src/index.ts'
+import { type TroupePluginOptions, troupePlugin } from '../../../src/entry/fastify.ts'
+import { defineMap, defineQueue, memoryDriver, open, type Troupe } from '../../../src/entry/index.ts'
 import { gate } from './gate.ts'
 
 const emails = defineQueue<string>('emails')

@@ -5,9 +5,9 @@ import express from 'express'
 import Fastify from 'fastify'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { required } from '../../../src/base/assert.ts'
-import { troupeConsole, troupePlugin } from '../../../src/fastify.ts'
-import { type Authorized, createHandler, type HandlerOptions } from '../../../src/http.ts'
-import { defineMap, defineQueue, memoryDriver, open, type Troupe } from '../../../src/index.ts'
+import { troupeConsole, troupePlugin } from '../../../src/entry/fastify.ts'
+import { type Authorized, createHandler, type HandlerOptions } from '../../../src/entry/http.ts'
+import { defineMap, defineQueue, memoryDriver, open, type Troupe } from '../../../src/entry/index.ts'
 
 const prices = defineMap<unknown>('prices')
 const TEA = '/api/value?map=prices&key=tea'

@@ -1,7 +1,7 @@
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import { Keyv } from 'keyv'
 import * as vitest from 'vitest'
-import { keyvStore } from '../../../src/keyv.ts'
+import { keyvStore } from '../../../src/entry/keyv.ts'
 import { memoryDriver } from '../../../src/platform/memory.ts'
 import { open } from '../../../src/platform/open.ts'
 

@@ -2,7 +2,7 @@ import { createCache } from 'cache-manager'
 import { Keyv, type KeyvOptions } from 'keyv'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { keyvStore } from '../../../src/keyv.ts'
+import { keyvStore } from '../../../src/entry/keyv.ts'
 import { ODD_KEYS, pass, twoPrograms } from './store-scene.ts'
 
 function keyvOf(troupe: Troupe, options: KeyvOptions = {}): Keyv {

@@ -5,7 +5,7 @@ import { All, Controller, Get, Inject, Module, type ModuleMetadata, Req, Res, ty
 import { NestFactory, REQUEST } from '@nestjs/core'
 import { HealthCheckService, TerminusModule } from '@nestjs/terminus'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createHandler } from '../../../src/http.ts'
+import { createHandler } from '../../../src/entry/http.ts'
 import {
   defineMap,
   defineQueue,
@@ -16,7 +16,7 @@ import {
   open,
   type QueueMessage,
   type Troupe,
-} from '../../../src/index.ts'
+} from '../../../src/entry/index.ts'
 import {
   handleToken,
   InjectHandle,
@@ -25,7 +25,7 @@ import {
   TroupeHealthIndicator,
   TroupeModule,
   Work,
-} from '../../../src/nestjs.ts'
+} from '../../../src/entry/nestjs.ts'
 import { gate } from './gate.ts'
 
 const emails = defineQueue<string>('emails')

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type RateLimiterAbstract, RateLimiterMemory, RateLimiterRes, RateLimiterUnion } from 'rate-limiter-flexible'
 import { expect, onTestFinished, test } from 'vitest'
-import { open } from '../../../src/index.ts'
-import { rateLimiter } from '../../../src/rate-limiter-flexible.ts'
+import { open } from '../../../src/entry/index.ts'
+import { rateLimiter } from '../../../src/entry/rate-limiter-flexible.ts'
 import { ODD_KEYS, pass, twoPrograms } from './store-scene.ts'
 
 const RULE = { points: 3, duration: 10 }

@@ -3,7 +3,7 @@ import { createStorage, type Storage } from 'unstorage'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
 import { TroupeError } from '../../../src/base/error.ts'
-import { type UnstorageOptions, unstorageDriver } from '../../../src/unstorage.ts'
+import { type UnstorageOptions, unstorageDriver } from '../../../src/entry/unstorage.ts'
 import { pass, twoPrograms } from './store-scene.ts'
 
 function storageOf(troupe: Troupe, options: UnstorageOptions = {}): Storage {

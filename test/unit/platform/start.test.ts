@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { defineEntity, defineMap, defineQueue, memoryDriver, openNow, TroupeError } from '../../../src/index.ts'
+import { defineEntity, defineMap, defineQueue, memoryDriver, openNow, TroupeError } from '../../../src/entry/index.ts'
 import { storeMap } from '../../../src/integration/store/store-map.ts'
 
 const [stock, jobs] = [defineMap('stock'), defineQueue<number>('jobs')]

@@ -1,6 +1,6 @@
 /** Workflows for the tests of the tools. */
 
-import { defineQuery, defineUpdate, defineWorkflow, fixedDelay } from '../../../src/index.ts'
+import { defineQuery, defineUpdate, defineWorkflow, fixedDelay } from '../../../src/entry/index.ts'
 
 /** Charges at the second attempt, waits for a signal, and returns its input and the signal's value. */
 export const order = defineWorkflow(

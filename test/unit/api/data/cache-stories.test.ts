@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { createTroupe } from '../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../src/base/random.ts'
 import { counterBytes } from '../../../../src/contract/convention/counter.ts'
-import { defineMap, defineQueue, type RememberOptions } from '../../../../src/index.ts'
+import { defineMap, defineQueue, type RememberOptions } from '../../../../src/entry/index.ts'
 import { openWorld, settle } from '../message/world.ts'
 import { held, keysOf, STORIES } from './cache-stories.ts'
 

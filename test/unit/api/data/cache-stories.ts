@@ -1,7 +1,7 @@
 /** The promises of `remember`, `limit` and rate limits, as two programs on any engine must find them. */
 
 import { expect } from 'vitest'
-import { defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../../../src/index.ts'
+import { defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../../../src/entry/index.ts'
 
 export interface Stage {
   readonly one: Troupe

@@ -11,7 +11,7 @@ import {
   defineWorkflow,
   type Troupe,
   type WorkflowRun,
-} from '../../../../src/index.ts'
+} from '../../../../src/entry/index.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import { Money } from '../../base/value/money.ts'
 import { type EntityWorld, openWorld } from '../entity/world.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { fixedDelay } from '../../../../src/api/message/retry.ts'
-import { defineEntity, defineQueue } from '../../../../src/index.ts'
+import { defineEntity, defineQueue } from '../../../../src/entry/index.ts'
 import { openWorld } from './world.ts'
 
 /** An account whose payments fail at first. */

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest'
 import type { Transactions } from '../../../../src/contract/contract.ts'
-import { defineMap, defineWorkflow, type StandardSchema, type Transaction } from '../../../../src/index.ts'
+import { defineMap, defineWorkflow, type StandardSchema, type Transaction } from '../../../../src/entry/index.ts'
 import { ISOLATION_CASES, scanBusyRange } from '../../../isolation-cases.ts'
 import { openWorld } from '../entity/world.ts'
 

@@ -11,7 +11,7 @@ import {
   defineTopic,
   open,
   type Troupe,
-} from '../../../../src/index.ts'
+} from '../../../../src/entry/index.ts'
 
 /** Notes the async context in which the application's code runs for this user. */
 type See = (user: unknown) => void

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { defineActor, defineQueue, memoryDriver, open, type Troupe } from '../../../../src/index.ts'
+import { defineActor, defineQueue, memoryDriver, open, type Troupe } from '../../../../src/entry/index.ts'
 
 /** The members of `Troupe` in version 0.2.0. */
 const RELEASED = `activateVersion actors barrier campaign changeMoves close drain entities entity events findActors

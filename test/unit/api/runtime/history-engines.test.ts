@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { Messages } from '../../../../src/contract/contract.ts'
-import { defineQueue } from '../../../../src/index.ts'
+import { defineQueue } from '../../../../src/entry/index.ts'
 import { memoryDriver } from '../../../../src/testing/memory/memory.ts'
 import { all } from '../../../job-cases.ts'
 import { planCron } from '../message/world.ts'

@@ -5,7 +5,7 @@ import { mailOf } from '../../../../src/api/workflow/history/mail.ts'
 import { LATEST_MS, LONGEST_MS } from '../../../../src/base/argument.ts'
 import { TTL_LIMIT_MS } from '../../../../src/base/limit.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
-import { defineMap, defineWorkflow, type Troupe, type WorkflowRun } from '../../../../src/index.ts'
+import { defineMap, defineWorkflow, type Troupe, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { all, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

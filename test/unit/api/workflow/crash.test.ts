@@ -9,7 +9,7 @@ import {
   type StepContext,
   TroupeError,
   type WorkflowRun,
-} from '../../../../src/index.ts'
+} from '../../../../src/entry/index.ts'
 import { all, DAY, failing, never, Stage } from './stage.ts'
 
 const counts = defineMap<number>('counts')

@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import { SeededRandom } from '../../../../src/base/random.ts'
-import { defineQuery, defineWorkflow } from '../../../../src/index.ts'
+import { defineQuery, defineWorkflow } from '../../../../src/entry/index.ts'
 import { DAY, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -9,7 +9,7 @@ import {
   type RunListOptions,
   type RunSummary,
   type WorkflowRun,
-} from '../../../../src/index.ts'
+} from '../../../../src/entry/index.ts'
 import { all, DAY, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

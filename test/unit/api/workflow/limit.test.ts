@@ -1,7 +1,13 @@
 /** The limits of runs and steps, and the limits that steps meet. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineWorkflow, fixedDelay, type WorkflowOptions } from '../../../../src/index.ts'
+import {
+  defineMap,
+  defineQueue,
+  defineWorkflow,
+  fixedDelay,
+  type WorkflowOptions,
+} from '../../../../src/entry/index.ts'
 import { all, DAY, failing, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

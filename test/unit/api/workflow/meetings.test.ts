@@ -4,7 +4,13 @@ import { beforeEach, expect, test } from 'vitest'
 import { decodeHead, encodeHead } from '../../../../src/api/workflow/history/head.ts'
 import { readRecords, writeRecord } from '../../../../src/api/workflow/history/record.ts'
 import { ByteWriter } from '../../../../src/base/binary/bytes.ts'
-import { defineQuery, defineUpdate, defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/index.ts'
+import {
+  defineQuery,
+  defineUpdate,
+  defineWorkflow,
+  TroupeError,
+  type WorkflowRun,
+} from '../../../../src/entry/index.ts'
 import { all, DAY, failing, HOUR, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -3,7 +3,7 @@
 import { beforeEach, expect, test } from 'vitest'
 import { INDEX } from '../../../../src/api/workflow/history/index-entry.ts'
 import { ValueCodec } from '../../../../src/base/value/codec.ts'
-import { defineQuery, defineUpdate, defineWorkflow, type Troupe, TroupeError } from '../../../../src/index.ts'
+import { defineQuery, defineUpdate, defineWorkflow, type Troupe, TroupeError } from '../../../../src/entry/index.ts'
 import { openWorld, replacing } from '../entity/world.ts'
 import { all, never, Stage } from './stage.ts'
 

@@ -1,7 +1,7 @@
 /** Cancels, kills, resumes and forks runs at awkward moments. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { defineMap, defineWorkflow, fixedDelay, type WorkflowRun } from '../../../../src/index.ts'
+import { defineMap, defineWorkflow, fixedDelay, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { aborted, all, DAY, failing, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -1,7 +1,7 @@
 /** Patterns that need no polling. The workflow of each has at most 15 lines. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { defineQuery, defineUpdate, defineWorkflow, type WorkflowRun } from '../../../../src/index.ts'
+import { defineQuery, defineUpdate, defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { all, DAY, HOUR, never, Stage } from './stage.ts'
 
 let stage: Stage

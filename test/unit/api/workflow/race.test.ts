@@ -1,7 +1,7 @@
 /** Races, and the other combinators of promises. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { defineWorkflow, type WorkflowRun } from '../../../../src/index.ts'
+import { defineWorkflow, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { aborted, DAY, failing, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -10,7 +10,7 @@ import { Draft } from '../../../../src/api/workflow/history/draft.ts'
 import { History } from '../../../../src/api/workflow/history/history.ts'
 import type { RunStore } from '../../../../src/api/workflow/history/store.ts'
 import { RunValues } from '../../../../src/api/workflow/history/values.ts'
-import { defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/index.ts'
+import { defineWorkflow, TroupeError, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { failing, HOUR, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -2,7 +2,7 @@
 
 import { beforeEach, describe, expect, test } from 'vitest'
 import * as z from 'zod'
-import { defineMap, defineWorkflow, fixedDelay, type WorkflowRun } from '../../../../src/index.ts'
+import { defineMap, defineWorkflow, fixedDelay, type WorkflowRun } from '../../../../src/entry/index.ts'
 import { all, failing, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -1,7 +1,13 @@
 /** Seventeen situations that users of other workflow systems ran into. */
 
 import { beforeEach, expect, test } from 'vitest'
-import { defineWorkflow, fixedDelay, type RunSummary, TroupeError, type WorkflowRun } from '../../../../src/index.ts'
+import {
+  defineWorkflow,
+  fixedDelay,
+  type RunSummary,
+  TroupeError,
+  type WorkflowRun,
+} from '../../../../src/entry/index.ts'
 import { aborted, all, DAY, failing, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

@@ -2,7 +2,7 @@
 
 import type { WorkflowDefinition } from '../../../../src/api/workflow/definition/workflow.ts'
 import type { Transactions } from '../../../../src/contract/contract.ts'
-import type { RunHandle, RunState, Troupe } from '../../../../src/index.ts'
+import type { RunHandle, RunState, Troupe } from '../../../../src/entry/index.ts'
 import type { LogEvent } from '../../../../src/telemetry/log/event.ts'
 import { Log } from '../../../../src/telemetry/log/log.ts'
 import { type EntityWorld, openWorld, replacing } from '../entity/world.ts'

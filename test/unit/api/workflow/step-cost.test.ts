@@ -1,7 +1,7 @@
 /** The cost of a step, in calls of the driver and in bytes, early and late in a long run. */
 
 import { expect, test } from 'vitest'
-import { defineWorkflow } from '../../../../src/index.ts'
+import { defineWorkflow } from '../../../../src/entry/index.ts'
 import { openWorld } from '../entity/world.ts'
 
 const STEPS = 10_000

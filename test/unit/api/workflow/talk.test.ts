@@ -2,7 +2,13 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import * as z from 'zod'
-import { defineQuery, defineUpdate, defineWorkflow, type RunListOptions, TroupeError } from '../../../../src/index.ts'
+import {
+  defineQuery,
+  defineUpdate,
+  defineWorkflow,
+  type RunListOptions,
+  TroupeError,
+} from '../../../../src/entry/index.ts'
 import { all, failing, never, Stage, statesOf } from './stage.ts'
 
 let stage: Stage

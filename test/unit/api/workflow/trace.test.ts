@@ -1,7 +1,7 @@
 /** The spans of workflows. */
 
 import { expect, test } from 'vitest'
-import { defineQueue, defineWorkflow, fixedDelay } from '../../../../src/index.ts'
+import { defineQueue, defineWorkflow, fixedDelay } from '../../../../src/entry/index.ts'
 import type { SpanRecord } from '../../../../src/telemetry/span.ts'
 import { openWorld } from '../entity/world.ts'
 

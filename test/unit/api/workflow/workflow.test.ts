@@ -8,7 +8,7 @@ import {
   fixedDelay,
   TroupeError,
   type WorkflowRun,
-} from '../../../../src/index.ts'
+} from '../../../../src/entry/index.ts'
 import { type EntityWorld, openWorld, replacing } from '../entity/world.ts'
 
 let world: EntityWorld

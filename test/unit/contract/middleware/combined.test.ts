@@ -4,7 +4,7 @@ import { defineQueue } from '../../../../src/api/message/queue.ts'
 import { TroupeError } from '../../../../src/base/error.ts'
 import type { FacetDriver } from '../../../../src/contract/contract.ts'
 import { combineDrivers } from '../../../../src/contract/middleware/combined.ts'
-import { memoryDriver } from '../../../../src/driver.ts'
+import { memoryDriver } from '../../../../src/entry/driver.ts'
 import { open } from '../../../../src/platform/open.ts'
 
 test('a Troupe with several drivers gets the outcome of an operation from the driver that has carried it out', async () => {

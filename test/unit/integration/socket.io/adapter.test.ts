@@ -1,8 +1,8 @@
 import { once } from 'node:events'
 import { Server } from 'socket.io'
 import { describe, expect, test, vi } from 'vitest'
-import { defineQueue, defineTopic, TroupeError } from '../../../../src/index.ts'
-import { createAdapter } from '../../../../src/socket.io.ts'
+import { defineQueue, defineTopic, TroupeError } from '../../../../src/entry/index.ts'
+import { createAdapter } from '../../../../src/entry/socket.io.ts'
 import { Client, Line, opened, serverOn } from './servers.ts'
 
 /** Three servers with one client each. */

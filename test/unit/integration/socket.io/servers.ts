@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net'
 import { Server, type ServerOptions, type Socket } from 'socket.io'
 import { type Socket as ClientSocket, io as connectTo } from 'socket.io-client'
 import { onTestFinished } from 'vitest'
-import { memoryDriver, open, type TopicDefinition, type Troupe, type TroupeTopic } from '../../../../src/index.ts'
-import { type AdapterOptions, createAdapter } from '../../../../src/socket.io.ts'
+import { memoryDriver, open, type TopicDefinition, type Troupe, type TroupeTopic } from '../../../../src/entry/index.ts'
+import { type AdapterOptions, createAdapter } from '../../../../src/entry/socket.io.ts'
 
 type SharedTroupe = Pick<Troupe, 'topic' | 'map' | 'signal'>
 

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import type { ServerOptions } from 'socket.io'
 import { describe, expect, test, vi } from 'vitest'
-import { defineMap } from '../../../../src/index.ts'
+import { defineMap } from '../../../../src/entry/index.ts'
 import { Client, Line, opened, serverOn } from './servers.ts'
 
 const RECOVERY = { connectionStateRecovery: {} }

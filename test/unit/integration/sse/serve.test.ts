@@ -5,8 +5,8 @@ import type { AddressInfo, Server as NetServer } from 'node:net'
 import express from 'express'
 import fastify from 'fastify'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { defineTopic, memoryDriver, open } from '../../../../src/index.ts'
-import { type EventReply, serveEvents } from '../../../../src/sse.ts'
+import { defineTopic, memoryDriver, open } from '../../../../src/entry/index.ts'
+import { type EventReply, serveEvents } from '../../../../src/entry/sse.ts'
 import { EventClient, reset, resuming } from './client.ts'
 
 type Serve = (response: EventReply) => Promise<void>

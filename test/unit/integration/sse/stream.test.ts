@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap, defineTopic, memoryDriver, open, type Troupe, TroupeError } from '../../../../src/index.ts'
-import { type EventOptions, eventsResponse, type Followable, type ServerEvent } from '../../../../src/sse.ts'
+import { defineMap, defineTopic, memoryDriver, open, type Troupe, TroupeError } from '../../../../src/entry/index.ts'
+import { type EventOptions, eventsResponse, type Followable, type ServerEvent } from '../../../../src/entry/sse.ts'
 import { EventClient, reset, resuming } from './client.ts'
 
 const news = defineTopic('news', { partitions: 4 })

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { defineMap, defineQueue, defineTopic, memoryDriver, open, type Troupe } from '../../../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, memoryDriver, open, type Troupe } from '../../../../src/entry/index.ts'
 
 let troupe: Troupe
 beforeEach(async () => {

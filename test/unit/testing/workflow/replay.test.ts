@@ -1,8 +1,8 @@
 /** `replayRuns` tells whether new code fits the stored runs. */
 
 import { beforeAll, expect, test } from 'vitest'
-import { defineWorkflow, type Troupe, type WorkflowRun } from '../../../../src/index.ts'
-import { replayRuns, saveRuns } from '../../../../src/simulation.ts'
+import { defineWorkflow, type Troupe, type WorkflowRun } from '../../../../src/entry/index.ts'
+import { replayRuns, saveRuns } from '../../../../src/entry/simulation.ts'
 import { openWorld } from '../../api/entity/world.ts'
 
 let executed = 0

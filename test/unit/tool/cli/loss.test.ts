@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineQueue } from '../../../../src/index.ts'
+import { defineQueue } from '../../../../src/entry/index.ts'
 import { FakeTerminal } from './fake-terminal.ts'
 
 test('`troupe queue send` refuses options that could only lose messages, and JSON that is too deep', async () => {

@@ -11,7 +11,7 @@ import {
   type MapOptions,
   type Troupe,
   type TroupeMap,
-} from '../../../../../src/index.ts'
+} from '../../../../../src/entry/index.ts'
 import { allocateMeters } from '../../../../../src/telemetry/metric/memory.ts'
 import { Meters } from '../../../../../src/telemetry/metric/meters.ts'
 import { openWorld, settle, type World } from '../../message/world.ts'

@@ -8,7 +8,7 @@ import {
   open,
   type Troupe,
   type YjsDraft,
-} from '../../../../../src/index.ts'
+} from '../../../../../src/entry/index.ts'
 
 let troupe: Troupe
 let pages: CrdtMap<Y.Doc, YjsDraft<Y.Doc>>

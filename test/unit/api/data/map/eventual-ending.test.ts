@@ -5,7 +5,7 @@ import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import { standing } from '../../../../../src/call/standing.ts'
 import type { EventualMaps } from '../../../../../src/contract/contract.ts'
-import { crdt, defineMap, open, memoryDriver as realDriver, type Troupe } from '../../../../../src/index.ts'
+import { crdt, defineMap, open, memoryDriver as realDriver, type Troupe } from '../../../../../src/entry/index.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
 

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { z } from 'zod'
-import { crdt, defineMap, memoryDriver, open, type Troupe } from '../../../../../src/index.ts'
+import { crdt, defineMap, memoryDriver, open, type Troupe } from '../../../../../src/entry/index.ts'
 
 let troupe: Troupe
 

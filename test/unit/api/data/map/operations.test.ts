@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
 import type { FacetDriver } from '../../../../../src/contract/contract.ts'
-import { defineMap } from '../../../../../src/index.ts'
+import { defineMap } from '../../../../../src/entry/index.ts'
 import { memoryDriver } from '../../../../../src/testing/memory/memory.ts'
 import { EventQueue } from '../../../../../src/testing/simulation/world/event-queue.ts'
 

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, expectTypeOf, test } from 'vitest'
 import { z } from 'zod'
 import { checkStrongMap } from '../../../../../src/api/data/name.ts'
-import { defineMap, memoryDriver, open, type PaxosMap, type Troupe } from '../../../../../src/index.ts'
+import { defineMap, memoryDriver, open, type PaxosMap, type Troupe } from '../../../../../src/entry/index.ts'
 
 const flags = defineMap<string>('flags', { consensus: 'paxos' })
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { z } from 'zod'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { defineQueue, type HistoryOptions, type QueueOptions } from '../../../../../src/index.ts'
+import { defineQueue, type HistoryOptions, type QueueOptions } from '../../../../../src/entry/index.ts'
 import { all, testJobs } from '../../../../job-cases.ts'
 import { openWorld } from '../world.ts'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineQueue, fixedDelay, type SendOptions } from '../../../../../src/index.ts'
+import { defineQueue, fixedDelay, type SendOptions } from '../../../../../src/entry/index.ts'
 import { openWorld } from '../world.ts'
 
 const jobs = defineQueue<string>('jobs', {

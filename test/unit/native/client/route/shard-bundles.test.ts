@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { defineQueue, type QueueOptions } from '../../../../../src/api/message/queue.ts'
 import type { TroupeError } from '../../../../../src/base/error.ts'
-import { defineMap } from '../../../../../src/index.ts'
+import { defineMap } from '../../../../../src/entry/index.ts'
 import { Activity } from '../../../../../src/native/engine/cluster/node/serve/activity.ts'
 import { COMMAND } from '../../../../../src/native/format/command/command.ts'
 import { marksCommand } from '../../../../../src/native/format/command/mark.ts'

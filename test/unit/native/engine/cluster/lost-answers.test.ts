@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import type { SeededRandom } from '../../../../../src/base/random.ts'
-import { defineMap, defineQueue, defineTopic, isTroupeError } from '../../../../../src/index.ts'
+import { defineMap, defineQueue, defineTopic, isTroupeError } from '../../../../../src/entry/index.ts'
 import { TestCluster } from './cluster.ts'
 
 const IDS = 10_000

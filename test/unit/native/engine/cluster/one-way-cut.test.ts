@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../../../../src/base/identity.ts'
-import { isTroupeError } from '../../../../../src/index.ts'
+import { isTroupeError } from '../../../../../src/entry/index.ts'
 import { TestCluster } from './cluster.ts'
 
 const NAMES = ['n1', 'n2', 'n3', 'n4', 'n5'] as NodeId[]

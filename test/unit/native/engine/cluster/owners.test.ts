@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
 import { META_GROUP, type NodeId } from '../../../../../src/base/identity.ts'
-import { defineMap, isTroupeError, type Troupe } from '../../../../../src/index.ts'
+import { defineMap, isTroupeError, type Troupe } from '../../../../../src/entry/index.ts'
 import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { TestCluster } from './cluster.ts'

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { createTroupe } from '../../../../../src/api/runtime/open-troupe.ts'
-import { defineMap } from '../../../../../src/index.ts'
+import { defineMap } from '../../../../../src/entry/index.ts'
 import { TestCluster } from './cluster.ts'
 
 const values = defineMap<number>('values')

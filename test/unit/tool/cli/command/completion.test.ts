@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineMap, defineQueue } from '../../../../../src/index.ts'
+import { defineMap, defineQueue } from '../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../fake-terminal.ts'
 
 test.each([

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import { TroupeError } from '../../../../../src/base/error.ts'
-import { defineMap } from '../../../../../src/index.ts'
+import { defineMap } from '../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../fake-terminal.ts'
 
 /** A terminal whose cluster has the map `users` and the members n1 and n2. */

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
 import { SeededRandom } from '../../../../../src/base/random.ts'
-import { defineWorkflow, TroupeError } from '../../../../../src/index.ts'
+import { defineWorkflow, TroupeError } from '../../../../../src/entry/index.ts'
 import { type EntityWorld, openWorld } from '../../../api/entity/world.ts'
 import { changedOrder, order, refunding, voucher } from '../../workflows.ts'
 import { FakeTerminal } from '../fake-terminal.ts'

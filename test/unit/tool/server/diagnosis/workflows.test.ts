@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest'
 import type { Troupe } from '../../../../../src/api/runtime/troupe.ts'
-import { defineWorkflow } from '../../../../../src/index.ts'
+import { defineWorkflow } from '../../../../../src/entry/index.ts'
 import { diagnose } from '../../../../../src/tool/server/diagnosis/diagnosis.ts'
 import { findRunProblems } from '../../../../../src/tool/server/diagnosis/workflows.ts'
 import { type EntityWorld, openWorld, replacing } from '../../../api/entity/world.ts'

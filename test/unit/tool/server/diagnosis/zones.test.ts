@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ClusterStatus } from '../../../../../src/index.ts'
+import type { ClusterStatus } from '../../../../../src/entry/index.ts'
 import { findProblems } from '../../../../../src/tool/server/diagnosis/problems.ts'
 
 /** The problems of a cluster with a node for each letter, which is its zone, and one shard that depends on the zone a. */

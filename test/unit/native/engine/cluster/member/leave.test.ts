@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { NodeId } from '../../../../../../src/base/identity.ts'
 import type { MemberChange } from '../../../../../../src/contract/model/member.ts'
-import { defineMap } from '../../../../../../src/index.ts'
+import { defineMap } from '../../../../../../src/entry/index.ts'
 import { begin, membersOf, settled, troupeOf, until } from './operator.ts'
 
 test('nodes that leave together stay members until the new ones have their eventually consistent maps', {

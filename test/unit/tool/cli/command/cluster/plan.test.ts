@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { ChangeMovesOptions, ClusterStatus, MovePlan } from '../../../../../../src/index.ts'
+import type { ChangeMovesOptions, ClusterStatus, MovePlan } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 const PLAN: MovePlan = {

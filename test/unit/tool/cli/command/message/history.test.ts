@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineQueue } from '../../../../../../src/index.ts'
+import { defineQueue } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 const withoutTimeAndId = (line: string): readonly string[] => line.split('\t').slice(2)

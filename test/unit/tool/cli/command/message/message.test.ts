@@ -1,7 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { describe, expect, test } from 'vitest'
-import { defineQueue, defineTopic, fixedDelay } from '../../../../../../src/index.ts'
+import { defineQueue, defineTopic, fixedDelay } from '../../../../../../src/entry/index.ts'
 import { run } from '../../../../../../src/tool/cli/run.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 

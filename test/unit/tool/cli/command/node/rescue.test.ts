@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { lostValue } from '../../../../../../src/base/value/lost-value.ts'
-import { defineMap, open, type Troupe } from '../../../../../../src/index.ts'
+import { defineMap, open, type Troupe } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 const texts = defineMap<string>('texts')

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { defineMap } from '../../../../../../src/index.ts'
+import { defineMap } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 async function read(stdin: string, flags: string, kind = 'queue') {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { defineMap, defineQueue, defineTopic } from '../../../../../../src/index.ts'
+import { defineMap, defineQueue, defineTopic } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 const VALUES: readonly unknown[] = [

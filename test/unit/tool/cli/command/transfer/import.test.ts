@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { afterAll, describe, expect, test } from 'vitest'
-import { defineMap, defineQueue } from '../../../../../../src/index.ts'
+import { defineMap, defineQueue } from '../../../../../../src/entry/index.ts'
 import { FakeTerminal } from '../../fake-terminal.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'troupe-import-'))

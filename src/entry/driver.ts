@@ -1,0 +1,27 @@
+/** `troupe/driver`: what the author of a driver needs: the contract, a readable specification of it, and its conformance suite. */
+
+export type { CodedError, ErrorCode, ErrorDetails, IfAnyError, Outcome } from '../base/error.ts'
+export { isTroupeError, TroupeError } from '../base/error.ts'
+export type { DetailsByCode } from '../base/error-details.ts'
+export type { Millis, WallMillis } from '../base/time.ts'
+export type * from '../contract/contract.ts'
+export { memoryDriver } from '../platform/memory.ts'
+export type { LogEvent, LogLevel, LogReport } from '../telemetry/log/event.ts'
+export type { LogQuery, StoredEvent } from '../telemetry/log/store.ts'
+export type * from '../telemetry/node/facts.ts'
+export type {
+  ConformanceCase,
+  ConformanceContext,
+  TimedConformanceCase,
+  TimedConformanceContext,
+} from '../testing/conformance/first.ts'
+export {
+  keyValueConformance,
+  leaseConformance,
+  queueConformance,
+  topicConformance,
+} from '../testing/conformance/first.ts'
+export type { Lack, OptionalMethod } from '../testing/conformance/lack.ts'
+export type { FacetCase, FacetContext } from '../testing/conformance/suite.ts'
+export { conformance } from '../testing/conformance/suite.ts'
+export type { MemoryDriverOptions } from '../testing/memory/memory.ts'

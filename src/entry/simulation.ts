@@ -1,0 +1,28 @@
+/** The simulation: a whole cluster in one process on virtual time, with faults drawn from a seed. */
+
+export type { MachineLimits } from '../native/engine/machine/table/limits.ts'
+export { replayRuns, saveRuns, simulateWorkflow } from '../platform/testing/workflows.ts'
+export type { History, Nanos, Operation, RegisterCall, RegisterReply } from '../testing/simulation/check/history.ts'
+export type { CheckOptions, Stuck, Verdict } from '../testing/simulation/check/linearizability.ts'
+export { checkLinearizable } from '../testing/simulation/check/linearizability.ts'
+export type {
+  Application,
+  ApplicationContext,
+  ApplicationOptions,
+  ApplicationResult,
+} from '../testing/simulation/cluster/application.ts'
+export { simulateApplication } from '../testing/simulation/cluster/application.ts'
+export type { SimulationOptions, SimulationResult } from '../testing/simulation/run/simulate.ts'
+export { simulate } from '../testing/simulation/run/simulate.ts'
+export type { WorkloadName, WorkloadOptions, WorkloadResult } from '../testing/simulation/run/simulate-workload.ts'
+export { simulateWorkload, WORKLOADS } from '../testing/simulation/run/simulate-workload.ts'
+export type { RareState } from '../testing/simulation/world/coverage.ts'
+export { STATES } from '../testing/simulation/world/coverage.ts'
+export type { LinkQuality } from '../testing/simulation/world/link.ts'
+export type { PartitionKind } from '../testing/simulation/world/partition.ts'
+export { PARTITIONS } from '../testing/simulation/world/partition.ts'
+export type { FaultKind, Scenario, ScenarioChoice, WorkloadShape } from '../testing/simulation/world/scenario.ts'
+export { FAULTS, PROGRAM_FAULTS } from '../testing/simulation/world/scenario.ts'
+export type { ReplayResult, RunSelection } from '../testing/workflow/replay.ts'
+export type { WorkflowSimulationOptions } from '../testing/workflow/round.ts'
+export type { WorkflowSimulationResult } from '../testing/workflow/simulate.ts'
