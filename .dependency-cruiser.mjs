@@ -27,7 +27,7 @@ const LAYERS = {
 }
 
 /** The only folders that may import Node's modules: all others run in the simulation, on its clock, disk and network. */
-const WITH_NODE = '^src/(platform/|adapter/|tool/(cli|telemetry)|integration/)'
+const WITH_NODE = '^src/(platform/|adapter/|tool/(cli|telemetry)|integration/|entry/testing/)'
 
 const layerRules = Object.entries(LAYERS).flatMap(([parent, layers]) => {
   const foldersOf = (some) => some.flatMap((layer) => layer.split(' '))

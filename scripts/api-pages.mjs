@@ -9,7 +9,7 @@ const SUBJECTS = [
   {
     name: 'open',
     about: 'How a program starts and ends, and the `Troupe` object.',
-    modules: /^(api\/runtime|platform|telemetry|testing\/memory)/,
+    modules: /^(api\/runtime|entry|platform|telemetry|testing\/memory)/,
   },
   { name: 'errors', about: 'The error of each refused call.', modules: /^base\/error/ },
   {

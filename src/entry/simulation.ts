@@ -1,7 +1,6 @@
 /** The simulation: a whole cluster in one process on virtual time, with faults drawn from a seed. */
 
 export type { MachineLimits } from '../native/engine/machine/table/limits.ts'
-export { replayRuns, saveRuns, simulateWorkflow } from '../platform/testing/workflows.ts'
 export type { History, Nanos, Operation, RegisterCall, RegisterReply } from '../testing/simulation/check/history.ts'
 export type { CheckOptions, Stuck, Verdict } from '../testing/simulation/check/linearizability.ts'
 export { checkLinearizable } from '../testing/simulation/check/linearizability.ts'
@@ -26,3 +25,4 @@ export { FAULTS, PROGRAM_FAULTS } from '../testing/simulation/world/scenario.ts'
 export type { ReplayResult, RunSelection } from '../testing/workflow/replay.ts'
 export type { WorkflowSimulationOptions } from '../testing/workflow/round.ts'
 export type { WorkflowSimulationResult } from '../testing/workflow/simulate.ts'
+export { replayRuns, saveRuns, simulateWorkflow } from './testing/workflows.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { TroupeError } from '../../src/base/error.ts'
 import type { Change, Driver, KeyValueFacet, ScannedEntry, StoredValue } from '../../src/contract/contract.ts'
-import { memoryDriver } from '../../src/platform/memory.ts'
+import { memoryDriver } from '../../src/entry/testing/memory.ts'
 import { keyValueConformance } from '../../src/testing/conformance/first.ts'
 
 /** The methods of the facet for maps, as functions that need no `this`. */

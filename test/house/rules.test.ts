@@ -76,6 +76,7 @@ const layers: readonly Violation[] = [
   crossing('native/format', 'native/engine/machine', 'layer-of-format'),
   crossing('native/engine/protocol', 'native/engine/machine', 'layer-of-protocol'),
   crossing('testing', 'platform', 'layer-of-testing'),
+  crossing('platform', 'testing', 'layer-of-platform'),
   crossing('platform', 'adapter/redis', 'layer-of-platform'),
   crossing('adapter/nats', 'native/format', 'adapters-know-the-contract-only'),
   crossing('adapter/nats', 'api/data', 'adapters-know-the-contract-only'),

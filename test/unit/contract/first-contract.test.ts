@@ -4,7 +4,7 @@ import { defineQueue } from '../../../src/api/message/queue.ts'
 import { required } from '../../../src/base/assert.ts'
 import type { Driver, Feature } from '../../../src/contract/contract.ts'
 import { facetDriver } from '../../../src/contract/first-contract.ts'
-import { memoryDriver } from '../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../src/entry/testing/memory.ts'
 import { open } from '../../../src/platform/open.ts'
 
 const users = defineMap<string>('users')

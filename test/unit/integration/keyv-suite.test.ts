@@ -2,7 +2,7 @@ import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite'
 import { Keyv } from 'keyv'
 import * as vitest from 'vitest'
 import { keyvStore } from '../../../src/entry/keyv.ts'
-import { memoryDriver } from '../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../src/entry/testing/memory.ts'
 import { open } from '../../../src/platform/open.ts'
 
 const troupe = await open({ driver: memoryDriver() })

@@ -5,7 +5,7 @@ import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { onTestFinished, vi } from 'vitest'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { memoryDriver } from '../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../src/entry/testing/memory.ts'
 import { open } from '../../../src/platform/open.ts'
 import { gate } from './gate.ts'
 

@@ -7,7 +7,7 @@ import { ValueCodec } from '../../../src/base/value/codec.ts'
 import type { FacetDriver } from '../../../src/contract/contract.ts'
 import { facetDriver } from '../../../src/contract/first-contract.ts'
 import { completeDriver } from '../../../src/contract/middleware/complete.ts'
-import { memoryDriver } from '../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../src/entry/testing/memory.ts'
 import { open } from '../../../src/platform/open.ts'
 
 const users = defineMap<string>('users')

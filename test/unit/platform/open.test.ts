@@ -3,7 +3,7 @@ import { defineMap } from '../../../src/api/data/map/map.ts'
 import { defineQueue } from '../../../src/api/message/queue.ts'
 import type { OpenOptions } from '../../../src/api/runtime/options.ts'
 import type { Troupe } from '../../../src/api/runtime/troupe.ts'
-import { memoryDriver } from '../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../src/entry/testing/memory.ts'
 import { connectChannel } from '../../../src/platform/network/tcp-channel.ts'
 import { open } from '../../../src/platform/open.ts'
 

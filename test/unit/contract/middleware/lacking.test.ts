@@ -5,7 +5,7 @@ import type { Feature } from '../../../../src/contract/contract.ts'
 import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { completeDriver } from '../../../../src/contract/middleware/complete.ts'
 import { lackingDriver } from '../../../../src/contract/middleware/lacking.ts'
-import { memoryDriver } from '../../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 import { open } from '../../../../src/platform/open.ts'
 import { conformance } from '../../../../src/testing/conformance/suite.ts'
 

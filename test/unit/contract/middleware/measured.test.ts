@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { defineMap } from '../../../../src/api/data/map/map.ts'
-import { memoryDriver } from '../../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 import { open } from '../../../../src/platform/open.ts'
 
 test('writes with and without `ack` count in one series, because Prometheus drops a repeated one', async () => {

@@ -4,7 +4,7 @@ import { facetDriver } from '../../../../src/contract/first-contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../../src/contract/middleware/complete.ts'
 import { methodOf, withEffects, wrapDriver } from '../../../../src/contract/middleware/wrap.ts'
 import { operationsOf } from '../../../../src/contract/operations.ts'
-import { memoryDriver } from '../../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../../src/entry/testing/memory.ts'
 
 const FACETS: readonly FacetName[] = ['maps', 'queues', 'queueAdmin', 'topics', 'topicAdmin', 'locks']
 

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { defineMap } from '../../../../../src/api/data/map/map.ts'
 import { facetDriver } from '../../../../../src/contract/first-contract.ts'
-import { memoryDriver } from '../../../../../src/platform/memory.ts'
+import { memoryDriver } from '../../../../../src/entry/testing/memory.ts'
 import { TestApi } from '../api.ts'
 
 const ANN = { map: 'credits', key: 'ann' }

@@ -1,10 +1,14 @@
 /** The memory driver on the real clock. */
 
-import { planCron } from '../base/calendar/cron.ts'
-import type { Driver } from '../contract/contract.ts'
-import { asFirstContract, type MemoryDriverOptions, memoryDriver as memoryDriverOn } from '../testing/memory/memory.ts'
-import { RealScheduler } from './system/clock.ts'
-import { FakeableClock } from './system/fakeable-clock.ts'
+import { planCron } from '../../base/calendar/cron.ts'
+import type { Driver } from '../../contract/contract.ts'
+import { RealScheduler } from '../../platform/system/clock.ts'
+import { FakeableClock } from '../../platform/system/fakeable-clock.ts'
+import {
+  asFirstContract,
+  type MemoryDriverOptions,
+  memoryDriver as memoryDriverOn,
+} from '../../testing/memory/memory.ts'
 
 /**
  * A driver that keeps everything in this process's memory, for tests, tools and programs that need no second process.
