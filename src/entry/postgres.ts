@@ -2,10 +2,14 @@
 
 import { checkVersion } from '../platform/system/library-versions.ts'
 
-export type { AnyPostgresTransaction, PostgresClient, PostgresTransaction } from '../adapter/postgres/libraries.ts'
 export type { PostgresDriver, PostgresOptions } from '../adapter/postgres/postgres.ts'
 export { postgres } from '../adapter/postgres/postgres.ts'
-export type { PostgresSetupOptions } from '../adapter/postgres/setup.ts'
-export { postgresSetup } from '../adapter/postgres/setup.ts'
+export type { PostgresSetupOptions } from '../adapter/postgres/setup/setup.ts'
+export { postgresSetup } from '../adapter/postgres/setup/setup.ts'
+export type {
+  AnyPostgresTransaction,
+  PostgresClient,
+  PostgresTransaction,
+} from '../adapter/postgres/within/libraries.ts'
 
 checkVersion('pg')

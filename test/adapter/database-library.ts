@@ -1,6 +1,6 @@
 /** Describes the libraries of `tools/libraries`, which only the long tests install. */
 
-import type { AnyPostgresTransaction } from '../../src/adapter/postgres/libraries.ts'
+import type { AnyPostgresTransaction } from '../../src/adapter/postgres/within/libraries.ts'
 
 export const LIBRARY_NAMES = [
   'pg',

@@ -1,7 +1,7 @@
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { VERSIONS } from '../../src/adapter/postgres/migration.ts'
 import { type PostgresDriver, type PostgresOptions, postgres } from '../../src/adapter/postgres/postgres.ts'
+import { VERSIONS } from '../../src/adapter/postgres/setup/migration.ts'
 import { defineMap } from '../../src/api/data/map/map.ts'
 import { defineEntity } from '../../src/api/entity/definition/define.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'

@@ -3,7 +3,7 @@
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { type PostgresDriver, postgres } from '../../src/adapter/postgres/postgres.ts'
-import { postgresSetup } from '../../src/adapter/postgres/setup.ts'
+import { postgresSetup } from '../../src/adapter/postgres/setup/setup.ts'
 import { defineQueue } from '../../src/api/message/queue.ts'
 import type { AcquireOptions, Fence, Peer, TransactionEffect } from '../../src/contract/contract.ts'
 import { endAll, until } from '../process/os-process.ts'

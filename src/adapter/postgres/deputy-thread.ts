@@ -7,10 +7,10 @@ import { pauseUnlessAborted } from '../../call/pause.ts'
 import type { ToDeputy } from '../../platform/deputy/message.ts'
 import { SharedRenewals } from '../../platform/deputy/shared-renewals.ts'
 import { REAL_TIME } from '../shared/time.ts'
-import { Database, type Statement } from './database.ts'
-import type { Errand, PostgresDeputyData } from './deputy.ts'
-import { AS_ENCODED, numbersArray } from './encoding.ts'
-import { Servers } from './servers.ts'
+import { Database, type Statement } from './connection/database.ts'
+import { AS_ENCODED, numbersArray } from './connection/encoding.ts'
+import { Servers } from './connection/servers.ts'
+import type { Errand, PostgresDeputyData } from './part/deputy.ts'
 
 const CARRY: Statement = {
   text: 'SELECT unnest($3::bigint[]) AS id EXCEPT SELECT id FROM @.carry($1, $2, $3)',

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from 'pg'
-import { Database } from '../../../src/adapter/postgres/database.ts'
+import { Database } from '../../../src/adapter/postgres/connection/database.ts'
 import { type PostgresDriver, postgres } from '../../../src/adapter/postgres/postgres.ts'
 import { planCron } from '../../../src/base/calendar/cron.ts'
 import type { Delivery } from '../../../src/contract/contract.ts'

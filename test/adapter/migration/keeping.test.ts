@@ -3,10 +3,10 @@
 import { randomBytes } from 'node:crypto'
 import { Client } from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { inSchema } from '../../../src/adapter/postgres/database.ts'
-import { VERSIONS } from '../../../src/adapter/postgres/migration.ts'
+import { inSchema } from '../../../src/adapter/postgres/connection/database.ts'
 import { postgres } from '../../../src/adapter/postgres/postgres.ts'
 import { CARRIED } from '../../../src/adapter/postgres/schema/program-tables.ts'
+import { VERSIONS } from '../../../src/adapter/postgres/setup/migration.ts'
 import type { QueueRules, TopicRules } from '../../../src/contract/contract.ts'
 import { type CompleteDriver, completeDriver } from '../../../src/contract/middleware/complete.ts'
 import {

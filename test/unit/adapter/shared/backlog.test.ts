@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { afterAll, expect, test } from 'vitest'
 import { EtcdClient } from '../../../../src/adapter/etcd/client.ts'
-import { PostgresBatches } from '../../../../src/adapter/postgres/batches.ts'
+import { PostgresBatches } from '../../../../src/adapter/postgres/connection/batches.ts'
 import { RedisBatches } from '../../../../src/adapter/redis/batches.ts'
 import type { RedisLink } from '../../../../src/adapter/redis/link.ts'
 import { Calls } from '../../../../src/adapter/shared/calls.ts'

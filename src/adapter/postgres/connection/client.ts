@@ -1,0 +1,192 @@
+/** Loads `pg`, and adapts its client to the driver's address and options. */
+
+import { Socket } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
+import type { Client, ClientConfig } from 'pg'
+import { missingClient } from '../../../contract/errors.ts'
+import { tooOld } from '../../../platform/system/library-versions.ts'
+import type { Secret } from '../../shared/secret.ts'
+import { warn } from '../../shared/warning.ts'
+import { isCancelledWait } from '../schema/confirmation.ts'
+import { type Address, addTlsFiles, type Host } from './address.ts'
+import { TYPES } from './encoding.ts'
+import { loginFailureOf } from './failure.ts'
+
+export interface Login {
+  readonly address: Address
+  /** Takes the place of the password in the address. */
+  readonly password: Secret | undefined
+}
+
+export interface Route {
+  /** Undefined for the only host of the address. */
+  readonly host: Host | undefined
+  /** The name under which the server lists the connection. */
+  readonly name?: string | undefined
+  /** The IP address to dial. By default, the host's name is looked up. */
+  readonly ip?: string | undefined
+  /** Runs after the login. If it rejects, the attempt to connect fails. */
+  readonly admit?: (client: OwnClient) => Promise<void>
+  /** Runs before a failed attempt to connect rejects. It may reject with a better error. */
+  readonly failed?: () => Promise<void>
+}
+
+/** A connection of the driver. */
+export interface OwnClient extends Client {
+  /** The id of the server's process, as told at the login. */
+  readonly processID: number
+  /** Names the server's process. It is undefined behind a pooler, where each statement may have another. */
+  backend: string | undefined
+  readonly isBroken: boolean
+  /** Whether a statement has committed without the confirmation of the standby. */
+  readonly isUnconfirmed: boolean
+  logIn(): Promise<OwnClient>
+  /** Runs short statements, and returns the rows of the last one. */
+  ask<Row>(text: string, values?: readonly unknown[]): Promise<Row[]>
+  /** Asks the server to cancel the present statement. Resolves when the request has arrived or failed. */
+  cancelStatement(): Promise<void>
+  keepProcessAlive(isKept: boolean): void
+}
+
+export type NewClient = (route: Route) => OwnClient
+
+/** The members of a connection of `pg` that its types lack. */
+interface Wire {
+  startup(): void
+  cancel(processID: number, secretKey: number): void
+}
+
+const ANY_NAME: ConnectionOptions = { checkServerIdentity: () => undefined }
+
+/** `pg` names the host of a connection to TLS, whatever `servername` says. So it gets that name, and this the host. */
+class AimedSocket extends Socket {
+  realHost: string | undefined
+
+  override connect(...[port, host]: readonly unknown[]): this {
+    return typeof port === 'string' ? super.connect(port) : super.connect(Number(port), this.realHost ?? String(host))
+  }
+}
+
+export async function loadClient(login: Login): Promise<NewClient> {
+  const { default: pg } = await import('pg').catch((cause: unknown) => {
+    throw missingClient('PostgreSQL', 'pg@8', cause)
+  })
+  const binding = new ChannelBinding(login.address)
+  return (route) => adapt((other) => prepare(pg.Client, login, other), route, login.address, binding)
+}
+
+/** A client that has not connected yet. */
+interface Prepared {
+  readonly client: Client & { readonly processID: number; readonly secretKey: number }
+  readonly socket: Socket
+  readonly connect: () => Promise<void>
+}
+
+function prepare(PgClient: typeof Client, { address, password }: Login, route: Route): Prepared {
+  const tls = address.tls && { ...(address.tls.acceptsAnyName === true && ANY_NAME), ...address.tls }
+  const socket = new AimedSocket()
+  const client = new PgClient({ ...configOf(address, route, tls), stream: () => socket }) as Prepared['client']
+  // Before version 8.9, `pg` takes the function for a socket.
+  if (typeof client.connection?.stream === 'function') throw tooOld('pg')
+  // `pg` gives the address and its global defaults priority over its options, so set these afterwards.
+  Object.assign(client, route.host, { binary: false }, password === undefined ? {} : { password })
+  Object.assign(Reflect.get(client, 'connectionParameters'), { query_timeout: false })
+  socket.realHost = route.ip ?? client.host
+  if (typeof tls === 'object' && tls.servername && !client.host.startsWith('/')) client.host = tls.servername
+  // Without a listener, a broken connection would end the process. Its statement rejects in any case.
+  client.on('error', () => {})
+  const connect = async (): Promise<void> => {
+    if (tls) await addTlsFiles(tls, address)
+    await client.connect()
+  }
+  return { client, socket, connect }
+}
+
+function adapt(make: (route: Route) => Prepared, route: Route, address: Address, binding: ChannelBinding): OwnClient {
+  const { client, socket, connect } = make(route)
+  const end = client.end.bind(client)
+  const own = Object.assign(client, {
+    backend: undefined,
+    isBroken: false as boolean,
+    isUnconfirmed: false as boolean,
+    async logIn(): Promise<OwnClient> {
+      try {
+        await binding.check(client, connect)
+        await route.admit?.(own)
+        return own
+      } catch (error) {
+        // Close the connection, which would otherwise stay open after a refused login and keep the process alive.
+        client.end().catch(() => {})
+        await route.failed?.()
+        throw loginFailureOf(error)
+      }
+    },
+    async ask<Row>(text: string, values: readonly unknown[] = []): Promise<Row[]> {
+      const query = { text, values: [...values], query_timeout: address.connectMs }
+      return [await client.query(query)].flat().at(-1)?.rows ?? []
+    },
+    end(): Promise<void> {
+      // A silent server never closes its side, and must not keep the process alive.
+      socket.unref()
+      return end()
+    },
+    cancelStatement: () => cancel(client, make({ host: route.host, ip: socket.remoteAddress })),
+    keepProcessAlive: (isKept: boolean): void => void (isKept ? socket.ref() : socket.unref()),
+  })
+  for (const event of ['error', 'end'] as const)
+    client.once(event, () => {
+      own.isBroken = true
+    })
+  client.on('notice', (notice) => {
+    own.isUnconfirmed ||= isCancelledWait(notice)
+  })
+  return own
+}
+
+/** Sends a cancel request in the place of a login. That of `pg` has no TLS, by which proxies find the server. */
+async function cancel({ processID, secretKey }: Prepared['client'], messenger: Prepared): Promise<void> {
+  const wire = messenger.client.connection as unknown as Wire
+  wire.startup = () => wire.cancel(processID, secretKey)
+  messenger.socket.unref()
+  // The server answers by closing the connection.
+  await messenger.connect().catch(() => {})
+  messenger.socket.destroy()
+}
+
+function configOf(address: Address, { name }: Route, tls: ConnectionOptions | false | undefined): ClientConfig {
+  const { rest, connectMs, parameters } = address
+  const config = {
+    connectionString: rest,
+    keepAlive: true,
+    types: TYPES,
+    connectionTimeoutMillis: connectMs,
+    application_name: name ?? parameters.get('application_name'),
+    enableChannelBinding: ['require', 'prefer'].includes(parameters.get('channel_binding') ?? ''),
+    ssl: tls,
+    ...(tls && parameters.get('sslnegotiation') === 'direct' && { sslnegotiation: 'direct' as const }),
+  }
+  return config
+}
+
+/** Warns once if the address requires channel binding and a login has none. `pg` can only offer it. */
+class ChannelBinding {
+  #isDue: boolean
+
+  constructor({ parameters }: Address) {
+    this.#isDue = parameters.get('channel_binding') === 'require'
+  }
+
+  async check(client: Client, logIn: () => Promise<unknown>): Promise<void> {
+    let offered: readonly string[] = []
+    client.connection.once('authenticationSASL', ({ mechanisms }: { readonly mechanisms: readonly string[] }) => {
+      offered = mechanisms
+    })
+    await logIn()
+    if (!this.#isDue || ('enableChannelBinding' in client && offered.includes('SCRAM-SHA-256-PLUS'))) return
+    this.#isDue = false
+    warn(
+      'TROUPE_POSTGRES',
+      'the address of PostgreSQL has `channel_binding=require`, and the login had no channel binding: it needs TLS, SCRAM and pg 8.14 or later',
+    )
+  }
+}

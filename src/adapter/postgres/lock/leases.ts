@@ -1,0 +1,286 @@
+/** Provides leases in PostgreSQL. Renews the locks and leases of this process, and tells their owners of a loss. */
+
+import { performance } from 'node:perf_hooks'
+import { clearInterval, setInterval } from 'node:timers'
+import { TroupeError } from '../../../base/error.ts'
+import type { Millis } from '../../../base/time.ts'
+import type { AcquireOptions, CallOptions, Hold, LeaseHold, Leases } from '../../../contract/contract.ts'
+import type { SharedRenewals } from '../../../platform/deputy/shared-renewals.ts'
+import { leaseEnded } from '../../shared/errors.ts'
+import type { Database, Statement } from '../connection/database.ts'
+import { newId, numbersArray } from '../connection/encoding.ts'
+import { type Asker, type Inquiry, type PostgresPoll, ROUND_MS } from '../connection/poll.ts'
+import type { PostgresDeputy } from '../part/deputy.ts'
+import type { PostgresParts } from '../part/parts.ts'
+import { RENEWAL } from '../schema/poll-functions.ts'
+import type { PostgresWrites } from '../write/writes.ts'
+import { Slowness } from './slowness.ts'
+
+/** How often the driver looks at each lease. The shortest lease has 1000 ms. */
+const CHECK_MS: Millis = 150
+/** The parts of its `ttl` after which a lease joins the poll, and after which it gets a statement of its own. */
+const DUE = 0.24
+const LATE = 0.45
+/** The pace of the locks that the program carries. */
+const CARRIED = -1
+/** How long the driver tries to end a lost or unneeded lease. If that fails, the lease expires. */
+const RELEASE: CallOptions = { timeout: 2000 }
+
+/** The statement that renews leases. It has the same effect if it is repeated. */
+const RENEW: Statement = { text: 'SELECT @.renew($1) AS holder', isWrite: false, isUrgent: true }
+const END: Statement = { text: 'SELECT @.release($1, $2)', isWrite: false }
+const CREATE: Statement = {
+  text: 'INSERT INTO @.holds (holder, ttl, expires_at) VALUES ($1, $2, @.clock() + $2) ON CONFLICT (holder) DO NOTHING',
+  isWrite: false,
+}
+
+/** The statement that has granted or renewed a lease: when it was sent, and for how long it has asked. */
+interface Grant {
+  readonly sentAt: Millis
+  readonly term: Millis
+}
+
+/** A lock or lease that this process renews. */
+class Kept {
+  readonly ttl: Millis
+  /**
+   * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the deputy renews is
+   * `CARRIED`: its terms grow while the server is slow, because losing it makes the server slower still.
+   */
+  readonly pace: number
+  readonly #lost = new AbortController()
+  /** Undefined if the deputy does not renew this lease. */
+  readonly #shared: SharedRenewals | undefined
+  /** When this thread sent its last successful renewal: at the server, the `ttl` began later. */
+  renewedAt: Millis
+  /** Until when this thread's own renewals last. */
+  endsAt: Millis
+  /** Where the last poll has left the row; empty if that is unknown. */
+  address = ''
+  #isEnded = false
+
+  constructor(ttl: Millis, { sentAt, term }: Grant, shared: SharedRenewals | undefined) {
+    this.ttl = ttl
+    this.pace = shared === undefined ? Math.floor(Math.log2(ttl)) : CARRIED
+    this.renewedAt = sentAt
+    this.endsAt = sentAt + term
+    this.#shared = shared
+  }
+
+  /** Compares the clock, because no timer has fired yet after a pause of the process. */
+  get lost(): AbortSignal {
+    const soon = performance.now() + CHECK_MS
+    const isOver =
+      !this.#isEnded && this.endsAt <= soon && (this.#shared === undefined || this.#shared.deputyAt + this.ttl <= soon)
+    if (isOver) this.lose('could not be renewed within its `ttl`')
+    return this.#lost.signal
+  }
+
+  renewed({ sentAt, term }: Grant): void {
+    this.renewedAt = Math.max(this.renewedAt, sentAt)
+    this.endsAt = Math.max(this.endsAt, sentAt + term)
+    if (this.#shared === undefined) return
+    this.#shared.sentAt = this.renewedAt
+    this.#shared.answeredAt = performance.now()
+  }
+
+  lose(why: string): void {
+    this.end()
+    this.#lost.abort(new TroupeError('LEASE_LOST', `the lease ${why}: stop the work that relies on it`))
+  }
+
+  end(): void {
+    this.#isEnded = true
+    if (this.#shared !== undefined) this.#shared.isEnded = true
+  }
+}
+
+type Entries = readonly (readonly [holder: bigint, kept: Kept])[]
+
+export class PostgresLeases implements Leases {
+  readonly slowness: Slowness = new Slowness()
+  readonly #database: Database
+  readonly #writes: PostgresWrites
+  readonly #deputy: PostgresDeputy
+  readonly #kept = new Map<bigint, Kept>()
+  readonly #poll: PostgresPoll
+  /** The places in lines that the program carries, each with its `ttl`. */
+  readonly #places = new Map<bigint, Millis>()
+  readonly #askers: Readonly<Record<'carried' | 'others', Asker>> = {
+    carried: { everyMs: () => this.#shortest(true) / 3, inquire: (sentAt) => this.#carry(sentAt) },
+    others: {
+      everyMs: () => Math.min(ROUND_MS, this.#shortest(false) / 3),
+      inquire: (sentAt) => this.#renewDue(sentAt),
+    },
+  }
+  #timer: NodeJS.Timeout | undefined
+  /** The paces whose renewal is under way. */
+  readonly #renewing = new Set<number>()
+
+  constructor({ database, deputy, poll }: PostgresParts, writes: PostgresWrites) {
+    this.#poll = poll
+    this.#database = database
+    this.#writes = writes
+    this.#deputy = deputy
+  }
+
+  async lease(options: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
+    const id = newId()
+    const sentAt = performance.now()
+    await this.#database.query(options, CREATE, [id, Math.ceil(options.ttl)])
+    const kept = this.keep(id, { ttl: options.ttl }, { sentAt, term: options.ttl })
+    let isOver = false
+    return {
+      get lost() {
+        return kept.lost
+      },
+      set: async (map, key, value, call) => {
+        call.signal?.throwIfAborted()
+        kept.lost.throwIfAborted()
+        if (isOver) throw leaseEnded()
+        await this.#writes.run(map, { kind: 'write', key, value, lease: id }, call)
+      },
+      end: (call) => {
+        isOver = true
+        return this.end(id, call)
+      },
+    }
+  }
+
+  /**
+   * Renews a lease from now on. Its signal aborts with `LEASE_LOST` before the lease can have ended at the
+   * server.
+   */
+  keep(
+    holder: bigint,
+    { ttl, pauseLimit }: Pick<AcquireOptions, 'ttl' | 'pauseLimit'>,
+    grant: Grant,
+  ): Pick<Hold, 'lost'> {
+    const errand =
+      pauseLimit === undefined
+        ? undefined
+        : ({ table: 'holds', id: holder, program: this.#poll.program, ttl, pauseLimit } as const)
+    const kept = new Kept(ttl, grant, errand && this.#deputy.take(errand, grant.sentAt))
+    this.#kept.set(holder, kept)
+    this.#places.delete(holder)
+    this.#poll.add(this.#askers[errand === undefined ? 'others' : 'carried'], ttl / 3)
+    this.#timer ??= setInterval(() => this.#check(), CHECK_MS)
+    return kept
+  }
+
+  /** Renews a place in a line together with the carried locks, until it is kept, ended or forgotten. */
+  carryPlace(holder: bigint, ttl: Millis): void {
+    this.#places.set(holder, ttl)
+    this.#poll.add(this.#askers.carried, ttl / 3)
+  }
+
+  /** Ends a lock, a place in the line or a lease, even if it has ended already. */
+  async end(holder: bigint, options: CallOptions = RELEASE, successor?: Uint8Array): Promise<void> {
+    this.forget(holder)
+    await this.#database.query(options, END, [holder, successor ?? null])
+  }
+
+  async close(): Promise<void> {
+    const all = [...this.#kept]
+    for (const [, kept] of all) kept.lose('has ended, because this Troupe was closed')
+    await Promise.allSettled(all.map(([holder]) => this.end(holder)))
+  }
+
+  /** Stops renewing a lock, a place or a lease. */
+  forget(holder: bigint): void {
+    this.#places.delete(holder)
+    this.#kept.get(holder)?.end()
+    this.#kept.delete(holder)
+    if (this.#kept.size > 0) return
+    clearInterval(this.#timer)
+    this.#timer = undefined
+  }
+
+  #check(): void {
+    const now = performance.now()
+    for (const [holder, { lost }] of this.#kept) if (lost.aborted) void this.end(holder).catch(() => {})
+    const late = [...this.#kept].filter(([, { renewedAt, ttl }]) => now >= renewedAt + ttl * LATE)
+    for (const [, { pace }] of late) {
+      if (this.#renewing.has(pace)) continue
+      this.#renewing.add(pace)
+      const renewal =
+        pace === CARRIED
+          ? this.#poll.ask([this.#carry(now)], this.slowness.termOf(this.#shortest(true)) / 2)
+          : this.#renewLate(
+              late.filter(([, kept]) => kept.pace === pace),
+              now,
+            )
+      void renewal.then(() => this.#renewing.delete(pace))
+    }
+  }
+
+  #all(isCarried: boolean): Entries {
+    return [...this.#kept].filter(([, { pace }]) => (pace === CARRIED) === isCarried)
+  }
+
+  #ttls(isCarried: boolean): readonly Millis[] {
+    return [
+      ...new Set([...this.#all(isCarried).map(([, { ttl }]) => ttl), ...(isCarried ? this.#places.values() : [])]),
+    ]
+  }
+
+  #shortest(isCarried: boolean): Millis {
+    return Math.min(...this.#ttls(isCarried))
+  }
+
+  /** Renews all carried locks and places with one row. They share the term of the longest `ttl`. */
+  #carry(sentAt: Millis): Inquiry {
+    const held = this.#all(true)
+    const term = this.slowness.termOf(Math.max(...this.#ttls(true)))
+    const holders = [...held.map(([holder]) => holder), ...this.#places.keys()]
+    return {
+      questions: holders.map((holder) => ({ kind: 'carried', numbers: [holder, this.#poll.program, term] })),
+      isDurable: held.length > 0,
+      answered: (answers) => this.#note(held, answers, sentAt, term),
+      failed: () => this.slowness.note(sentAt),
+    }
+  }
+
+  /** Renews all leases of a pace if one of them is due, so that from then on they are due together. */
+  #renewDue(sentAt: Millis): Inquiry {
+    const all = this.#all(false)
+    const paces = new Set(all.flatMap(([, { pace, renewedAt, ttl }]) => (sentAt >= renewedAt + ttl * DUE ? pace : [])))
+    const due = all.filter(([, { pace }]) => paces.has(pace))
+    return {
+      questions: due.map(([holder, { address }]) => ({ kind: 'lease', name: address, numbers: [holder] })),
+      isDurable: due.length > 0,
+      answered: (answers, notes) => {
+        for (const [at, [, kept]] of due.entries()) kept.address = notes[at] ?? ''
+        this.#note(due, answers, sentAt)
+      },
+    }
+  }
+
+  /** Renews leases that the poll has missed. Unlike the poll, it waits for their rows. */
+  async #renewLate(late: Entries, sentAt: Millis): Promise<void> {
+    const timeout = late.reduce((least, [, { ttl }]) => Math.min(least, ttl / 3), Number.POSITIVE_INFINITY)
+    const holders = late.map(([holder]) => holder)
+    try {
+      const rows = await this.#database.query<{ holder: bigint }>({ timeout }, RENEW, [numbersArray(holders)])
+      const renewed = new Set(rows.map(({ holder }) => holder))
+      this.#note(
+        late,
+        holders.map((holder) => (renewed.has(holder) ? RENEWAL.done : RENEWAL.gone)),
+        sentAt,
+      )
+    } catch {
+      // Go on after a failure: the next check tries again, or gives the lease up.
+    }
+  }
+
+  #note(asked: Entries, answers: readonly number[], sentAt: Millis, term?: Millis): void {
+    this.slowness.note(sentAt)
+    for (const [at, [holder, kept]] of asked.entries()) {
+      if (answers[at] === RENEWAL.done) kept.renewed({ sentAt, term: term ?? kept.ttl })
+      else if (answers[at] === RENEWAL.gone && this.#kept.get(holder) === kept) {
+        this.forget(holder)
+        kept.lose('has ended in PostgreSQL')
+      }
+    }
+  }
+}

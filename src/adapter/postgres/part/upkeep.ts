@@ -1,0 +1,113 @@
+/** Does the periodic work of the tables. Each program does it for everybody, until its driver closes. */
+
+import type { Millis } from '../../../base/time.ts'
+import { pause, repeat } from '../../../call/pause.ts'
+import { REAL_TIME } from '../../shared/time.ts'
+import type { Statement } from '../connection/database.ts'
+import { topicOf } from '../connection/notifier.ts'
+import { type Question, ROUND_MS } from '../connection/poll.ts'
+import { REMOVAL_KEYS } from '../schema/expiry-tables.ts'
+import type { PostgresParts } from './parts.ts'
+
+/** How often a program deletes the rows of consumers and members that are gone. */
+const FORGET_MS: Millis = 60_000
+/** The pause between two removals while many keys have expired, or many changes are too old. */
+const REMOVAL_GAP_MS: Millis = 10
+const CLEAN: Statement = {
+  text: `SELECT @.compact(@.clock() - $1), @.forget_old(), @.forget_outcomes(), @.forget_caches(),
+    @.forget_guards(), (SELECT min(changed_at) FROM @.changes) < @.clock() - $1 - ${5 * ROUND_MS} AS "isBehind"`,
+  isWrite: false,
+}
+const END_LEASES: Statement = { text: 'SELECT @.end_leases()', isWrite: false }
+const UNTENDED: Statement = { text: 'SELECT @.untended() AS queue', isWrite: false, isUnlogged: true }
+const TEND_QUEUE: Statement = { text: 'SELECT WHERE @.try_tend($1)', isWrite: false }
+const TEND_TOPICS: Statement = { text: 'SELECT WHERE @.tend_topics()', isWrite: false }
+const EXPIRED: Statement = { text: 'SELECT * FROM @.expired()', isWrite: false }
+const EXPIRE: Statement = { text: 'SELECT @.expire($1, $2)::float8 AS removed', isWrite: false }
+
+/** Each kind of work runs by itself, so that a million expired keys do not delay the end of a lease. */
+export function keepUp(parts: PostgresParts, historyMs: Millis): void {
+  const { database, notifier, caches, poll } = parts
+  const { closing } = database.calls
+  const { clock } = REAL_TIME
+  const whenDue = (questions: () => readonly Question[], step: Step): void =>
+    void poll.watch(questions, starterOf(step, closing))
+  let cleanedAt = clock.now()
+  notifier.followOthers()
+  whenDue(
+    () => [{ kind: 'endedLeases' }, { kind: 'silence' }],
+    () => database.attempt(END_LEASES, [], closing).then(() => false),
+  )
+  whenDue(
+    () => [{ kind: 'oldRows', numbers: [Math.ceil(historyMs), Number(clock.now() - cleanedAt > FORGET_MS)] }],
+    async () => {
+      cleanedAt = clock.now()
+      const [row] = await database.attempt<{ isBehind: boolean | null }>(CLEAN, [Math.ceil(historyMs)], closing)
+      // Programs can add more changes in a round than one statement deletes.
+      return row?.isBehind === true
+    },
+  )
+  whenDue(
+    () => [{ kind: 'untendedTopics' }],
+    async () => (await database.attempt(TEND_TOPICS, [], closing)).length > 0,
+  )
+  whenDue(
+    () => [{ kind: 'untendedQueues' }],
+    () => tendQueues(parts).then(() => false),
+  )
+  whenDue(
+    () => [{ kind: 'expiredKeys' }],
+    // If several programs remove the same keys, only the fastest one goes on.
+    async () => (await removeExpired(parts)) > REMOVAL_KEYS / 2,
+  )
+  const stop = repeat(REAL_TIME, ROUND_MS, async () => {
+    await caches.report(closing).catch(() => {})
+    return ROUND_MS
+  })
+  if (closing.aborted) stop()
+  closing.addEventListener('abort', stop)
+}
+
+/** Does a part of some work, and resolves with whether the next part should follow at once. */
+type Step = () => Promise<boolean>
+
+/** Returns a function that starts the work, unless it is under way. */
+function starterOf(step: Step, closing: AbortSignal): () => void {
+  let isWorking = false
+  const work = async (): Promise<void> => {
+    isWorking = true
+    try {
+      while (await step()) await pause(REAL_TIME, REMOVAL_GAP_MS, closing)
+    } catch {
+      // Ignore a failure, because the next poll finds the work again.
+    }
+    isWorking = false
+  }
+  return () => void (isWorking || closing.aborted || work())
+}
+
+/** Ends the messages, leases, dead letters and deduplication ids whose time is over, also in queues without a consumer. */
+async function tendQueues({ database, notifier }: PostgresParts): Promise<void> {
+  const { closing } = database.calls
+  for (const { queue } of await database.attempt<{ queue: string }>(UNTENDED, [], closing)) {
+    // A queue that fails must not hold up the others.
+    const tended = await database.attempt(TEND_QUEUE, [queue], closing).catch(() => [])
+    closing.throwIfAborted()
+    if (tended.length > 0) notifier.notify(topicOf('room', queue))
+  }
+}
+
+/** Removes the keys that have expired first, with a statement for each map. Returns their number. */
+async function removeExpired({ database, notifier }: PostgresParts): Promise<number> {
+  const { closing } = database.calls
+  let total = 0
+  for (const { map, places } of await database.attempt<{ map: string; places: string }>(EXPIRED, [], closing)) {
+    // A map that another program keeps locked must not hold up the others.
+    const [row] = await database.attempt<{ removed: number }>(EXPIRE, [map, places], closing).catch(() => [])
+    closing.throwIfAborted()
+    if (row === undefined || row.removed === 0) continue
+    total += row.removed
+    notifier.notify(topicOf('map', map))
+  }
+  return total
+}

@@ -1,0 +1,238 @@
+/** Provides access to single messages and dead letters in PostgreSQL. */
+
+import { parseHeaders } from '../../../base/binary/headers.ts'
+import type { WallMillis } from '../../../base/time.ts'
+import type {
+  CallOptions,
+  DeathReason,
+  InspectedMessage,
+  MessageState,
+  Messages,
+  NamedQueue,
+  PeekRange,
+  RedriveFilter,
+} from '../../../contract/contract.ts'
+import { doneMessage, messageId, readMessageId } from '../../../contract/convention/message.ts'
+import { movedBeyondTtl } from '../../../contract/errors.ts'
+import { PostgresBatches } from '../connection/batches.ts'
+import type { Statement, Values } from '../connection/database.ts'
+import { bytesArray, bytesOf, numbersArray, textOf } from '../connection/encoding.ts'
+import { topicOf } from '../connection/notifier.ts'
+import type { PostgresParts } from '../part/parts.ts'
+import { serverTime } from '../part/server-time.ts'
+import { NEVER } from '../schema/flow-outcomes.ts'
+import { full } from '../write/sending.ts'
+
+const PAGE = 100
+/** The number of shards that ids of messages name: ids are unique in the whole database, so one is enough. */
+const SHARDS = 1
+
+const COLUMNS = `id, coalesce(long_key, key) AS key, payload, headers::text, priority, attempts, death, consumer, progress,
+  first_error AS "firstError", last_error AS "lastError", sent_at::float8 AS "sentAt", due_at::float8 AS "dueAt",
+  died_at::float8 AS "diedAt", taken_at::float8 AS "takenAt", @.shown(state, due_at) AS state`
+/** `troupe migrate --check` also reads tables of version 3. They lack `long_key`, so the outer column counts there. */
+const PEEK: Statement = {
+  text: `SELECT page.* FROM (SELECT NULL::bytea AS long_key) older, LATERAL (
+    SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND @.shown(state, due_at) = $2 AND id > $3 ORDER BY id LIMIT $4
+  ) page ORDER BY id`,
+  isWrite: false,
+}
+const INSPECT: Statement = {
+  text: `SELECT ${COLUMNS} FROM @.messages WHERE queue = $1 AND id = $2 AND state <> 'next'`,
+  isWrite: false,
+}
+const RESULT: Statement = {
+  text: 'SELECT value FROM @.results WHERE queue = $1 AND id = $2 AND until > @.clock()',
+  isWrite: false,
+}
+const FIND: Statement = { text: 'SELECT @.find($1, $2) AS id', isWrite: false }
+const OF_KEY =
+  'SELECT max(id + 0) FROM @.messages WHERE queue = $1 AND key = @.short(g.key) AND strpos(headers::text, header) > 0'
+const FIND_LAST: Statement = {
+  text: `SELECT greatest((${OF_KEY} AND state = 'behind'), (${OF_KEY} AND state IN ('ready', 'held', 'retrying'))) AS id
+    FROM unnest($2::bytea[], $3::text[]) WITH ORDINALITY g(key, header, at) ORDER BY at`,
+  isWrite: false,
+}
+/** Returns no row if the message would expire before it is due. */
+const MOVE: Statement = {
+  text: `SELECT @.move($1, $2, $3) AS "isThere" WHERE NOT EXISTS (
+    SELECT FROM @.messages WHERE queue = $1 AND id = $2 AND state <> 'dead' AND due_at < ${NEVER} AND expires_at <= $3
+  )`,
+  isWrite: false,
+}
+const REMOVE: Statement = { text: 'SELECT @.remove($1, $2) AS count', isWrite: true }
+const REDRIVE: Statement = { text: 'SELECT @.redrive($1, $2, $3, $4) AS count', isWrite: true }
+const FORGET: Statement = { text: 'SELECT @.forget($1, $2, $3, $4) AS count', isWrite: true }
+
+interface MessageRow {
+  readonly id: bigint
+  readonly key: Uint8Array | null
+  readonly payload: Uint8Array
+  readonly headers: string
+  readonly priority: number
+  readonly attempts: number
+  readonly death: DeathReason | null
+  readonly consumer: string | null
+  readonly progress: Uint8Array | null
+  readonly firstError: Uint8Array | null
+  readonly lastError: Uint8Array | null
+  readonly sentAt: WallMillis
+  readonly dueAt: WallMillis
+  readonly diedAt: WallMillis | null
+  readonly takenAt: WallMillis | null
+  readonly state: MessageState
+}
+
+export class PostgresMessages implements Messages {
+  readonly #parts: PostgresParts
+  readonly #searches: PostgresBatches<{ key: string; header: string }, { id: bigint | null }>
+
+  constructor(parts: PostgresParts) {
+    this.#parts = parts
+    this.#searches = new PostgresBatches(parts.database.calls, {
+      send: (queue, all, signal) => {
+        const keys = bytesArray(all.map(({ key }) => bytesOf(key)))
+        return parts.database.attempt(FIND_LAST, [queue, keys, all.map(({ header }) => `"${header}":`)], signal)
+      },
+      concurrency: 1,
+      isWrite: false,
+      bytesOf: () => 0,
+    })
+  }
+
+  async *peek(
+    queue: string,
+    state: Exclude<MessageState, 'done'>,
+    { limit, after, ...call }: CallOptions & PeekRange,
+  ): AsyncGenerator<InspectedMessage> {
+    let last = after === undefined ? 0n : numberOf(after)
+    for (let left = limit; left > 0; ) {
+      const page = await this.#parts.database.query<MessageRow>(call, PEEK, [queue, state, last, Math.min(left, PAGE)])
+      for (const row of page) yield this.#inspected(row)
+      left -= page.length
+      last = page.at(-1)?.id ?? last
+      if (page.length < PAGE) return
+    }
+  }
+
+  held(queue: string, options: CallOptions & PeekRange): AsyncIterable<InspectedMessage> {
+    return this.peek(queue, 'leased', options)
+  }
+
+  async find(queue: string, deduplicationId: string, options: CallOptions): Promise<string | undefined> {
+    const [row] = await this.#parts.own.query<{ id: bigint | number | null }>(options, FIND, [
+      queue,
+      bytesOf(deduplicationId),
+    ])
+    return row === undefined || row.id === null ? undefined : idOf(BigInt(row.id))
+  }
+
+  async findLast(queue: string, key: string, header: string, options: CallOptions): Promise<string | undefined> {
+    const { id } = await this.#searches.add(queue, { key, header }, options)
+    return id === null ? undefined : idOf(id)
+  }
+
+  time(_queue: string, options: CallOptions): Promise<WallMillis | undefined> {
+    return serverTime(this.#parts.database, options)
+  }
+
+  async inspect(queue: string, id: string, options: CallOptions): Promise<InspectedMessage | undefined> {
+    const values = [queue, numberOf(id)]
+    const [row] = await this.#parts.database.query<MessageRow>(options, INSPECT, values)
+    if (row !== undefined) return this.#inspected(row)
+    const [result] = await this.#parts.database.query<{ value: Uint8Array }>(options, RESULT, values)
+    return result && doneMessage(id, result.value)
+  }
+
+  async move(
+    queue: string,
+    id: string,
+    { dueAt }: { readonly dueAt: WallMillis },
+    options: CallOptions,
+  ): Promise<boolean> {
+    const [row] = await this.#parts.database.query<{ isThere: boolean }>(options, MOVE, [
+      queue,
+      numberOf(id),
+      Math.ceil(dueAt),
+    ])
+    if (row === undefined) throw movedBeyondTtl(queue, id)
+    this.#notify(queue)
+    return row.isThere
+  }
+
+  async remove(queue: string, id: string, options: CallOptions): Promise<boolean> {
+    return (await this.#count(queue, options, REMOVE, [queue, numbersArray([numberOf(id)])])) > 0
+  }
+
+  redrive(queue: string, filter: RedriveFilter, options: CallOptions): Promise<number> {
+    const { limit, reason, ids } = { limit: undefined, reason: undefined, ids: undefined, ...filter }
+    const chosen = ids === undefined ? null : numbersArray(ids.map(numberOf))
+    return this.#count(queue, options, REDRIVE, [queue, chosen, reason ?? null, finite(limit)])
+  }
+
+  async forget(
+    queue: string,
+    letters: readonly InspectedMessage[],
+    { to, ...call }: CallOptions & { readonly to?: NamedQueue },
+  ): Promise<number> {
+    if (to !== undefined) await this.#parts.defined.define(to)
+    const [ids, times] = [letters.map(({ id }) => numberOf(id)), letters.map(({ diedAt }) => diedAt)]
+    const values = [queue, numbersArray(ids), numbersArray(times), to?.name ?? null]
+    const count = await this.#count(queue, call, FORGET, values)
+    if (to === undefined) return count
+    if (count < 0) throw full(to.name)
+    this.#notify(to.name)
+    return count
+  }
+
+  async reportDeaths(notices: NamedQueue, { signal }: CallOptions): Promise<void> {
+    signal?.throwIfAborted()
+    // Another program may have deleted the queue since this one has defined it.
+    this.#parts.defined.forget(notices.name)
+    await this.#parts.defined.define(notices)
+  }
+
+  #inspected(row: MessageRow): InspectedMessage {
+    return inspected({ ...row, payload: this.#parts.database.values.fromStored(row.payload) })
+  }
+
+  async #count(queue: string, options: CallOptions, statement: Statement, values: Values): Promise<number> {
+    const [row] = await this.#parts.database.query<{ count: bigint }>(options, statement, values)
+    this.#notify(queue)
+    return Number(row?.count ?? 0)
+  }
+
+  #notify(queue: string): void {
+    for (const kind of ['queue', 'consumers', 'room'] as const) this.#parts.notifier.notify(topicOf(kind, queue))
+  }
+}
+
+function inspected({ id, key, headers, death, diedAt, consumer, ...row }: MessageRow): InspectedMessage {
+  const { firstError, lastError, progress, takenAt, ...plain } = row
+  return {
+    ...plain,
+    id: idOf(id),
+    key: key === null ? '' : textOf(key),
+    headers: parseHeaders(headers),
+    death: death ?? undefined,
+    ...(diedAt === null ? {} : { diedAt }),
+    firstError: firstError ?? undefined,
+    lastError: lastError ?? undefined,
+    progress: progress ?? undefined,
+    result: undefined,
+    // An attempt begins with the delivery, except in the case that suspects.ts describes.
+    ...(consumer === null ? {} : { holder: { consumer, attempt: row.attempts + 1, startedAt: takenAt ?? undefined } }),
+  }
+}
+
+function numberOf(id: string): bigint {
+  return BigInt(readMessageId(id, SHARDS).number)
+}
+
+function idOf(number: bigint): string {
+  return messageId(0, Number(number))
+}
+
+function finite(value: number | undefined): number | null {
+  return value === undefined || value === Number.POSITIVE_INFINITY ? null : value
+}

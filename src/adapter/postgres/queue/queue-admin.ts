@@ -1,0 +1,97 @@
+/** Provides the state of queues in PostgreSQL, and the calls of operators. */
+
+import type { Millis } from '../../../base/time.ts'
+import type {
+  CallOptions,
+  ConsumerStatus,
+  NamedQueue,
+  NamedQueueStats,
+  QueueAdmin,
+  QueueStats,
+} from '../../../contract/contract.ts'
+import { checkUnused } from '../../../contract/errors.ts'
+import type { Statement } from '../connection/database.ts'
+import { topicOf } from '../connection/notifier.ts'
+import type { PostgresParts } from '../part/parts.ts'
+
+const NAMES: Statement = { text: "SELECT name FROM @.queues WHERE name <> '' ORDER BY name", isWrite: false }
+/** The statement that counts the messages of a queue; without a name, those of all queues. */
+const COUNT: Statement = { text: 'SELECT * FROM @.count($1)', isWrite: false }
+const CONSUMERS: Statement = { text: 'SELECT * FROM @.consumer_states($1)', isWrite: false }
+const PAUSE: Statement = { text: 'SELECT @.pause($1, $2)', isWrite: false }
+const PURGE: Statement = { text: 'SELECT @.purge($1, $2) AS count', isWrite: true }
+const SCHEDULES: Statement = { text: 'SELECT id FROM @.schedules WHERE queue = $1', isWrite: false }
+const DROP: Statement = { text: 'SELECT @.drop_queue($1) AS count', isWrite: true }
+
+interface Counted {
+  readonly name: string
+  readonly waiting: number
+  readonly delayed: number
+  readonly leased: number
+  readonly dead: number
+  readonly isPaused: boolean
+  readonly isFull: boolean
+  readonly oldestWaitingMs: Millis
+}
+
+interface CountedConsumer extends ConsumerStatus {
+  readonly queue: string
+}
+
+export class PostgresQueueAdmin implements QueueAdmin {
+  readonly #parts: PostgresParts
+
+  constructor(parts: PostgresParts) {
+    this.#parts = parts
+  }
+
+  queues(options: CallOptions): Promise<readonly NamedQueue[]> {
+    return this.#parts.database.query(options, NAMES, [])
+  }
+
+  async stats(queue: string, options: CallOptions): Promise<QueueStats> {
+    const [found] = await this.#stats(queue, options)
+    if (found === undefined) return { ...NOTHING, consumers: [] }
+    const { name: _name, isFull: _isFull, ...stats } = found
+    return stats
+  }
+
+  overview(options: CallOptions): Promise<readonly NamedQueueStats[]> {
+    return this.#stats(null, options)
+  }
+
+  async pause(queue: string, isPaused: boolean, options: CallOptions): Promise<void> {
+    await this.#parts.database.query(options, PAUSE, [queue, isPaused])
+    this.#parts.notifier.notify(topicOf('queue', queue))
+  }
+
+  async purge(queue: string, what: 'waiting' | 'dead' | 'all', options: CallOptions): Promise<number> {
+    const [row] = await this.#parts.database.query<{ count: bigint }>(options, PURGE, [queue, what])
+    this.#parts.notifier.notify(topicOf('consumers', queue))
+    this.#parts.notifier.notify(topicOf('room', queue))
+    return Number(row?.count ?? 0)
+  }
+
+  async delete(queue: string, options: CallOptions): Promise<number> {
+    const [row] = await this.#parts.database.query<{ count: bigint | null }>(options, DROP, [queue])
+    if (row?.count === null) {
+      const { consumers } = await this.stats(queue, options)
+      const schedules = (await this.#parts.database.query(options, SCHEDULES, [queue])).length
+      checkUnused(`queue '${queue}'`, { consumers: consumers.length, schedules })
+    }
+    this.#parts.defined.forget(queue)
+    this.#parts.notifier.notify(topicOf('room', queue))
+    return Number(row?.count ?? 0)
+  }
+
+  async #stats(queue: string | null, options: CallOptions): Promise<readonly NamedQueueStats[]> {
+    const counts = await this.#parts.database.query<Counted>(options, COUNT, [queue])
+    const consumers = await this.#parts.database.query<CountedConsumer>(options, CONSUMERS, [queue])
+    return counts.map((count) => ({
+      ...count,
+      consumers: consumers.filter((each) => each.queue === count.name).map(({ queue: _queue, ...status }) => status),
+    }))
+  }
+}
+
+const NOTHING = { waiting: 0, delayed: 0, leased: 0, dead: 0, isPaused: false, oldestWaitingMs: 0 }

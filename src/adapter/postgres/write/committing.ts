@@ -1,0 +1,96 @@
+/** Acknowledges a message together with everything that its handler has changed, in one transaction. */
+
+import type { Millis } from '../../../base/time.ts'
+import { orAborted } from '../../../call/pause.ts'
+import type { CallOptions, Effect } from '../../../contract/contract.ts'
+import { parentOf } from '../../../contract/convention/flow.ts'
+import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../../contract/errors.ts'
+import type { Statement, Values } from '../connection/database.ts'
+import { causeOf } from '../connection/failure.ts'
+import { topicOf } from '../connection/notifier.ts'
+import { claimsIds, rowsOf } from '../part/busy-rows.ts'
+import type { PostgresParts } from '../part/parts.ts'
+import { topicRefusalOf } from '../part/topic-rules.ts'
+import { effectsPassLine, effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
+import { full, wholeOf } from './sending.ts'
+import { type Lease, surely } from './settling.ts'
+import type { PostgresWrites } from './writes.ts'
+
+const COMMIT: Statement = { text: `SELECT @.finish(${parametersAfter(6)})`, isWrite: true }
+/** Adds the conditions that no open transaction holds the message, and then another. */
+const commitIf = (condition: string): Statement => ({
+  text: `${COMMIT.text} WHERE CASE WHEN (SELECT @.claim_rows(ARRAY[$1], NULL, ARRAY[$2])) THEN ${condition} END`,
+  isWrite: true,
+})
+const COMMIT_MESSAGES = commitIf(claimsIds(14, 'true'))
+const COMMIT_KEYS = commitIf(effectsPassLine(6))
+
+/** Stands for "for ever". A time plus this duration still fits a `bigint`. */
+const FOR_EVER_MS: Millis = 2 ** 52
+
+export interface CommitParts extends PostgresParts {
+  readonly writes: PostgresWrites
+}
+
+/** A message that is about to be acknowledged. */
+export interface Committed extends Lease {
+  readonly queue: string
+}
+
+export async function commit(
+  parts: CommitParts,
+  { queue, id, token }: Committed,
+  effects: readonly Effect[],
+  options: CallOptions,
+): Promise<void> {
+  const { database, own, notifier, line, writes } = parts
+  const result = effects.find((effect) => effect.type === 'result')
+  const arrived = effects.find((effect) => effect.type === 'arrive')
+  if (arrived !== undefined) checkChildResult(arrived.value)
+  const valuesOf = (prepared: PreparedEffects): Values => [
+    queue,
+    id,
+    token,
+    // A flow also waits for a message that has replaced its child, or of which its child is a duplicate.
+    (arrived ?? result)?.value ?? null,
+    result?.value ?? null,
+    result === undefined ? null : (wholeOf(result.keep) ?? FOR_EVER_MS),
+    ...effectValues(prepared),
+  ]
+  const flow = arrived && parentOf(arrived.parent)
+  const queues = [queue, ...(flow === undefined ? [] : [flow.queue])]
+  const topics = [...queues.map((name) => topicOf('queue', name)), topicOf('room', queue)]
+  const refuse = (error: unknown): never => {
+    throw refusalOf(error, `0.${id}`)
+  }
+  const { current } = own
+  if (current !== undefined)
+    return current.run(options, async (ask) => {
+      const staged = await prepareEffects(parts, effects, (defining) => current.awaitRules(defining, ask))
+      await ask(COMMIT, valuesOf(staged)).catch(refuse)
+      current.notify([...topics, ...staged.topics])
+    })
+  const prepared = await prepareEffects(parts, effects)
+  const values = valuesOf(prepared)
+  const changed = effects.filter((effect) => effect.type === 'set' || effect.type === 'delete')
+  const rows = [{ queue, number: id }, ...rowsOf(prepared.targets, prepared.messages)]
+  const earlier = writes.ended(changed)
+  const sendKeys = (ticket: bigint | null, left: CallOptions): Promise<unknown> =>
+    database.calls.run(left, async (signal) => {
+      await orAborted(earlier, signal)
+      return database.run(COMMIT_KEYS, [...values, ticket], signal)
+    })
+  const send = (call: CallOptions): Promise<unknown> =>
+    changed.length === 0 ? database.query(call, COMMIT_MESSAGES, values) : line.pass(changed, call, sendKeys)
+  await surely(options, (call) => parts.busy.pass(rows, call, send).catch(refuse))
+  for (const topic of [...topics, ...prepared.topics]) notifier.notify(topic)
+}
+
+/** Turns the errors that the SQL functions `finish` and `transact` raise into those of the driver contract. */
+export function refusalOf(error: unknown, id: string): unknown {
+  const { code, message = '', detail = '' } = causeOf(error)
+  if (code === 'TFNCD') return staleDelivery(id)
+  if (code === 'TCONF') return wrongRevision(BigInt(detail), BigInt(message))
+  if (code === 'TRANG') return changedRange(message)
+  return code === 'TFULL' ? full(message) : topicRefusalOf(error)
+}
