@@ -17,7 +17,7 @@ import { LedgerFile, now } from './ledger-file.mjs'
  */
 
 /** @type {typeof import('../../src/entry/index.ts')} */
-const { defineQueue, isTroupeError, open } = await built('index')
+const { defineQueue, isTroupeError, open } = await built('entry/index')
 /** @type {typeof import('../../src/base/value/codec.ts')} */
 const { ValueCodec } = await built('base/value/codec')
 
