@@ -54,11 +54,11 @@ export default {
     ...layerRules,
     forbid(
       'adapters-know-the-contract-only',
-      'An adapter implements the contract by itself. From the layers above the contract it takes only the real clock, randomness, and the means to start a deputy.',
+      'An adapter implements the contract by itself. From the layers above the contract it takes only the real clock, randomness, and the means to start a renewer.',
       { path: '^src/adapter/' },
       {
         path: '^src/(api|native|testing|platform)/',
-        pathNot: '^src/platform/(system/|deputy/(?!serve)|thread/thread-file)',
+        pathNot: '^src/platform/(system/|renewer/(?!serve)|thread/thread-file)',
       },
     ),
     forbid(

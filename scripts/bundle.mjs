@@ -28,7 +28,7 @@ const PROGRAMS = {
   'platform/handler-thread': 'platform/handler-thread',
   'platform/watchdog-thread': 'platform/watchdog-thread',
   'platform/telemetry-thread': 'tool/telemetry-thread',
-  'platform/postgres-thread': 'adapter/postgres/deputy-thread',
+  'platform/postgres-thread': 'adapter/postgres/renewer-thread',
   'cli/main': 'tool/cli/main',
 }
 /** The code of an actor's thread. It must have the same format as the `troupe` that the actor's module imports. */

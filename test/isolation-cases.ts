@@ -19,7 +19,7 @@ export interface IsolationStage {
 type Case = readonly [name: string, run: (stage: IsolationStage) => Promise<void>]
 type Values = Readonly<Record<string, number>>
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const [X, Y, NEW_X, NEW_Y] = ['ann/1', 'bob/2', 'ann/3', 'bob/4'] as const
 const START: Values = { [X]: 10, [Y]: 20 }
 
@@ -59,7 +59,7 @@ async function begin<Result>(troupe: Troupe, use: Paused<Result>): Promise<Begun
     runs++
     return use(t, stop.wait)
   }
-  const ended = troupe.transaction(counted, PATIENT)
+  const ended = troupe.transaction(counted, LONG_TIMEOUT)
   await Promise.race([stop.reached, ended])
   return {
     async finish() {
@@ -72,7 +72,7 @@ async function begin<Result>(troupe: Troupe, use: Paused<Result>): Promise<Begun
 function write({ programs, map }: IsolationStage, values: Values): Promise<void> {
   return programs[1].transaction((t) => {
     for (const [key, value] of Object.entries(values)) t.set(map, key, value)
-  }, PATIENT)
+  }, LONG_TIMEOUT)
 }
 
 /** Reads the entries whose values fit a predicate. */
@@ -87,7 +87,7 @@ async function where(
 /** Reads the map without a transaction. */
 async function stored({ programs, map }: IsolationStage): Promise<Values> {
   const values: Record<string, number> = {}
-  for await (const { key, value } of programs[1].map(map).scan(PATIENT)) values[key] = value
+  for await (const { key, value } of programs[1].map(map).scan(LONG_TIMEOUT)) values[key] = value
   return values
 }
 
@@ -121,9 +121,9 @@ const ANOMALY_CASES: readonly Case[] = [
       await pause()
       throw new Error('given up')
     })
-    expect(await other.transaction((t) => where(t, stage.map), PATIENT)).toEqual(START)
+    expect(await other.transaction((t) => where(t, stage.map), LONG_TIMEOUT)).toEqual(START)
     await expect(failing.finish()).rejects.toThrow('given up')
-    expect(await other.transaction((t) => where(t, stage.map), PATIENT)).toEqual(START)
+    expect(await other.transaction((t) => where(t, stage.map), LONG_TIMEOUT)).toEqual(START)
   }),
   scenario('G1b: nobody reads a value that its transaction overwrites', async (stage, one, other) => {
     const writer = await begin(one, async (t, pause) => {
@@ -131,9 +131,9 @@ const ANOMALY_CASES: readonly Case[] = [
       await pause()
       t.set(stage.map, X, 11)
     })
-    expect(await other.transaction((t) => t.get(stage.map, X), PATIENT)).toBe(10)
+    expect(await other.transaction((t) => t.get(stage.map, X), LONG_TIMEOUT)).toBe(10)
     await writer.finish()
-    expect(await other.transaction((t) => t.get(stage.map, X), PATIENT)).toBe(11)
+    expect(await other.transaction((t) => t.get(stage.map, X), LONG_TIMEOUT)).toBe(11)
   }),
   scenario('G1c: of two transactions, only the later one reads the write of the other', async ({ map }, one, other) => {
     const cross =
@@ -183,7 +183,7 @@ const ANOMALY_CASES: readonly Case[] = [
     })
     await other.transaction(async (t) => {
       for (const { key, value } of await t.scan(map)) t.set(map, key, value + 10)
-    }, PATIENT)
+    }, LONG_TIMEOUT)
     await deleter.finish()
     expect(await stored(stage)).toEqual({ [Y]: 30 })
   }),
@@ -263,7 +263,7 @@ const ANOMALY_CASES: readonly Case[] = [
       return found
     })
     await write(stage, { [Y]: 25 })
-    const seen = await other.transaction((t) => where(t, stage.map), PATIENT)
+    const seen = await other.transaction((t) => where(t, stage.map), LONG_TIMEOUT)
     expect(seen).toEqual({ [X]: 10, [Y]: 25 })
     expect((await writer.finish()).result).toEqual(seen)
   }),
@@ -361,7 +361,7 @@ const RANGE_CASES: readonly Case[] = [
         expect((await t.scan(map, { reverse: true })).map(({ value }) => value)).toEqual([40, 20, 30, 5])
         expect(await t.scan(map, { from: 'z', until: 'a' })).toEqual([])
         expect(await t.scan(map, { limit: 0 })).toEqual([])
-      }, PATIENT)
+      }, LONG_TIMEOUT)
       expect(await stored(stage)).toEqual({ 'ann/0': 5, [NEW_X]: 30, [Y]: 20, [NEW_Y]: 40 })
     },
   ),
@@ -392,17 +392,17 @@ const RANGE_CASES: readonly Case[] = [
     expect(await scanner.finish()).toEqual({ result: 3, runs: 2 })
   }),
   scenario('a scan is protected together with a fence, which still counts', async (stage, one) => {
-    const lock = await one.lock(`${stage.map.name.split('@')[0]}-lock`, PATIENT)
+    const lock = await one.lock(`${stage.map.name.split('@')[0]}-lock`, LONG_TIMEOUT)
     let runs = 0
     const count = async (t: Transaction): Promise<void> => {
       const { length } = await t.scan(stage.map, { until: 'eve/' })
       if (++runs === 1) await write(stage, { [NEW_Y]: 1 })
       t.set(stage.map, 'eve/count', length)
     }
-    await one.transaction(count, { ...PATIENT, fence: lock })
+    await one.transaction(count, { ...LONG_TIMEOUT, fence: lock })
     expect((await stored(stage))['eve/count']).toBe(3)
     await lock.release()
-    await expect(one.transaction(count, { ...PATIENT, fence: lock })).rejects.toMatchObject({ code: 'FENCED' })
+    await expect(one.transaction(count, { ...LONG_TIMEOUT, fence: lock })).rejects.toMatchObject({ code: 'FENCED' })
   }),
   [
     'a limit may end at the longest key, and keys keep the order of their bytes',

@@ -16,7 +16,7 @@ const FIRST_CALLS = 200_000
 const FULL_SECONDS = 5
 export const FIRST_INFLIGHT = 256
 /** A turn makes at least this many calls per call in flight, so that its start and end hardly affect the result. */
-const LEAST_WAVES = 8
+const LEAST_ROUND_TRIPS = 8
 /** The normal distribution has 95 % of its values within this many standard deviations. */
 const DEVIATIONS = 1.96
 
@@ -78,7 +78,7 @@ async function compareCell(versions, cell, options) {
  * @returns {Promise<number>} the number of calls of a turn
  */
 async function warmUp(versions, { inflight }, { seconds, rounds }) {
-  const fewest = LEAST_WAVES * inflight
+  const fewest = LEAST_ROUND_TRIPS * inflight
   // Consumers must never run out of messages.
   await orderAll(versions, { fill: fewest + 1000 })
   let [calls, made, spentMs] = [fewest, 0, 0]

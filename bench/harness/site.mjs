@@ -123,13 +123,13 @@ export async function freePorts(count) {
 }
 
 /**
- * Repeats `attempt` until it succeeds, or until `patienceMs` have passed.
+ * Repeats `attempt` until it succeeds, or until `timeoutMs` have passed.
  * @template Result
  * @param {() => Promise<Result>} attempt
- * @param {number} patienceMs
+ * @param {number} timeoutMs
  */
-export async function eventually(attempt, patienceMs) {
-  const end = performance.now() + patienceMs
+export async function eventually(attempt, timeoutMs) {
+  const end = performance.now() + timeoutMs
   for (;;) {
     try {
       return await attempt()

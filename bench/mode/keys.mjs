@@ -21,7 +21,7 @@ const WARMING_CALLS = 200_000
 const CACHING_READS = 1 / 4
 /** Nodes begin snapshots after five idle seconds. These must not slow down the turns of the other cluster. */
 const IDLE_SECONDS = 12
-const PATIENCE_MS = 600_000
+const TIMEOUT_MS = 600_000
 
 /** @type {typeof import('../../src/entry/index.ts')} */
 const { defineMap, open } = await import(new URL('index.js', PACKAGE).href)
@@ -102,14 +102,14 @@ async function rateOf(count, call) {
 async function filled(site, name, keys) {
   const addresses = await serveFrom(PACKAGE, name, site, { profileDirectory: undefined })
   const pids = site.pids.slice(-addresses.length)
-  const troupe = await eventually(() => open({ connect: addresses }), PATIENCE_MS)
+  const troupe = await eventually(() => open({ connect: addresses }), TIMEOUT_MS)
   const map = troupe.map(KEYS)
   let attempts = 0
   const set = (/** @type {number} */ at) =>
     eventually(() => {
       attempts++
       return map.set(keyOf(at), value)
-    }, PATIENCE_MS)
+    }, TIMEOUT_MS)
   let written = 0
   const stop = showProgress(pids, () => `${written} keys`)
   await repeat(keys, () => set(written++), FILLERS).finally(stop)
@@ -156,13 +156,13 @@ async function restartOfLast(site, { addresses, pids, set }) {
   pids[pids.length - 1] = Number(pid)
   const from = performance.now()
   const stop = showProgress([Number(pid)], () => 'the node starts')
-  const troupe = await eventually(() => open({ connect: addresses.slice(-1) }), PATIENCE_MS)
+  const troupe = await eventually(() => open({ connect: addresses.slice(-1) }), TIMEOUT_MS)
   const secondsUntil = async (/** @type {readonly bigint[]} */ revisions) => {
     for (const [at, revision] of revisions.entries()) {
       await eventually(async () => {
         const found = await troupe.map(KEYS).get(keyOf(at), { read: 'local' })
         if ((found?.revision ?? 0n) < revision) throw new Error('the node lacks the last writes')
-      }, PATIENCE_MS)
+      }, TIMEOUT_MS)
     }
     return Math.round((performance.now() - from) / 100) / 10
   }

@@ -12,7 +12,7 @@ const ETCD_BATCH = 128
 const ETCD_PAGES = [50_000, 100_000]
 const SHARDS = 4
 const ROUNDS = 3
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 
 /**
  * @param {import('../harness/site.mjs').Site} site
@@ -57,11 +57,11 @@ async function filledTroupe(site, keys) {
   const addresses = await serve(site, undefined)
   /** @type {typeof import('../../src/entry/index.ts')} */
   const { defineMap, open } = await import(new URL('index.js', PACKAGE).href)
-  const troupe = await eventually(() => open({ connect: addresses }), PATIENCE_MS)
+  const troupe = await eventually(() => open({ connect: addresses }), TIMEOUT_MS)
   const definition = defineMap('scanned', { sharding: 'range' })
   const map = troupe.map(definition)
   const value = new Uint8Array(VALUE_BYTES)
-  await eventually(() => map.set(keyOf(0), value), PATIENCE_MS)
+  await eventually(() => map.set(keyOf(0), value), TIMEOUT_MS)
   for (let shard = 1; shard < SHARDS; shard++)
     await troupe.cluster.split(definition, keyOf(Math.floor((shard * keys) / SHARDS)))
   let next = 0
@@ -82,7 +82,7 @@ async function filledEtcd(site, keys) {
   const { Etcd3 } = await client('etcd3')
   const store = new Etcd3({ hosts: await etcd.serve(site), grpcOptions: { 'grpc.max_receive_message_length': -1 } })
   const value = Buffer.alloc(VALUE_BYTES)
-  await eventually(() => store.put('ready').value('1'), PATIENCE_MS)
+  await eventually(() => store.put('ready').value('1'), TIMEOUT_MS)
   let next = 0
   const putBatch = () => {
     const success = []

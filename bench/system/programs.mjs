@@ -10,7 +10,7 @@ export { missing } from './embedded.mjs'
 export { workloads } from './troupe-runs.mjs'
 
 const PROGRAM = fileURLToPath(new URL('./program.mjs', import.meta.url))
-const PATIENCE_MS = 60_000
+const TIMEOUT_MS = 60_000
 
 /** @typedef {{ node: string, dataDir: string, join: string[] }} Place */
 
@@ -29,7 +29,7 @@ export async function serve(site) {
 /** @param {Place} place */
 export async function connect(place) {
   const { troupe, api, entity } = await start(place)
-  await eventually(() => troupe.map(api.defineMap('ready')).set('ready', true), PATIENCE_MS)
+  await eventually(() => troupe.map(api.defineMap('ready')).set('ready', true), TIMEOUT_MS)
   return runsOf(troupe, api, entity)
 }
 

@@ -30,7 +30,7 @@ const SILENCE_MS = 6_000
 /** How long a new stream may take before the page also polls. */
 const FIRST_MS = 1_500
 const POLL_MS = 2_000
-const POLL_PATIENCE_MS = 8_000
+const POLL_TIMEOUT_MS = 8_000
 /**
  * How often a hidden page asks for its answers. It holds no connection: a browser opens only six to a host, for all its
  * tabs.
@@ -175,7 +175,7 @@ function accept(get: string, answer: unknown): void {
 async function poll(): Promise<void> {
   isPolling = true
   polledAt = Date.now()
-  const signal = AbortSignal.timeout(POLL_PATIENCE_MS)
+  const signal = AbortSignal.timeout(POLL_TIMEOUT_MS)
   await Promise.all(
     wanted().map(async (get) => {
       try {

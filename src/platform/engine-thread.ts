@@ -1,14 +1,14 @@
-/** The entry file of an engine's thread, and of the deputy's thread in a program without such an engine. */
+/** The entry file of an engine's thread, and of the renewer's thread in a program without such an engine. */
 
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { required } from '../base/assert.ts'
 import type { Log } from '../telemetry/log/log.ts'
-import { failDeputy } from './deputy/failure.ts'
-import type { DeputyData } from './deputy/message.ts'
 import type { EngineSettings } from './engine/engine.ts'
 import type { InlineEngine } from './engine/inline-engine.ts'
 import { type FromEngine, plainError, type ToEngine } from './engine/message.ts'
 import { threadLog } from './log/process-log.ts'
+import { failRenewer } from './renewer/failure.ts'
+import type { RenewerData } from './renewer/message.ts'
 import { PortChannel } from './thread/port-channel.ts'
 
 const parent = required(parentPort ?? undefined, 'the thread that started this one')
@@ -17,9 +17,9 @@ const tell = (message: FromEngine): void => parent.postMessage(message)
 function serve(engine: InlineEngine, log: Log): void {
   parent.on('message', (message: ToEngine) => {
     if (message.type === 'connect') engine.accept(new PortChannel(message.end))
-    else if (message.type === 'admit') engine.admit(message.door)
-    else if (message.type === 'deputy')
-      runDeputy(engine, message.port).catch((error) => failDeputy(message.port, log, error))
+    else if (message.type === 'admit') engine.admit(message.port)
+    else if (message.type === 'renewer')
+      runRenewer(engine, message.port).catch((error) => failRenewer(message.port, log, error))
     else if (message.type === 'event') engine.record(message.event)
     else if (message.type === 'announce-stop') engine.announceStop(message.timeout)
     else if (message.type === 'drain') void engine.drain(message.timeout).then(() => tell({ type: 'drained' }))
@@ -29,8 +29,8 @@ function serve(engine: InlineEngine, log: Log): void {
   tell({ type: 'ready', node: engine.node, cluster: engine.cluster, address: engine.address })
 }
 
-async function runDeputy(engine: InlineEngine, port: MessagePort): Promise<void> {
-  const { serveBeside } = await import('./deputy/serve.ts')
+async function runRenewer(engine: InlineEngine, port: MessagePort): Promise<void> {
+  const { serveBeside } = await import('./renewer/serve.ts')
   serveBeside(port, async () => engine.connect())
   port.unref()
 }
@@ -43,6 +43,6 @@ async function startEngine(settings: EngineSettings): Promise<void> {
 }
 
 // Each kind of thread loads only its own modules.
-const data = workerData as EngineSettings | DeputyData
-if ('way' in data) void import('./deputy/serve.ts').then(({ serveAlone }) => serveAlone(data))
+const data = workerData as EngineSettings | RenewerData
+if ('way' in data) void import('./renewer/serve.ts').then(({ serveAlone }) => serveAlone(data))
 else startEngine(data).catch((error: unknown) => tell({ type: 'failed', error: plainError(error) }))

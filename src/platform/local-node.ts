@@ -5,12 +5,12 @@ import type { Settings } from '../api/runtime/options.ts'
 import { required } from '../base/assert.ts'
 import type { Millis } from '../base/time.ts'
 import type { Channel } from '../native/format/wire/channel.ts'
-import { startDeputyThread } from './deputy/thread-deputy.ts'
 import type { Invitation } from './disk/directory-lock.ts'
 import type { Engine, EngineSettings } from './engine/engine.ts'
 import { isStoppedHost, type Reached, reachNode } from './engine/sharing.ts'
 import { startThreadedEngine } from './engine/threaded-engine.ts'
 import type { ProcessLog } from './log/process-log.ts'
+import { startRenewerThread } from './renewer/thread-renewer.ts'
 import { startTelemetry, type Telemetry } from './telemetry/telemetry.ts'
 
 /** A node that this program runs. */
@@ -78,13 +78,13 @@ export class LocalNode {
     return required(channel, 'a channel to the node')
   }
 
-  /** Starts the program's deputy. An engine in the program's own thread has none, because it would not answer either. */
-  async startDeputy(port: MessagePort): Promise<void> {
+  /** Starts the program's renewer. An engine in the program's own thread has none, because it would not answer either. */
+  async startRenewer(port: MessagePort): Promise<void> {
     const engine = this.own?.engine
     if (engine === undefined)
-      await startDeputyThread({ directory: required(this.#settings.dataDir, 'the directory of a guest') }, port)
-    else if (engine.runDeputy === undefined) port.close()
-    else engine.runDeputy(port)
+      await startRenewerThread({ directory: required(this.#settings.dataDir, 'the directory of a guest') }, port)
+    else if (engine.runRenewer === undefined) port.close()
+    else engine.runRenewer(port)
   }
 
   async drain(timeout: Millis): Promise<void> {

@@ -29,7 +29,6 @@ import type { Channel } from '../native/format/wire/channel.ts'
 import { actorThreads } from './actor/actor-threads.ts'
 import { ASYNC_CONTEXTS, CONTEXT, trackProcesses } from './actor/process-context.ts'
 import { importing } from './actor/thread-task.ts'
-import { startDeputyThread, ThreadDeputy } from './deputy/thread-deputy.ts'
 import { openNoteFile } from './disk/note-file.ts'
 import { exitCodeOf } from './engine/engine.ts'
 import { bugMessage } from './engine/message.ts'
@@ -43,6 +42,7 @@ import { type Connected, connectChannel } from './network/tcp-channel.ts'
 import { loadOpenTelemetry } from './otel/otel.ts'
 import { type ProgramMeters, processUsage, startCounting } from './otel/thread-meters.ts'
 import { tracingOf } from './otel/tracing.ts'
+import { startRenewerThread, ThreadRenewer } from './renewer/thread-renewer.ts'
 import { type Early, openEarly, openFully, type Start, whenConnected } from './start.ts'
 import { detach } from './system/async-context.ts'
 import { RealScheduler } from './system/clock.ts'
@@ -161,8 +161,8 @@ function startOf(settings: Settings, hooks: OpenHooks): Start {
   const { driver, drivers } = settings
   if (driver !== undefined) return driverStart(driver, settings, log)
   if (drivers === undefined || settings.hasEngine) return engineStart(settings, log, hooks)
-  const patient = withBrokers(drivers, (broker) => mayBeAbsent(broker, { ...realPorts(), log }))
-  return driverStart(combineDrivers(patient), { ...settings, drivers: patient }, log)
+  const tolerant = withBrokers(drivers, (broker) => mayBeAbsent(broker, { ...realPorts(), log }))
+  return driverStart(combineDrivers(tolerant), { ...settings, drivers: tolerant }, log)
 }
 
 /**
@@ -244,7 +244,7 @@ function nodeTroupe(
     direct: false,
     isInProcess: true,
     failed,
-    deputy: new ThreadDeputy((port) => node.startDeputy(port), log),
+    renewer: new ThreadRenewer((port) => node.startRenewer(port), log),
     sharedNotes: household,
     spans: own?.telemetry,
     meters: counting.meters,
@@ -370,10 +370,10 @@ function clientTroupe(client: ClientParts, settings: Settings, log: ProcessLog, 
   const ports = programPorts(log)
   const { meters } = counting
   const way = { ...credentialsIn(settings), connect: addresses, cluster: settings.cluster }
-  const deputy = new ThreadDeputy((port) => startDeputyThread(way, port), log)
+  const renewer = new ThreadRenewer((port) => startRenewerThread(way, port), log)
   // If only variables ask for the export, the console of a node still shows this client's spans.
   const spans = settings.http !== undefined || log.program.hasOption ? telemetry : undefined
-  const driver = nativeDriver({ ...ports, connect, seeds: addresses, direct: true, spans, meters, deputy })
+  const driver = nativeDriver({ ...ports, connect, seeds: addresses, direct: true, spans, meters, renewer })
   whenConnected(early, () => log.attach(reporter(driver.nodes)))
   const close = keepAlive(log, counting, telemetry)
   const others = measuresOfOthers(settings, ports)

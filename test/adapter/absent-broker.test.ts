@@ -21,7 +21,7 @@ import { localSqs, SqsServer } from './sqs-server.ts'
 
 type Server = Pick<RedisServer, 'address' | 'kill' | 'restart' | 'end'>
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const jobs = defineQueue<string>('jobs', { order: 'none' })
 const events = defineTopic<string>('events', { partitions: 1 })
 const BROKERS: readonly [
@@ -41,7 +41,7 @@ describe.skipIf(Postgres.programs() === undefined)('a broker beside PostgreSQL (
   let store: Postgres
   const start = async (broker: FacetDriver) => {
     const driver = postgres(store.address)
-    await driver.connect?.(PATIENT)
+    await driver.connect?.(LONG_TIMEOUT)
     const drivers = { queues: broker, ...(broker.topics && { topics: broker }) }
     return { driver, troupe: (await open({ driver, drivers, namespace: broker.name, logLevel: 'error' })) as Troupe }
   }
@@ -59,7 +59,7 @@ describe.skipIf(Postgres.programs() === undefined)('a broker beside PostgreSQL (
       const server = await servers.start()
       onTestFinished(() => server.end())
       await using early = (await start(driverOf(server.address))).troupe
-      await early.topic(events).publish('before', PATIENT)
+      await early.topic(events).publish('before', LONG_TIMEOUT)
       const loop = early.topic(events).subscribe({ group: 'early' })[Symbol.asyncIterator]()
       const { value: batch } = await loop.next()
       await server.kill('SIGTERM')
@@ -72,16 +72,16 @@ describe.skipIf(Postgres.programs() === undefined)('a broker beside PostgreSQL (
         for await (const { records } of batches) for (const { value } of records) arrived.add(`${who} ${value}`)
       }
       void read('late')
-      await late.transaction(async (t) => t.emit(jobs, 'transaction'), PATIENT)
+      await late.transaction(async (t) => t.emit(jobs, 'transaction'), LONG_TIMEOUT)
       const client = new Client({ connectionString: store.address })
       await client.connect()
       await client.query('BEGIN')
-      await driver.within(client, () => late.queue(jobs).send('within', PATIENT))
-      await driver.within(client, () => late.topic(events).publish('within', PATIENT))
+      await driver.within(client, () => late.queue(jobs).send('within', LONG_TIMEOUT))
+      await driver.within(client, () => late.topic(events).publish('within', LONG_TIMEOUT))
       await client.query('COMMIT')
       await client.end()
       const reasons = expect.arrayContaining([expect.stringContaining(`'${name}' is away`)])
-      expect(await late.health(PATIENT)).toEqual({ isReady: true, isWritable: false, reasons })
+      expect(await late.health(LONG_TIMEOUT)).toEqual({ isReady: true, isWritable: false, reasons })
       // SQS has no topics, so that loop reads from PostgreSQL.
       if (name !== 'sqs' && !batch.signal.aborted) await once(batch.signal, 'abort')
       await batch.commit()

@@ -26,8 +26,8 @@ function withoutEmulations(driver: FacetDriver): FacetDriver {
 async function tryAll(engine: Engine, broken: string[]): Promise<Results> {
   const server = await engine.start()
   const connect = async (): Promise<FacetDriver> => engine.connect(server.address)
-  const { patienceMs = 300 } = engine
-  const patiently = (duration: number): Promise<void> => sleep(duration === 300 ? patienceMs : duration)
+  const { receiveTimeoutMs = 300 } = engine
+  const longerSleep = (duration: number): Promise<void> => sleep(duration === 300 ? receiveTimeoutMs : duration)
   const driver = await connect()
   await driver.connect?.({})
   const results = new Map<string, string>()
@@ -36,7 +36,7 @@ async function tryAll(engine: Engine, broken: string[]): Promise<Results> {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [at, { name, run }] = next
       const attempt = async (): Promise<string> => {
-        const context = { name: `case-${at}`, connect, sleep: patiently, slack: 3000 }
+        const context = { name: `case-${at}`, connect, sleep: longerSleep, slack: 3000 }
         let missing = await run({ ...context, driver: withoutEmulations(driver) })
         const isEmulated = driver.emulates?.some((emulation) => emulation.name === missing) === true
         if (isEmulated) missing = await run({ ...context, driver, name: `${context.name}-emulated` })

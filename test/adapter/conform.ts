@@ -24,15 +24,15 @@ export interface ConformingEngine {
   readonly connect: () => FacetDriver
   /** The facets, features and optional methods that the engine lacks, beside the `lacks` of its driver. */
   readonly lacked: readonly Lack[]
-  /** How long a new worker may take to get a message; default 300 ms, the patience of the cases. */
-  readonly patienceMs?: number
+  /** How long a new worker may take to get a message; default 300 ms, the timeout of the cases. */
+  readonly receiveTimeoutMs?: number
 }
 
 /**
  * Makes a test of each case: the driver keeps the promise, or the test is skipped, because its engine is known to lack
  * what the case needs. Several cases run at a time, because they mostly wait.
  */
-export function conform({ driver, connect, lacked, patienceMs = 300 }: ConformingEngine): void {
+export function conform({ driver, connect, lacked, receiveTimeoutMs = 300 }: ConformingEngine): void {
   for (const [at, { name, run }] of conformance.entries()) {
     test(name, { concurrent: !BULKY.test(name) }, async ({ skip }) => {
       const shared = driver()
@@ -40,7 +40,7 @@ export function conform({ driver, connect, lacked, patienceMs = 300 }: Conformin
         driver: shared,
         name: `case-${at}`,
         connect: async () => connect(),
-        sleep: (duration) => sleep(duration === 300 ? patienceMs : duration, undefined, { ref: false }),
+        sleep: (duration) => sleep(duration === 300 ? receiveTimeoutMs : duration, undefined, { ref: false }),
         slack: SLACK_MS,
       })
       expect([undefined, ...lacked, ...(shared.lacks ?? [])]).toContain(missing)

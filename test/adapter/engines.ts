@@ -29,8 +29,8 @@ export interface Engine {
   readonly page: string
   start(): Promise<Interruptible>
   connect(address: string): FacetDriver
-  /** How long a new worker may take to get a message; default 300 ms, the patience of the conformance cases. */
-  readonly patienceMs?: number
+  /** How long a new worker may take to get a message; default 300 ms, the timeout of the conformance cases. */
+  readonly receiveTimeoutMs?: number
 }
 
 export const ENGINES: Readonly<Record<string, Engine>> = {
@@ -46,7 +46,7 @@ export const ENGINES: Readonly<Record<string, Engine>> = {
     start: () => KafkaServer.start(),
     connect: (address) => kafka({ brokers: address, queues: { partitions: 8 } }),
     // A worker has to join a consumer group before it gets messages.
-    patienceMs: 2000,
+    receiveTimeoutMs: 2000,
   },
   nats: {
     version: hasNats ? `NATS ${natsVersion}` : undefined,

@@ -21,9 +21,9 @@ afterEach(async () => {
   broker.end()
 })
 
-const PATIENT = { timeout: 180_000 }
+const LONG_TIMEOUT = { timeout: 180_000 }
 const publish = (text: string, topic = orders) =>
-  driver.topics.publish(topic, { key: 'k', payload: Buffer.from(`\u0001${text}`), headers: {} }, PATIENT)
+  driver.topics.publish(topic, { key: 'k', payload: Buffer.from(`\u0001${text}`), headers: {} }, LONG_TIMEOUT)
 const stored = (): string[] => broker.values.map((value) => value.slice(1))
 
 test('Kafka stores each published record, even if a broker answers for a moment that it does not know the topic', async () => {
@@ -95,14 +95,14 @@ test.each([
   broker.versions = versionsAnswer(versions).buffer
   broker.lag = 2
   await publish('a')
-  await driver.topicAdmin.delete('orders', PATIENT)
+  await driver.topicAdmin.delete('orders', LONG_TIMEOUT)
   await publish('b')
   expect(stored()).toEqual(['b'])
 })
 
 test('the deletion of a topic of Kafka does not wait for a new topic of that name to go', async () => {
   broker.recreates = true
-  await driver.topicAdmin.delete('orders', PATIENT)
+  await driver.topicAdmin.delete('orders', LONG_TIMEOUT)
   expect(broker.identified).toBe(2)
 })
 
@@ -122,7 +122,7 @@ test.each([
 ])('the driver refuses a broker of Kafka %s, and names the oldest version that it supports', async (_, versions) => {
   broker.versions = versions
   const message = expect.stringContaining('Kafka 2.6')
-  await expect(driver.topicAdmin.topics(PATIENT)).rejects.toMatchObject({ code: 'UNSUPPORTED', message })
+  await expect(driver.topicAdmin.topics(LONG_TIMEOUT)).rejects.toMatchObject({ code: 'UNSUPPORTED', message })
 })
 
 test.each([

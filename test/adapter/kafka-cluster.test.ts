@@ -9,7 +9,7 @@ import { endAll, until } from '../process/os-process.ts'
 import { KafkaFront, type Service } from './kafka-front.ts'
 import { CLUSTER, hasKafka, KafkaServer, ODD_PASSWORD, PASSWORD } from './kafka-server.ts'
 
-const PATIENT = { timeout: 300_000 }
+const LONG_TIMEOUT = { timeout: 300_000 }
 const [FORBIDDEN, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION] = [31, 40, 42, 44]
 
 const CONFLUENT: Service = {
@@ -96,7 +96,7 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
     const driver = kafka({ brokers: servers[0].address })
     const marker = defineTopic('marker', { partitions: 3 })
     for (const key of 'abcdefghij')
-      await driver.topics.publish(marker, { key, payload: Buffer.of(1), headers: {} }, PATIENT)
+      await driver.topics.publish(marker, { key, payload: Buffer.of(1), headers: {} }, LONG_TIMEOUT)
     await driver.close()
   })
   beforeEach(() => {
@@ -140,12 +140,12 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
   async function passOn(name: string, writer: Program, reader = writer): Promise<number[]> {
     const topic = defineTopic<number>(name, { partitions: 3 })
     await Promise.all(
-      NUMBERS.map((value) => writer.troupe.topic(topic).publish(value, { key: `${value}`, ...PATIENT })),
+      NUMBERS.map((value) => writer.troupe.topic(topic).publish(value, { key: `${value}`, ...LONG_TIMEOUT })),
     )
     const found: number[] = []
     for await (const batch of reader.troupe.topic(topic).subscribe({ group: 'billing' })) {
       found.push(...batch.records.map(({ value }) => value))
-      await batch.commit(PATIENT)
+      await batch.commit(LONG_TIMEOUT)
       if (found.length >= NUMBERS.length) break
     }
     return found.sort((a, b) => a - b)
@@ -156,7 +156,7 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
     const queue = troupe.queue(defineQueue<number>(name, { order: 'none' }))
     queue.work(() => {})
     await until(async () => {
-      await queue.send(1, PATIENT)
+      await queue.send(1, LONG_TIMEOUT)
       return warnings.some((warning) => warning.includes(`topic 'queue.${name}' grows without limit`))
     })
   }
@@ -165,16 +165,16 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
     const [writer, reader] = [await connect(as('writer')), await connect(as('reader'))]
     expect(await passOn('least', writer, reader)).toEqual(NUMBERS)
     expect(warnings).toEqual([0, 1].map(() => expect.stringContaining('the right DescribeConfigs')))
-    expect(await reader.admin.topics(PATIENT)).toMatchObject([{ name: 'least', rules: { partitions: 3 } }])
+    expect(await reader.admin.topics(LONG_TIMEOUT)).toMatchObject([{ name: 'least', rules: { partitions: 3 } }])
     const least = defineTopic('least', { partitions: 3 })
-    await expect(reader.troupe.topic(least).publish(1, PATIENT)).rejects.toMatchObject({ code: 'FORBIDDEN' })
-    await expect(reader.admin.delete('least', PATIENT)).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    await expect(reader.troupe.topic(least).publish(1, LONG_TIMEOUT)).rejects.toMatchObject({ code: 'FORBIDDEN' })
+    await expect(reader.admin.delete('least', LONG_TIMEOUT)).rejects.toMatchObject({ code: 'FORBIDDEN' })
     const operator = await connect(as('operator'))
-    expect(await operator.admin.partitions(least, PATIENT)).toHaveLength(3)
+    expect(await operator.admin.partitions(least, LONG_TIMEOUT)).toHaveLength(3)
     expect(warnings.at(-1)).toContain('the right Describe for the cluster')
-    expect(await operator.admin.groups('least', PATIENT)).toMatchObject([{ group: 'billing' }])
-    await operator.admin.deleteGroup?.('least', 'billing', { force: true, ...PATIENT })
-    await operator.admin.delete('least', PATIENT)
+    expect(await operator.admin.groups('least', LONG_TIMEOUT)).toMatchObject([{ group: 'billing' }])
+    await operator.admin.deleteGroup?.('least', 'billing', { force: true, ...LONG_TIMEOUT })
+    await operator.admin.delete('least', LONG_TIMEOUT)
   })
 
   test('a worker without the right to delete records works, and warns that its topic grows', async () => {
@@ -209,7 +209,7 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
     const program = await behind(MSK_SERVERLESS, as('ann'))
     expect(await passOn('serverless', program)).toEqual(NUMBERS)
     expect(warnings).toEqual([])
-    const partitions = await program.admin.partitions(defineTopic('serverless', { partitions: 3 }), PATIENT)
+    const partitions = await program.admin.partitions(defineTopic('serverless', { partitions: 3 }), LONG_TIMEOUT)
     expect(partitions.map(({ bytes }) => bytes)).toEqual([0, 0, 0])
     expect(warnings).toEqual([expect.stringContaining('sizes of partitions')])
     await workUntilWarned(program, 'serverless')
@@ -218,15 +218,15 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
   test("with Redpanda's requests and without `min.insync.replicas`, topics work without a warning", async () => {
     const program = await behind(REDPANDA)
     expect(await passOn('redpanda', program)).toEqual(NUMBERS)
-    expect(await program.admin.groups('redpanda', PATIENT)).toMatchObject([{ group: 'billing' }])
-    await program.admin.deleteGroup?.('redpanda', 'billing', { force: true, ...PATIENT })
-    await program.admin.delete('redpanda', PATIENT)
+    expect(await program.admin.groups('redpanda', LONG_TIMEOUT)).toMatchObject([{ group: 'billing' }])
+    await program.admin.deleteGroup?.('redpanda', 'billing', { force: true, ...LONG_TIMEOUT })
+    await program.admin.delete('redpanda', LONG_TIMEOUT)
     expect(warnings).toEqual([])
   })
 
   test('the driver warns if another service does not tell `min.insync.replicas`', async () => {
     const { troupe } = await behind({ texts: { 'min.insync.replicas': 'other' } })
-    await troupe.topic(defineTopic('silent', { partitions: 1 })).publish(1, PATIENT)
+    await troupe.topic(defineTopic('silent', { partitions: 1 })).publish(1, LONG_TIMEOUT)
     expect(warnings).toEqual([expect.stringContaining('does not tell `min.insync.replicas`')])
   })
 
@@ -235,7 +235,9 @@ describe.skipIf(!hasKafka)('a Kafka cluster of three brokers (these tests are sk
     const topic = troupe.topic(defineTopic<number>('orders', { partitions: 6 }))
     const numbers = Array.from({ length: 600 }, (_, at) => at)
     const publish = (from: number, to: number) =>
-      Promise.all(numbers.slice(from, to).map((value) => topic.publish(value, { key: `${value % 30}`, ...PATIENT })))
+      Promise.all(
+        numbers.slice(from, to).map((value) => topic.publish(value, { key: `${value % 30}`, ...LONG_TIMEOUT })),
+      )
     await publish(0, 200)
     await Promise.all([publish(200, 400), servers[0].kill()])
     await publish(400, 600)

@@ -104,7 +104,7 @@ describe.skipIf(!hasKafka)('the Kafka driver (these tests are skipped without Ka
     connect: () => kafka({ brokers: server.address, minInSyncReplicas: 1, queues: { partitions: 4 } }),
     lacked: LACKED,
     // A worker has to join a consumer group before it gets messages.
-    patienceMs: 2000,
+    receiveTimeoutMs: 2000,
   })
 
   test('the program of the guide page about Kafka runs', async () => {

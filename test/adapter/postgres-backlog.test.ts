@@ -7,7 +7,7 @@ import { postgres } from '../../src/entry/postgres.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 
 describe.skipIf(Postgres.programs() === undefined)('a backlog in PostgreSQL (skipped without it)', () => {
@@ -16,7 +16,7 @@ describe.skipIf(Postgres.programs() === undefined)('a backlog in PostgreSQL (ski
   beforeAll(async () => {
     server = await Postgres.start('autovacuum=off')
     const driver = postgres(server.address)
-    await driver.connect?.(PATIENT)
+    await driver.connect?.(LONG_TIMEOUT)
     troupe = await open({ driver })
   })
   afterAll(async () => {
@@ -54,17 +54,17 @@ describe.skipIf(Postgres.programs() === undefined)('a backlog in PostgreSQL (ski
 
   test('a worker keeps the order, and an urgent message comes next', async () => {
     const jobs = troupe.queue(defineQueue<number>('ordered'))
-    await jobs.sendAll(upTo(100), PATIENT)
+    await jobs.sendAll(upTo(100), LONG_TIMEOUT)
     const handled: number[] = []
     jobs.work(async ({ value }) => {
-      if (handled.push(value) === 50) await jobs.send(-1, { priority: 9, ...PATIENT })
+      if (handled.push(value) === 50) await jobs.send(-1, { priority: 9, ...LONG_TIMEOUT })
     })
     await expect.poll(() => handled).toEqual(upTo(100).toSpliced(50, 0, -1))
   })
 
   test('a worker whose acknowledgement waits leaves the next messages to others', async () => {
     const jobs = troupe.queue(defineQueue<number>('stuck', { lease: 3_600_000 }))
-    await jobs.sendAll(upTo(20), PATIENT)
+    await jobs.sendAll(upTo(20), LONG_TIMEOUT)
     const client = await new Client(server.address).connect()
     onTestFinished(() => client.end())
     const handled: number[] = []

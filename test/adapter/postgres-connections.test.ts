@@ -9,7 +9,7 @@ import { Postgres } from '../process/postgres.ts'
 import { Pgbouncer } from './pgbouncer.ts'
 import { WeakLine } from './weak-line.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const SHORT = { text: 'SELECT pg_backend_pid() AS pid', isWrite: false }
 const SLOW = { text: 'SELECT pg_backend_pid() AS pid, pg_sleep(0.03)', isWrite: false }
 const ENDLESS = { text: 'SELECT pg_sleep(1000)', isWrite: true }
@@ -86,7 +86,7 @@ describe.skipIf(Postgres.programs() === undefined)('the connections to PostgreSQ
 
   test('a statement gets more time with each repetition', async () => {
     const long = { text: 'SELECT pg_sleep(0.3)', isWrite: false, answerMs: 100 }
-    expect(await connect(1).query(PATIENT, long, [])).toHaveLength(1)
+    expect(await connect(1).query(LONG_TIMEOUT, long, [])).toHaveLength(1)
   })
 
   test.each(['silence', 'cut'] as const)(
@@ -97,7 +97,7 @@ describe.skipIf(Postgres.programs() === undefined)('the connections to PostgreSQ
       const database = connect(1, `postgres://test@${new URL(line.address).host}/postgres`)
       await burst(database, 1)
       if (fault === 'silence') line.silence()
-      const lost = database.query(fault === 'cut' ? PATIENT : { timeout: 50 }, ENDLESS, [])
+      const lost = database.query(fault === 'cut' ? LONG_TIMEOUT : { timeout: 50 }, ENDLESS, [])
       if (fault === 'cut') await until(async () => (await count(SLEEPING)) === 1).then(() => line.cut())
       await expect(lost).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
       await burst(database, 1)

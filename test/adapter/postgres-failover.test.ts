@@ -10,7 +10,7 @@ import { WeakLine } from './weak-line.ts'
 
 const notes = defineMap<string>('notes')
 const jobs = defineQueue<string>('jobs')
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const WAITERS = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
 
 afterAll(endAll)
@@ -65,8 +65,8 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     await until(async () => seen.includes('before') && (await writer.queue(jobs).stats()).leased === 0)
 
     await pair.standby.kill()
-    expect(await cancelling(writer.map(notes).set('lost', 'note', PATIENT))).toBe('OUTCOME_UNKNOWN')
-    expect(await cancelling(writer.queue(jobs).send('lost', PATIENT))).toBe('OUTCOME_UNKNOWN')
+    expect(await cancelling(writer.map(notes).set('lost', 'note', LONG_TIMEOUT))).toBe('OUTCOME_UNKNOWN')
+    expect(await cancelling(writer.queue(jobs).send('lost', LONG_TIMEOUT))).toBe('OUTCOME_UNKNOWN')
     expect((await hasty.map(notes).get('lost'))?.value).toBe('note')
     expect(await cancelling(reader.map(notes).get('lost', { timeout: 1500 }))).not.toBe('resolved')
     // After a restart the primary shows all that it has on its disk.
@@ -78,9 +78,9 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     await pair.kill()
     await pair.standby.restart()
     await pair.restart()
-    expect(await reader.map(notes).get('lost', PATIENT)).toBeUndefined()
-    await writer.map(notes).set('later', 'note', PATIENT)
-    await writer.queue(jobs).send('after', PATIENT)
+    expect(await reader.map(notes).get('lost', LONG_TIMEOUT)).toBeUndefined()
+    await writer.map(notes).set('later', 'note', LONG_TIMEOUT)
+    await writer.queue(jobs).send('after', LONG_TIMEOUT)
     await until(() => seen.includes('later') && seen.includes('after'))
     expect(seen).not.toContain('lost')
   })
@@ -89,7 +89,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     await (await connect()).close()
     const driver = postgres(pair.primary.address, { schema: `test_${tests}` })
     ends.push(() => driver.close())
-    await driver.connect?.({ ...PATIENT, maintains: false })
+    await driver.connect?.({ ...LONG_TIMEOUT, maintains: false })
     await pair.standby.kill()
     ends.push(() => pair.standby.restart())
     for (const _ of [1, 2, 3]) await expect(driver.ping?.({ timeout: 200 })).rejects.toThrow('PostgreSQL')
@@ -102,9 +102,9 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     const before = await one.map(notes).set('a', 'before', { fence: held })
     await pair.kill()
     await pair.restart()
-    expect((await other.map(notes).get('a', PATIENT))?.revision).toBe(before.revision)
+    expect((await other.map(notes).get('a', LONG_TIMEOUT))?.revision).toBe(before.revision)
     await expect(other.lock('nightly', { wait: false })).rejects.toMatchObject({ code: 'LOCKED' })
-    const after = await one.map(notes).set('a', 'after', { fence: held, ...PATIENT })
+    const after = await one.map(notes).set('a', 'after', { fence: held, ...LONG_TIMEOUT })
     expect(after.revision).toBeGreaterThan(before.revision)
     await held.release()
     expect((await other.lock('nightly')).token).toBeGreaterThan(held.token)
@@ -126,7 +126,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
         )) === 'NO_QUORUM',
     )
     line.leadTo(pair.primary.address)
-    expect((await troupe.map(notes).get('a', PATIENT))?.value).toBe('note')
+    expect((await troupe.map(notes).get('a', LONG_TIMEOUT))?.value).toBe('note')
   })
 
   test('a program that opens on a standby can read, and gets a warning', async () => {
@@ -148,7 +148,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     const map = (await connect(`postgres://test@${new URL(line.address).host}/postgres`)).map(notes)
     const refusals = () => pair.standby.run('SELECT sum(xact_rollback) FROM pg_stat_database')
     const before = await refusals()
-    const write = map.set('a', 'note', PATIENT).catch((error) => error)
+    const write = map.set('a', 'note', LONG_TIMEOUT).catch((error) => error)
     await until(async () => (await refusals()) !== before)
     line.leadTo(pair.primary.address)
     expect(await write).toEqual(expect.objectContaining({ revision: expect.any(BigInt) }))
@@ -160,7 +160,7 @@ describe.skipIf(Postgres.programs() === undefined)('PostgreSQL with a synchronou
     const driver = postgres(pair.standby.address, { schema: `test_${tests}` })
     ends.push(() => driver.close())
     const keys = [{ map: 'notes', key: 'a', isWritten: false }]
-    expect(await driver.transactions.reserve?.(keys, 1000, PATIENT)).toBeUndefined()
+    expect(await driver.transactions.reserve?.(keys, 1000, LONG_TIMEOUT)).toBeUndefined()
   })
 
   test('if no host of an address is the primary, the error says why for each', async () => {

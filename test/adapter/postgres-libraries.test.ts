@@ -11,7 +11,7 @@ import { Postgres } from '../process/postgres.ts'
 import { LIBRARY_NAMES, type Libraries, type Library } from './database-library.ts'
 
 const FOLDER = join(root, 'tools/libraries')
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const ODD = `a "b" \\ ',{}? $1 é`
 const SETTINGS = ["search_path = ''", 'bytea_output = escape', 'array_nulls = off', 'standard_conforming_strings = off']
 
@@ -44,7 +44,7 @@ describe.skipIf(Postgres.programs() === undefined)('database libraries (skipped 
     server = await Postgres.start()
     await server.run('CREATE TABLE orders (name text)')
     engine = postgres(server.address)
-    await engine.connect?.(PATIENT)
+    await engine.connect?.(LONG_TIMEOUT)
     troupe = await start()
   })
   afterAll(async () => {
@@ -102,7 +102,7 @@ describe.skipIf(Postgres.programs() === undefined)('database libraries (skipped 
         failure = await failing.catch((error) => error)
         await library.transact((tx) => engine.within(tx, commit))
       })
-      expect(await queue.request(1, PATIENT)).toBe(7)
+      expect(await queue.request(1, LONG_TIMEOUT)).toBe(7)
       expect(failure).toMatchObject({ details: { sqlState: '40001' }, cause: { code: '40001' } })
       await worker.drain()
     })

@@ -8,7 +8,7 @@ import { postgres } from '../../src/entry/postgres.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const OLD_SNAPSHOT = 'ISOLATION LEVEL REPEATABLE READ; SELECT'
 
 describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skipped without it)', () => {
@@ -24,7 +24,7 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
 
   async function start(options: QueueOptions = {}, name = `jobs-${++tests}`) {
     const engine = postgres(server.address, { codec: 'json' })
-    await engine.connect?.(PATIENT)
+    await engine.connect?.(LONG_TIMEOUT)
     const troupe = await open({ driver: engine })
     onTestFinished(() => troupe.close())
     const definition = defineQueue<string>(name, options)
@@ -34,7 +34,7 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
       onTestFinished(() => client.end())
       await client.query(`BEGIN ${mode}`)
       const within = <Result>(call: () => Promise<Result>) => engine.within(client, call)
-      const send: typeof jobs.send = (value, given) => within(() => jobs.send(value, { ...PATIENT, ...given }))
+      const send: typeof jobs.send = (value, given) => within(() => jobs.send(value, { ...LONG_TIMEOUT, ...given }))
       return { within, send, sql: (text: string) => client.query(text) }
     }
     const work = (): string[] => {
@@ -130,13 +130,13 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
       troupe.transaction(async (t) => {
         t.set(users, id, 1)
         t.emit(definition, id, { deduplicate: id })
-      }, PATIENT)
+      }, LONG_TIMEOUT)
     const waiting = Promise.all([
-      jobs.send('a', { key: 'ann', deduplicate: 'a', ...PATIENT }),
-      jobs.send('after a', { key: 'ann', ...PATIENT }),
+      jobs.send('a', { key: 'ann', deduplicate: 'a', ...LONG_TIMEOUT }),
+      jobs.send('after a', { key: 'ann', ...LONG_TIMEOUT }),
       commit('b'),
     ])
-    await Promise.all([jobs.send('plain', PATIENT), commit('c'), troupe.map(users).set('d', 1, PATIENT)])
+    await Promise.all([jobs.send('plain', LONG_TIMEOUT), commit('c'), troupe.map(users).set('d', 1, LONG_TIMEOUT)])
     await expect.poll(() => handled.toSorted()).toEqual(['c', 'plain'])
     await one.sql('ROLLBACK')
     await waiting
@@ -224,7 +224,7 @@ describe.skipIf(Postgres.programs() === undefined)('queues in PostgreSQL (skippe
     await jobs.send('held', { deduplicate: 'a' })
     const one = await begin()
     await one.send('again', { deduplicate: 'a' })
-    const purged = jobs.purge(undefined, PATIENT)
+    const purged = jobs.purge(undefined, LONG_TIMEOUT)
     await whenOneWaits()
     const handled = work()
     await expect.poll(() => handled).toEqual(['free'])

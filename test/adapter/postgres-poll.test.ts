@@ -9,7 +9,7 @@ import { defineMap, defineQueue, defineTopic, open } from '../../src/entry/index
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const LOCK: AcquireOptions = {
   permits: 1,
   of: 1,
@@ -17,7 +17,7 @@ const LOCK: AcquireOptions = {
   lockDelay: 0,
   wait: true,
   value: new Uint8Array(0),
-  ...PATIENT,
+  ...LONG_TIMEOUT,
 }
 
 describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for PostgreSQL (skipped without it)', () => {
@@ -31,7 +31,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
   })
   beforeEach(async () => {
     driver = postgres(server.address, { schema: `test_${++tests}` })
-    await driver.connect?.({ ...PATIENT, maintains: false })
+    await driver.connect?.({ ...LONG_TIMEOUT, maintains: false })
     return () => driver.close()
   })
   afterAll(async () => {
@@ -76,7 +76,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
       follow('pattern', troupe.subscribe('news.*')),
       follow('observer', driver.elections.observe('lock', {})),
       driver.locks.acquire('lock', LOCK).then(() => seen.add('lock')),
-      driver.flows.result('unserved', id, PATIENT).then(() => seen.add('result')),
+      driver.flows.result('unserved', id, LONG_TIMEOUT).then(() => seen.add('result')),
     ])
     await onlyPolls()
     seen.clear()
@@ -121,7 +121,7 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
   })
 
   test('a locked table and a fenced transaction hold up no renewal', async () => {
-    await driver.connect?.(PATIENT)
+    await driver.connect?.(LONG_TIMEOUT)
     const holds = [
       await driver.locks.acquire('a', LOCK),
       await driver.locks.acquire('b', { ...LOCK, pauseLimit: 60_000 }),
@@ -138,9 +138,9 @@ describe.skipIf(Postgres.programs() === undefined)('the poll of the driver for P
     await jobs.send(1)
     const { value: message } = await jobs.receive()[Symbol.asyncIterator]().next()
     const client = await session('BEGIN; LOCK @.entries')
-    const reads = Array.from({ length: 30 }, (_, at) => troupe.map(defineMap(`map-${at}`)).get('key', PATIENT))
+    const reads = Array.from({ length: 30 }, (_, at) => troupe.map(defineMap(`map-${at}`)).get('key', LONG_TIMEOUT))
     await until(async () => (await sql('SELECT 1 FROM pg_locks WHERE NOT granted')) !== '')
-    await message.extend(3_600_000, PATIENT)
+    await message.extend(3_600_000, LONG_TIMEOUT)
     await client.query('ROLLBACK')
     expect(await sql('SELECT lease_ends > @.clock() + 3000000 FROM @.messages')).toBe('t')
     await Promise.all(reads)

@@ -10,7 +10,7 @@ import { Postgres } from '../process/postgres.ts'
 import { Pgbouncer } from './pgbouncer.ts'
 import { account, type counter, item, order, tallies } from './postgres-application.mjs'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const IDS = Array.from({ length: 40 }, (_, at) => `account\0${at}`)
 
 let server: Postgres
@@ -22,10 +22,10 @@ function testPrograms(schema: string, reach: () => Promise<string>): void {
   let driver: PostgresDriver
   const openOn = async (address: string) => {
     driver = postgres(address, { schema })
-    await driver.connect?.(PATIENT)
+    await driver.connect?.(LONG_TIMEOUT)
     return open({ driver })
   }
-  const entity = (id: string) => troupe.entity(account, id).with(PATIENT)
+  const entity = (id: string) => troupe.entity(account, id).with(LONG_TIMEOUT)
   const owners = (): Promise<number[]> => Promise.all(IDS.map((id) => entity(id).process()))
   const counterOf = ({ pid }: OsProcess) => troupe.actors.lookup<typeof counter>(`counter of ${pid}`)
   const tallied = async (): Promise<number[]> => {
@@ -98,12 +98,12 @@ function testPrograms(schema: string, reach: () => Promise<string>): void {
   test('after a program is killed, its entities and runs go on in the other one, and its name is free', async () => {
     const workflow = troupe.workflow(order)
     const runs = await Promise.all(
-      [1, 2, 3, 4, 5, 6].map((at) => workflow.start([at, 10], { id: `o${at}`, ...PATIENT })),
+      [1, 2, 3, 4, 5, 6].map((at) => workflow.start([at, 10], { id: `o${at}`, ...LONG_TIMEOUT })),
     )
     await until(async () => (await tallied()).length === 12)
     const adding = Promise.all(IDS.flatMap((id) => [entity(id).add(1), entity(id).add(1)]))
     await programs[0].end('SIGKILL')
-    await Promise.all([adding, ...runs.map((run) => run.signal('tip', 100, PATIENT))])
+    await Promise.all([adding, ...runs.map((run) => run.signal('tip', 100, LONG_TIMEOUT))])
     expect(await Promise.all(runs.map((run) => run.result()))).toEqual([111, 112, 113, 114, 115, 116])
     expect(await tallied()).toEqual(Array(12).fill(1))
     const states = await Promise.all(IDS.map((id) => entity(id).read()))

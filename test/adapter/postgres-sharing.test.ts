@@ -9,9 +9,17 @@ import type { AcquireOptions, Fence, Peer, TransactionEffect } from '../../src/c
 import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const NOTHING = new Uint8Array(0)
-const LOCK: AcquireOptions = { permits: 1, of: 1, ttl: 60_000, lockDelay: 0, wait: true, value: NOTHING, ...PATIENT }
+const LOCK: AcquireOptions = {
+  permits: 1,
+  of: 1,
+  ttl: 60_000,
+  lockDelay: 0,
+  wait: true,
+  value: NOTHING,
+  ...LONG_TIMEOUT,
+}
 
 describe.skipIf(Postgres.programs() === undefined)('the driver for PostgreSQL (skipped without it)', () => {
   const drivers: PostgresDriver[] = []
@@ -35,7 +43,7 @@ describe.skipIf(Postgres.programs() === undefined)('the driver for PostgreSQL (s
   async function connect(): Promise<PostgresDriver> {
     const driver = postgres(server.address, { schema })
     drivers.push(driver)
-    await driver.connect?.(PATIENT)
+    await driver.connect?.(LONG_TIMEOUT)
     return driver
   }
 
@@ -152,7 +160,10 @@ describe.skipIf(Postgres.programs() === undefined)('the driver for PostgreSQL (s
       fences: readonly Fence[] = [],
     ): Promise<unknown[]> {
       const results = commits.map((effects, at) =>
-        transactions.commit({ map: 'm', key: '' }, effects, { ...PATIENT, ...(fences[at] && { fence: fences[at] }) }),
+        transactions.commit({ map: 'm', key: '' }, effects, {
+          ...LONG_TIMEOUT,
+          ...(fences[at] && { fence: fences[at] }),
+        }),
       )
       return Promise.all(
         results.map((result) =>
@@ -240,7 +251,7 @@ describe.skipIf(Postgres.programs() === undefined)('the driver for PostgreSQL (s
       expect(hold.lost.reason).toMatchObject({ code: 'LEASE_LOST' })
     })
 
-    test('the deputy stops renewing a lock after its `pauseLimit`', async () => {
+    test('the renewer stops renewing a lock after its `pauseLimit`', async () => {
       const driver = await connect()
       const hold = await driver.locks.acquire('lock', { ...LOCK, ttl: 1000, pauseLimit: 700 })
       for (let left = 600; left > 0 && !hold.lost.aborted; left--) block(100)

@@ -14,7 +14,7 @@ import { Pgbouncer } from './pgbouncer.ts'
 const accounts = defineMap<number>('accounts')
 const jobs = defineQueue<number>('jobs')
 const BOB: Reserved = { map: 'accounts', key: 'bob', isWritten: true }
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const WAYS = Pgbouncer.isHere ? ['directly', 'behind pgbouncer'] : ['directly']
 
 afterAll(endAll)
@@ -47,7 +47,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     const troupe = await open({ driver })
     ends.push(() => troupe.close())
     const reserve = async (...keys: Reserved[]): Promise<Turn> =>
-      required(await driver.transactions.reserve?.(keys, TURN_LIMIT_MS, PATIENT), 'a turn')
+      required(await driver.transactions.reserve?.(keys, TURN_LIMIT_MS, LONG_TIMEOUT), 'a turn')
     return { driver, troupe, map: troupe.map(accounts), reserve }
   }
 
@@ -73,7 +73,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
           const [ann = 0, bob = 0] = await Promise.all([get(accounts, 'ann'), get(accounts, 'bob')])
           set(accounts, 'ann', ann - 1)
           set(accounts, 'bob', bob + 1)
-        }, PATIENT)
+        }, LONG_TIMEOUT)
       }
     })
     await Promise.all(transfers)
@@ -92,10 +92,10 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     const increments: Promise<unknown>[] = []
     await own.troupe.transaction(async ({ get, scan, set }) => {
       const bob = how === 'get' ? await get(accounts, 'bob') : (await scan(accounts, { prefix: 'b' }))[0]?.value
-      increments.push(map.increment('bob', 1, PATIENT))
+      increments.push(map.increment('bob', 1, LONG_TIMEOUT))
       await (increments.length === 1 ? increments[0] : untilInLine(2))
       set(accounts, 'bob', 10 * (bob ?? 0))
-    }, PATIENT)
+    }, LONG_TIMEOUT)
     expect(await Promise.all(increments)).toMatchObject([{ value: 1 }, { value: 11 }])
   })
 
@@ -105,13 +105,13 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     const raise = defineWorkflow('raise', (run, factor: number) =>
       run.step('raise', async ({ get, set }) => {
         const bob = (await get(accounts, 'bob')) ?? 0
-        increments.push(map.increment('bob', 1, PATIENT))
+        increments.push(map.increment('bob', 1, LONG_TIMEOUT))
         await (increments.length === 1 ? increments[0] : untilInLine(2))
         set(accounts, 'bob', factor * bob)
       }),
     )
     await using troupe = await open({ driver: postgres(address, { schema }), workflows: [raise] })
-    await (await troupe.workflow(raise).start(10, PATIENT)).result(PATIENT)
+    await (await troupe.workflow(raise).start(10, LONG_TIMEOUT)).result(LONG_TIMEOUT)
     expect(await Promise.all(increments)).toMatchObject([{ value: 1 }, { value: 11 }])
   })
 
@@ -121,7 +121,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     const writes: ReturnType<typeof map.set>[] = []
     const writeUpTo = async (count: number): Promise<void> => {
       while (writes.length < count) {
-        writes.push(map.set('bob', writes.length, PATIENT))
+        writes.push(map.set('bob', writes.length, LONG_TIMEOUT))
         await map.increment('ann')
       }
     }
@@ -138,8 +138,8 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     const { troupe, map, reserve } = await connect()
     const range = { ...BOB, key: 'b', until: 'c' }
     const first = await reserve(range)
-    const commit = (key: string): Promise<void> => troupe.transaction((t) => t.set(accounts, key, 1), PATIENT)
-    const waiting = Promise.all([map.set('b1', 1, PATIENT), commit('b2')])
+    const commit = (key: string): Promise<void> => troupe.transaction((t) => t.set(accounts, key, 1), LONG_TIMEOUT)
+    const waiting = Promise.all([map.set('b1', 1, LONG_TIMEOUT), commit('b2')])
     await Promise.all([commit('a'), commit('c'), troupe.queue(jobs).send(1)])
     troupe.queue(jobs).work((_, context) => context.set(accounts, 'b3', 1))
     await untilInLine(4)
@@ -156,7 +156,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
   test('a write that gives up leaves the line, and never takes effect', async () => {
     const { map, reserve } = await connect()
     const [turn, abort, reason] = [await reserve(BOB), new AbortController(), new Error('enough')]
-    const write = map.set('bob', 7, { ...PATIENT, signal: abort.signal })
+    const write = map.set('bob', 7, { ...LONG_TIMEOUT, signal: abort.signal })
     await untilInLine(2)
     abort.abort(reason)
     await expect(write).rejects.toBe(reason)
@@ -172,7 +172,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     gone.reserve(BOB).catch(() => {})
     await untilInLine(3)
     await gone.troupe.close()
-    const write = map.increment('bob', 1, PATIENT)
+    const write = map.increment('bob', 1, LONG_TIMEOUT)
     await untilInLine(4)
     await setClock(TURN_LIMIT_MS)
     expect(await write).toMatchObject({ value: 1 })
@@ -185,22 +185,22 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     await using reader = await open({ driver: postgres(server.address.replace('test@', 'reader@'), { schema }) })
     const found = await reader.transaction(async ({ scan }) => {
       const entries = await scan(accounts)
-      if (entries.length === 0) await map.set('bob', 1, PATIENT)
+      if (entries.length === 0) await map.set('bob', 1, LONG_TIMEOUT)
       return entries
-    }, PATIENT)
+    }, LONG_TIMEOUT)
     expect(found).toMatchObject([{ key: 'bob' }])
   })
 
   test.each(['get', 'scan'])('a commit comes after the held write of a key that `%s` has read', async (how) => {
     const { troupe, map, reserve } = await connect()
     const turn = await reserve(BOB)
-    const write = map.set('bob', 7, PATIENT)
+    const write = map.set('bob', 7, LONG_TIMEOUT)
     let hasRun = false
     const copy = troupe.transaction(async ({ get, scan, set }) => {
       const bob = how === 'get' ? await get(accounts, 'bob') : (await scan(accounts, { prefix: 'b' }))[0]?.value
       set(accounts, 'ann', bob ?? 0)
       hasRun = true
-    }, PATIENT)
+    }, LONG_TIMEOUT)
     await until(() => hasRun)
     await untilInLine(2)
     turn.release()
@@ -212,13 +212,13 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
     const { troupe, map, reserve } = await connect()
     const [fence, turn] = [await troupe.lock('writer', { ttl: 600_000 }), await reserve(BOB)]
     // Each write with a fence needs a statement of its own.
-    const writes = Array.from({ length: 20 }, () => map.set('bob', 1, { ...PATIENT, fence }))
+    const writes = Array.from({ length: 20 }, () => map.set('bob', 1, { ...LONG_TIMEOUT, fence }))
     let hasRun = false
     troupe.queue(jobs).work(({ value }, { set }) => {
       set(accounts, 'bob', value)
       hasRun = true
     })
-    await troupe.queue(jobs).send(2, PATIENT)
+    await troupe.queue(jobs).send(2, LONG_TIMEOUT)
     await until(() => hasRun)
     turn.release()
     await Promise.all(writes)
@@ -228,7 +228,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
 
   test('`clear` is refused in a transaction of the application, whose rollback could not undo it', async () => {
     const { driver, map } = await connect()
-    await map.set('bob', 1, PATIENT)
+    await map.set('bob', 1, LONG_TIMEOUT)
     await expect(driver.within(await begin(), () => map.clear())).rejects.toMatchObject({ code: 'UNSUPPORTED' })
     expect(await map.get('bob')).toMatchObject({ value: 1 })
   })
@@ -236,13 +236,13 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
   test('each kind of write keeps its place behind a held one', async () => {
     const { map, reserve } = await connect()
     const turn = await reserve(BOB)
-    const add = () => map.increment('bob', 1, PATIENT)
+    const add = () => map.increment('bob', 1, LONG_TIMEOUT)
     const writes = [
-      () => map.set('bob', 10, PATIENT),
-      () => map.delete('bob', PATIENT),
-      () => map.setMany([['bob', 20]], PATIENT),
-      () => map.update('bob', (value = 0) => 2 * value, PATIENT),
-      () => map.clear(PATIENT),
+      () => map.set('bob', 10, LONG_TIMEOUT),
+      () => map.delete('bob', LONG_TIMEOUT),
+      () => map.setMany([['bob', 20]], LONG_TIMEOUT),
+      () => map.update('bob', (value = 0) => 2 * value, LONG_TIMEOUT),
+      () => map.clear(LONG_TIMEOUT),
     ].map(async (write) => (await Promise.all([write(), add()]))[1].value)
     await untilInLine(2)
     turn.release()
@@ -252,7 +252,7 @@ describe.skipIf(Postgres.programs() === undefined).each(WAYS)('turns in PostgreS
   test('the held writes of a program that closes fail', async () => {
     const [{ reserve }, { troupe, map }] = [await connect(), await connect()]
     await reserve(BOB)
-    const write = () => map.increment('bob', 1, PATIENT).catch(({ code }) => code)
+    const write = () => map.increment('bob', 1, LONG_TIMEOUT).catch(({ code }) => code)
     const first = write()
     await untilInLine(2)
     const second = write()

@@ -15,7 +15,7 @@ import { type PostgresDriver, postgres } from '../../src/entry/postgres.ts'
 import { endAll, OsProcess, root, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 type Step = readonly [work: (context: StepContext) => Promise<unknown>, options?: StepOptions<unknown>]
 
 const steps = new Map<string, Step>()
@@ -59,7 +59,7 @@ async function book(client: PoolClient, id: string, { attempt, commit }: StepCon
 
 async function resultOf(id: string, ...step: Step): Promise<unknown> {
   steps.set(id, step)
-  return (await troupe.workflow(booking).start(undefined, { id, ...PATIENT })).result()
+  return (await troupe.workflow(booking).start(undefined, { id, ...LONG_TIMEOUT })).result()
 }
 
 /** Books in a transaction that stays open. */
@@ -83,7 +83,7 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
     pool = new Pool({ connectionString: server.address }).on('error', () => {})
     pool.on('connect', (client) => client.on('error', () => {}))
     engine = postgres(server.address)
-    await engine.connect?.(PATIENT)
+    await engine.connect?.(LONG_TIMEOUT)
     troupe = await start()
   })
   afterAll(async () => {
@@ -100,7 +100,7 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
         await engine.within(client, () => workflow.start(end, { id: 'a' }))
         for (const word of ['one', 'one', 'two'])
           await engine.within(client, () => workflow.run('a').signal('word', word, { deduplicate: word }))
-        await workflow.start('other', PATIENT)
+        await workflow.start('other', LONG_TIMEOUT)
       }, end)
     }
     expect(await workflow.run('a').result()).toEqual(['COMMIT', 'one', 'two'])
@@ -120,9 +120,9 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
 
   test.for(['greeting', 'absent'])('a signal from outside follows committed ones, in the workflow %s', async (name) => {
     const definition = name === 'greeting' ? greeting : defineWorkflow(name, greet)
-    const run = await troupe.workflow(definition).start('Ann', PATIENT)
+    const run = await troupe.workflow(definition).start('Ann', LONG_TIMEOUT)
     await within(() => run.signal('word', 'one'))
-    await run.signal('word', 'two', PATIENT)
+    await run.signal('word', 'two', LONG_TIMEOUT)
     const late = await open({ driver: postgres(server.address), workflows: [defineWorkflow('absent', greet)] })
     onTestFinished(() => late.close())
     expect(await run.result()).toEqual(['Ann', 'one', 'two'])
@@ -201,7 +201,7 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
     )
     const run = troupe.workflow(booking).run('undone')
     await until(async () => open.length > 0 && (await run.status())?.state === 'waiting')
-    await run.cancel(PATIENT)
+    await run.cancel(LONG_TIMEOUT)
     await finish(open, 'COMMIT')
     expect([await result, undone]).toEqual(['CANCELLED', [1]])
   })
@@ -217,7 +217,7 @@ describe.skipIf(Postgres.programs() === undefined)('runs and `within` (skipped w
       await client.query("UPDATE troupe.marks SET state = 'frozen'")
       return client.query('SELECT FROM troupe.changes_since(NULL, 10) WHERE key IS NOT NULL')
     }, 'ROLLBACK')
-    await troupe.workflow(booking).run('claimed').kill(PATIENT)
+    await troupe.workflow(booking).run('claimed').kill(LONG_TIMEOUT)
     end?.(0)
     expect([changed.rowCount, await result]).toEqual([1, 'CANCELLED'])
     await expect.poll(claims).toBe('0')

@@ -8,13 +8,13 @@ import { endAll, until } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 import { Pgbouncer } from './pgbouncer.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 let server: Postgres
 let names = 0
 
 async function connect(address = server.address) {
   const engine = postgres(address)
-  await engine.connect?.(PATIENT)
+  await engine.connect?.(LONG_TIMEOUT)
   const troupe = await open({ driver: engine })
   onTestFinished(() => troupe.close())
   const queue = troupe.queue(defineQueue<number>(`jobs-${names++}`))
@@ -118,7 +118,7 @@ describe.skipIf(Postgres.programs() === undefined)('`within` (skipped without Po
     const [first, second] = [await begin(), await begin()]
     await within(first, () => queue.send(1, { deduplicate: 'a' }))
     const caller = new AbortController()
-    const sending = within(second, () => queue.send(2, { ...PATIENT, deduplicate: 'a', signal: caller.signal }))
+    const sending = within(second, () => queue.send(2, { ...LONG_TIMEOUT, deduplicate: 'a', signal: caller.signal }))
     await until(async () => (await server.run('SELECT 1 FROM pg_locks WHERE NOT granted')) !== '')
     caller.abort('enough')
     await expect(sending).rejects.toBe('enough')
@@ -170,7 +170,7 @@ describe.skipIf(Postgres.programs() === undefined)('`within` (skipped without Po
     const client = await begin()
     await within(client, () => void troupe.queue(definition).work((_, { result }) => result(7)))
     await client.query('ROLLBACK')
-    expect(await troupe.queue(definition).request(1, PATIENT)).toBe(7)
+    expect(await troupe.queue(definition).request(1, LONG_TIMEOUT)).toBe(7)
   })
 
   test('the driver notifies after the commit, and the transaction does not', async () => {
@@ -204,7 +204,7 @@ describe.skipIf(Postgres.programs() === undefined)('`within` (skipped without Po
       const { within, troupe, queue, stored } = await connect(bouncer.address)
       const topic = troupe.topic(defineTopic<number>('pooled'))
       for (const client of [await begin('BEGIN', bouncer.address), await begin('BEGIN', bouncer.address)]) {
-        await within(client, () => Promise.all([queue.send(1, PATIENT), topic.publish(1, PATIENT)]))
+        await within(client, () => Promise.all([queue.send(1, LONG_TIMEOUT), topic.publish(1, LONG_TIMEOUT)]))
         await client.query('COMMIT')
       }
       expect(await stored()).toEqual([1, 1])

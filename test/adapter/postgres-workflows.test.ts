@@ -5,7 +5,7 @@ import { gather } from '../../src/testing/conformance/case.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const [say, said] = [defineUpdate<string, unknown>('say'), defineQuery<void, string[]>('said')]
 const echo = defineWorkflow('echo', (run) => run.signal('word'))
 const chat = defineWorkflow('chat', async (run) => {
@@ -31,13 +31,13 @@ test.skipIf(Postgres.programs() === undefined)(
     onTestFinished(() => server.end())
     await using owner = await open({ driver: postgres(server.address), workflows: [chat, echo] })
     await using caller = await open({ driver: postgres(server.address) })
-    const run = await caller.workflow(chat).start(undefined, { ...PATIENT, labels: { user: 'ann' } })
+    const run = await caller.workflow(chat).start(undefined, { ...LONG_TIMEOUT, labels: { user: 'ann' } })
     const words = ['x'.repeat(10_000), 'bye']
     const entries = gather(run.stream())
-    for (const word of words) expect(await run.update(say, word, PATIENT)).toBe(word)
+    for (const word of words) expect(await run.update(say, word, LONG_TIMEOUT)).toBe(word)
     expect([...new Set((await entries).flatMap(({ value }) => value ?? []))]).toEqual(words)
-    expect(await run.query(said, undefined, PATIENT)).toEqual(words)
-    const found = await gather(owner.workflows.list({ ...PATIENT, labels: { last: 'bye', user: 'ann' } }))
+    expect(await run.query(said, undefined, LONG_TIMEOUT)).toEqual(words)
+    const found = await gather(owner.workflows.list({ ...LONG_TIMEOUT, labels: { last: 'bye', user: 'ann' } }))
     expect(found).toMatchObject([{ id: run.id, state: 'completed' }])
   },
 )

@@ -11,7 +11,7 @@ import { hasRedis, RedisServer } from './redis-server.ts'
 
 const jobs = defineQueue<number>('jobs', { lease: 2000 })
 const counts = defineMap<number>('counts')
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const REPLICATING = ['--repl-diskless-sync-delay', '0']
 
 afterAll(endAll)
@@ -25,7 +25,7 @@ async function started(starting: Promise<RedisServer>): Promise<RedisServer> {
 async function connect(address: string | readonly string[], options?: RedisOptions) {
   const driver = redis(address, options)
   // On a busy machine, the first connection can take longer than `open` waits.
-  await driver.connect?.(PATIENT)
+  await driver.connect?.(LONG_TIMEOUT)
   const troupe = await open({ driver })
   onTestFinished(() => troupe.close())
   return troupe
@@ -46,9 +46,9 @@ async function expectToOutlast(troupe: Program, replica: RedisServer, failOver: 
   await until(() => runs.has(1) && seen.has('before') && replica.control('keys', '*').includes('{counts}:values'))
   await failOver()
   // A read notices the lost connection. A write on it would have an unknown outcome.
-  expect((await troupe.map(counts).get('before', PATIENT))?.value).toBe(1)
-  await troupe.map(counts).increment('after', 1, PATIENT)
-  await troupe.queue(jobs).send(2, PATIENT)
+  expect((await troupe.map(counts).get('before', LONG_TIMEOUT))?.value).toBe(1)
+  await troupe.map(counts).increment('after', 1, LONG_TIMEOUT)
+  await troupe.queue(jobs).send(2, LONG_TIMEOUT)
   await until(() => runs.has(2) && seen.has('after'))
   expect(replica.control('hexists', 'troupe:map:{counts}:values', 'after')).toBe('1')
 }
@@ -105,8 +105,8 @@ describe.skipIf(!hasRedis)('Redis Cluster (these tests are skipped without Redis
   async function startNode(): Promise<RedisServer> {
     const words = ['--cluster-enabled', 'yes', '--cluster-require-full-coverage', 'no', ...REPLICATING]
     // One of two primaries stops serving when it has missed the other for this time.
-    const patience = ['--cluster-node-timeout', `${PATIENT.timeout}`]
-    const node = await started(RedisServer.start(...words, ...patience, '--cluster-announce-ip', '127.0.0.1'))
+    const timeoutFlag = ['--cluster-node-timeout', `${LONG_TIMEOUT.timeout}`]
+    const node = await started(RedisServer.start(...words, ...timeoutFlag, '--cluster-announce-ip', '127.0.0.1'))
     node.control(...blocks('docs/guide/engines/redis.md', 'text').join(' ').split(/\s+/).filter(Boolean))
     return node
   }
@@ -133,7 +133,7 @@ describe.skipIf(!hasRedis)('Redis Cluster (these tests are skipped without Redis
       const late = await connect([owner.address, other.address], login)
       await late.queue(jobs).send(3)
       expect((await late.health({ timeout: 300 })).isWritable).toBe(false)
-      const waiting = late.map(counts).increment('meanwhile', 1, PATIENT)
+      const waiting = late.map(counts).increment('meanwhile', 1, LONG_TIMEOUT)
       replica.control('cluster', 'failover', 'takeover')
       await waiting
     })
@@ -147,7 +147,7 @@ describe.skipIf(!hasRedis)('Redis Cluster (these tests are skipped without Redis
     const [from, to] = [owner.control('cluster', 'myid'), other.control('cluster', 'myid')]
     other.control('cluster', 'setslot', `${slot}`, 'importing', from)
     owner.control('cluster', 'setslot', `${slot}`, 'migrating', to)
-    const waiting = map.increment('a', 1, PATIENT)
+    const waiting = map.increment('a', 1, LONG_TIMEOUT)
     await until(() => owner.control('info', 'errorstats').includes('errorstat_ASK'))
     const keys = owner.control('cluster', 'getkeysinslot', `${slot}`, '100').split('\n')
     owner.control('migrate', '127.0.0.1', `${other.port}`, '', '0', '60000', 'keys', ...keys)

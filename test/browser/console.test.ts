@@ -13,7 +13,7 @@ import { PathProxy } from './proxy.ts'
 import { browserPath, REBOUND, Site } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
-const PATIENCE_MS = 180_000
+const TIMEOUT_MS = 180_000
 
 describe.skipIf(browserPath === undefined)('the console', () => {
   let site: Site
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     const queue = client.queue(defineQueue('bounces'))
     const die = async (count: number, dead: number): Promise<void> => {
       await queue.sendAll(Array.from({ length: count }), { ttl: 1 })
-      await expect.poll(() => queue.stats(), { timeout: PATIENCE_MS }).toMatchObject({ dead })
+      await expect.poll(() => queue.stats(), { timeout: TIMEOUT_MS }).toMatchObject({ dead })
     }
     const confirm = async (name: string, question: string, meanwhile: () => Promise<unknown>): Promise<void> => {
       await page.getByRole('button', { name, exact: true }).click()
@@ -101,10 +101,10 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   test('the console shows nothing of one queue under the name of another, or of a name that is not UTF-8', async () => {
     const isAboutOther = ({ pathname, search }: URL): boolean => pathname.includes('/api/') && search.includes('slow')
     await go(page, 'queue?queue=orders%2Feu')
-    await page.getByRole('button', { name: 'Remove messages' }).waitFor({ timeout: PATIENCE_MS })
+    await page.getByRole('button', { name: 'Remove messages' }).waitFor({ timeout: TIMEOUT_MS })
     await page.route(isAboutOther, () => undefined)
     await page.evaluate("location.hash = '#/queue?queue=slow'")
-    await page.getByRole('heading', { name: 'slow' }).waitFor({ timeout: PATIENCE_MS })
+    await page.getByRole('heading', { name: 'slow' }).waitFor({ timeout: TIMEOUT_MS })
     expect(await page.getByRole('button', { name: 'Remove messages' }).count()).toBe(0)
     await page.unroute(isAboutOther)
     await page.evaluate("location.hash = '#/map?map=people&key=M%FCller'")
@@ -114,9 +114,9 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   test("the console shows times in the reader's time zone, and one switch shows all of them in UTC", async () => {
     await go(page, 'queue?queue=orders%2Feu')
     const firing = page.getByRole('row', { name: 'nightly' }).locator('time').first()
-    await firing.getByText('GMT+9').waitFor({ timeout: PATIENCE_MS })
+    await firing.getByText('GMT+9').waitFor({ timeout: TIMEOUT_MS })
     await page.getByLabel('Times').selectOption('UTC')
-    await firing.getByText('UTC').waitFor({ timeout: PATIENCE_MS })
+    await firing.getByText('UTC').waitFor({ timeout: TIMEOUT_MS })
     expect(await page.getByText('GMT+9').count()).toBe(0)
   })
 
@@ -160,7 +160,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await sessions.set('s2', 'eve', { ttl: 1 })
       return page.getByRole('cell', { name: 'expired' }).count()
     }
-    await expect.poll(expireOne, { interval: 1000, timeout: PATIENCE_MS }).toBeGreaterThan(0)
+    await expect.poll(expireOne, { interval: 1000, timeout: TIMEOUT_MS }).toBeGreaterThan(0)
     expect(errors).toEqual([])
   })
 
@@ -195,9 +195,9 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await go(page, 'map?map=people&key=bob')
     await page.getByRole('button', { name: 'Delete', exact: true }).click()
     const question = page.getByRole('dialog')
-    await question.getByText('bob').waitFor({ timeout: PATIENCE_MS })
+    await question.getByText('bob').waitFor({ timeout: TIMEOUT_MS })
     await question.getByRole('button', { name: 'Delete' }).click()
-    await question.waitFor({ state: 'detached', timeout: PATIENCE_MS })
+    await question.waitFor({ state: 'detached', timeout: TIMEOUT_MS })
     expect(await client.map(defineMap('people')).get('bob')).toBeUndefined()
   })
 
@@ -226,7 +226,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await seen(page, '151 queues')
     await page.getByRole('link', { name: 'tenant-0', exact: true }).focus()
     await client.queue(defineQueue('tenant-0')).sendAll([1, 2, 3])
-    await page.getByRole('row', { name: /^tenant-0 .* 4 / }).waitFor({ timeout: PATIENCE_MS })
+    await page.getByRole('row', { name: /^tenant-0 .* 4 / }).waitFor({ timeout: TIMEOUT_MS })
     expect(await focused(page)).toBe('tenant-0')
     expect(await page.getByRole('row').count()).toBeLessThan(100)
   })
@@ -282,7 +282,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       context.result('painted')
     })
     await expect
-      .poll(() => client.queue(pages).stats(), { timeout: PATIENCE_MS })
+      .poll(() => client.queue(pages).stats(), { timeout: TIMEOUT_MS })
       .toMatchObject({ dead: 3, waiting: 0, leased: 0 })
     await worker.close()
     await go(page, 'queue?queue=pages&state=dead')
@@ -290,7 +290,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await seen(page, 'RangeError')
     expect(await page.getByText('no font').count()).toBe(0)
     await press(page, 'Show payloads and errors')
-    await page.getByRole('cell', { name: /^"index x{200,300}…$/ }).waitFor({ timeout: PATIENCE_MS })
+    await page.getByRole('cell', { name: /^"index x{200,300}…$/ }).waitFor({ timeout: TIMEOUT_MS })
     await press(page, 'RangeError: no font for page …')
     await seen(page, 'Send back 2')
     await page.getByRole('table', { name: 'Messages' }).getByRole('link').first().click()
@@ -315,7 +315,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await shop.entity(cart, 'ann').keep()
     const phone = await site.visit('entities')
     await phone.setViewportSize({ width: 390, height: 844 })
-    for (const name of ['cart', 'ann']) await phone.getByRole('link', { name }).click({ timeout: PATIENCE_MS })
+    for (const name of ['cart', 'ann']) await phone.getByRole('link', { name }).click({ timeout: TIMEOUT_MS })
     for (const text of ['0 4 * * *', 'stolen']) await seen(phone, text)
     for (const [place, text] of [
       ['overview', 'Fullest queues'],
@@ -335,14 +335,14 @@ describe.skipIf(browserPath === undefined)('the console', () => {
   test('a user of the console runs a schedule now, and finds its message with the result in the history', async () => {
     const reports = defineQueue<string>('reports', { history: true })
     const worker = client.queue(reports).work(({ value }, context) => context.result(`report on ${value}`))
-    await client.queue(reports).request('coffee', { timeout: PATIENCE_MS })
+    await client.queue(reports).request('coffee', { timeout: TIMEOUT_MS })
     await client.schedule(reports, 'yearly', { every: 365 * 86_400_000 }, { value: 'tea' })
     await go(page, 'queue?queue=reports&state=history')
     for (const name of ['Run now', 'Run now', 'Close']) await press(page, name)
     const links = page.getByRole('table', { name: 'Finished messages' }).getByRole('link')
-    await expect.poll(() => links.count(), { timeout: PATIENCE_MS }).toBe(2)
+    await expect.poll(() => links.count(), { timeout: TIMEOUT_MS }).toBe(2)
     await page.getByLabel('Search').fill('COFFEE')
-    await expect.poll(() => links.count(), { timeout: PATIENCE_MS }).toBe(1)
+    await expect.poll(() => links.count(), { timeout: TIMEOUT_MS }).toBe(1)
     await links.click()
     for (const text of ['"report on coffee"', '"coffee"', 'Finished']) await seen(page, text)
     await worker.close()
@@ -354,7 +354,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
       await fetch(`${site.urlOf('n1')}api/value?map=prices&key=tea${condition}`, { method: 'PUT', headers, body: '5' })
     await go(page, 'audit?filter=prices')
     const outcomes = (): Promise<string[]> => page.locator('main .state').allTextContents()
-    await expect.poll(outcomes, { timeout: PATIENCE_MS }).toEqual(['CONFLICT', 'done'])
+    await expect.poll(outcomes, { timeout: TIMEOUT_MS }).toEqual(['CONFLICT', 'done'])
   })
 
   test('when a node is killed, an open page of the console says so, and a screen reader announces it once', async () => {
@@ -365,7 +365,7 @@ describe.skipIf(browserPath === undefined)('the console', () => {
     await site.cluster.process('n3').end('SIGKILL')
     await seen(page, 'n3 is down. Every shard has a leader.')
     const region = page.getByRole('status').getByText('n3 is down. Every shard has a leader.')
-    await region.waitFor({ state: 'attached', timeout: PATIENCE_MS })
+    await region.waitFor({ state: 'attached', timeout: TIMEOUT_MS })
     await seen(page, 'Accepted by n1, n2')
     const accepted = page.getByRole('table', { name: 'Calls that these nodes accept' }).locator('tbody tr > *')
     await expect.poll(() => accepted.allTextContents()).toEqual(['yes', 'yes', 'yes', 'yes'])
@@ -390,12 +390,12 @@ async function go(page: Page, place: string): Promise<void> {
 }
 
 async function seen(page: Page, text: string): Promise<void> {
-  await page.getByText(text).first().waitFor({ timeout: PATIENCE_MS })
+  await page.getByText(text).first().waitFor({ timeout: TIMEOUT_MS })
 }
 
 /** Presses the last button with this name, which is that of a dialog if one is open. */
 async function press(page: Page, name: string): Promise<void> {
-  await page.getByRole('button', { name, exact: true }).last().click({ timeout: PATIENCE_MS })
+  await page.getByRole('button', { name, exact: true }).last().click({ timeout: TIMEOUT_MS })
 }
 
 function focused(page: Page): Promise<string | undefined> {

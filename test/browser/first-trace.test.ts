@@ -6,7 +6,7 @@ import { endAll, main, OsProcess, troupe } from '../process/os-process.ts'
 import { browserPath, launchBrowser } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
-const PATIENCE_MS = 180_000
+const TIMEOUT_MS = 180_000
 
 test.skipIf(browserPath === undefined)(
   'the console that `troupe dev` names shows the first write as a waterfall, without any setup',
@@ -23,7 +23,7 @@ test.skipIf(browserPath === undefined)(
       expect(await troupe(['map', 'set', 'greetings', 'hello', 'Hi', '--connect', connect])).toMatchObject({ code: 0 })
 
       const page = await browser.newPage()
-      page.setDefaultTimeout(PATIENCE_MS)
+      page.setDefaultTimeout(TIMEOUT_MS)
       await page.goto(ready.console)
       await page.getByRole('link', { name: 'Traces' }).click()
       await page.getByRole('link', { name: 'set greetings' }).click()

@@ -4,7 +4,7 @@ import { defineQueue, defineWorkflow, open, type Troupe } from '../../src/entry/
 import { until } from '../process/os-process.ts'
 import { browserPath, Site } from './site.ts'
 
-const PATIENCE = { timeout: 180_000 }
+const LONG_TIMEOUT = { timeout: 180_000 }
 const TEXT =
   'the mail server at https://mail.example.org/v1/accounts/shop/messages has refused the message: try again later'
 const ADDRESS = 'troupe-0.troupe-headless.production.svc.cluster.local:7400'
@@ -46,7 +46,7 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
     await troupe.workflow(welcome).start(undefined, { id: 'ann' })
     await until(async () => (await mails.stats()).dead === 30)
     page = await site.visit()
-    page.setDefaultTimeout(PATIENCE.timeout)
+    page.setDefaultTimeout(LONG_TIMEOUT.timeout)
   })
 
   afterAll(async () => {
@@ -100,7 +100,7 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
             (red, at) => at % 4 === 0 && Math.abs(red - (pixels[at + 2] ?? 0)) > 60 && (pixels[at + 3] ?? 0) > 100,
           )
         })
-    await expect.poll(hasColourAtLeft, PATIENCE).toBe(true)
+    await expect.poll(hasColourAtLeft, LONG_TIMEOUT).toBe(true)
   })
 
   test('a dialog acts on many dead letters before it has counted them', async () => {
@@ -114,6 +114,6 @@ describe.skipIf(browserPath === undefined)("the console's layout", () => {
       .getByRole('dialog', { name: 'Delete these dead letters' })
       .getByRole('button', { name: 'Delete' })
       .click()
-    await expect.poll(() => queue.stats(), PATIENCE).toMatchObject({ dead: 0 })
+    await expect.poll(() => queue.stats(), LONG_TIMEOUT).toMatchObject({ dead: 0 })
   })
 })

@@ -8,7 +8,7 @@ import { SCRIPT } from './data.ts'
 import { browserPath, Site } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
-const PATIENCE = { timeout: 180_000 }
+const LONG_TIMEOUT = { timeout: 180_000 }
 
 describe.skipIf(browserPath === undefined)("the console's view of nodes and programs", () => {
   let site: Site
@@ -28,8 +28,9 @@ describe.skipIf(browserPath === undefined)("the console's view of nodes and prog
   afterAll(() => site?.close())
 
   const go = (place: string): Promise<unknown> => page.goto(new URL(`#/${place}`, page.url()).href)
-  const seen = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor(PATIENCE)
-  const press = (name: string): Promise<void> => page.getByRole('link', { name, exact: true }).first().click(PATIENCE)
+  const seen = (text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor(LONG_TIMEOUT)
+  const press = (name: string): Promise<void> =>
+    page.getByRole('link', { name, exact: true }).first().click(LONG_TIMEOUT)
   const rows = (name: string) => async (): Promise<readonly (readonly string[])[]> =>
     (await page.getByRole('table', { name }).locator('tbody tr').allInnerTexts()).map(cells)
   const get = async (path: string): Promise<Response> =>
@@ -37,16 +38,16 @@ describe.skipIf(browserPath === undefined)("the console's view of nodes and prog
 
   test('the page of a node shows its shards, links and latency, and keeps the time range in its address', async () => {
     await press('n2')
-    await expect.poll(rows('Links'), PATIENCE).toMatchObject([{ 0: 'n1' }, { 0: 'n3' }])
-    await expect.poll(rows('Shards'), PATIENCE).toContainEqual(expect.arrayContaining(['meta']))
+    await expect.poll(rows('Links'), LONG_TIMEOUT).toMatchObject([{ 0: 'n1' }, { 0: 'n3' }])
+    await expect.poll(rows('Shards'), LONG_TIMEOUT).toContainEqual(expect.arrayContaining(['meta']))
     await page
       .getByRole('figure')
       .filter({ hasText: 'Delay of its engine' })
       .getByText('p99: highest')
-      .waitFor(PATIENCE)
+      .waitFor(LONG_TIMEOUT)
     await page.getByText('24 h').click()
     expect(page.url()).toContain('#/node?node=n2&minutes=1440')
-    await page.getByText('Handlers of its application').waitFor({ ...PATIENCE, state: 'detached' })
+    await page.getByText('Handlers of its application').waitFor({ ...LONG_TIMEOUT, state: 'detached' })
     await go('node?node=n9')
     await seen('The cluster has no such node.')
     const refused = ['latency?node=n9', 'series?names=x&node=n9', 'latency?minutes=1441', 'latency?subject=queue:a']
@@ -57,16 +58,16 @@ describe.skipIf(browserPath === undefined)("the console's view of nodes and prog
 
   test('the page of a map shows only its own ranges, of keys or of hashes', async () => {
     const [prices, users] = [defineMap('prices', { sharding: 'range' }), defineMap('users', { sharding: 'hash-range' })]
-    for (const map of [prices, users]) await client.map(map).set('a', 1, PATIENCE)
-    await client.cluster.split(prices, SCRIPT, PATIENCE)
-    await client.cluster.resize(users, 2, PATIENCE)
+    for (const map of [prices, users]) await client.map(map).set('a', 1, LONG_TIMEOUT)
+    await client.cluster.split(prices, SCRIPT, LONG_TIMEOUT)
+    await client.cluster.resize(users, 2, LONG_TIMEOUT)
     await go('map?map=prices')
-    await expect.poll(rows('Ranges'), PATIENCE).toMatchObject([
+    await expect.poll(rows('Ranges'), LONG_TIMEOUT).toMatchObject([
       { 0: 'the first', 1: SCRIPT },
       { 0: SCRIPT, 1: 'the end' },
     ])
     await go('map?map=users')
-    await expect.poll(rows('Ranges'), PATIENCE).toMatchObject([{ 0: '0 to 127' }, { 0: '128 to 255' }])
+    await expect.poll(rows('Ranges'), LONG_TIMEOUT).toMatchObject([{ 0: '0 to 127' }, { 0: '128 to 255' }])
     expect(await rows('Ranges')()).toHaveLength(2)
   })
 
@@ -77,7 +78,7 @@ describe.skipIf(browserPath === undefined)("the console's view of nodes and prog
     await go('maps')
     await seen('1 key in conflict')
     await press('notes')
-    await expect.poll(rows('Keys'), PATIENCE).toEqual([['agreed'], ['todo', 'in conflict']])
+    await expect.poll(rows('Keys'), LONG_TIMEOUT).toEqual([['agreed'], ['todo', 'in conflict']])
     expect(await rows('Keys')()).toHaveLength(2)
     await press('in conflict')
     await seen('milk')

@@ -6,7 +6,7 @@ import { Postgres } from '../process/postgres.ts'
 import { browserPath, launchBrowser } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
-const PATIENCE_MS = 180_000
+const TIMEOUT_MS = 180_000
 const SECRET = 'the secret of the console on PostgreSQL'
 
 const mails = defineQueue<string>('mails', { maxAttempts: 1 })
@@ -29,13 +29,13 @@ test.skipIf(browserPath === undefined || Postgres.programs() === undefined)(
     const queue = troupe.queue(mails)
     await queue.send('to nobody', { key: 'nobody' })
     const worker = queue.work(() => Promise.reject(new Error('the mailbox is full')))
-    await expect.poll(() => queue.stats(), { timeout: PATIENCE_MS }).toMatchObject({ dead: 1 })
+    await expect.poll(() => queue.stats(), { timeout: TIMEOUT_MS }).toMatchObject({ dead: 1 })
     await worker.close()
     await queue.sendAll(['to ann', 'to bob'])
     await troupe.workflow(order).start(undefined, { id: 'order-7' })
 
     const page = await browser.newPage()
-    page.setDefaultTimeout(PATIENCE_MS)
+    page.setDefaultTimeout(TIMEOUT_MS)
     const errors: unknown[] = []
     page.on('pageerror', (error) => errors.push(error))
     const token = (await run(['token'], { TROUPE_SECRET: SECRET })).stdout.trim()

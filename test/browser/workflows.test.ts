@@ -8,7 +8,7 @@ import { SCRIPT } from './data.ts'
 import { browserPath, Site } from './site.ts'
 
 /** A limit that ends tests which would otherwise wait for ever. */
-const PATIENCE_MS = 180_000
+const TIMEOUT_MS = 180_000
 /** More events than the console loads with one request. */
 const MANY = 10_500
 
@@ -58,7 +58,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
   const seen = (text: string): Promise<void> => page.locator('main').getByText(text).first().waitFor()
   const cells = (table: string): Locator => page.getByRole('table', { name: table }).getByRole('rowheader')
   const shows = (table: string, names: readonly string[]): Promise<void> =>
-    expect.poll(() => cells(table).allTextContents(), { timeout: PATIENCE_MS }).toEqual(names)
+    expect.poll(() => cells(table).allTextContents(), { timeout: TIMEOUT_MS }).toEqual(names)
 
   async function confirm(name: string, result: string): Promise<void> {
     await page.getByRole('dialog').getByRole('button', { name, exact: true }).click()
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
       workflows: [order, parcel, sender, refund, bulk, rounds, voucher],
     })
     page = await site.visit('workflows')
-    page.setDefaultTimeout(PATIENCE_MS)
+    page.setDefaultTimeout(TIMEOUT_MS)
     page.on('pageerror', (error) => errors.push(error.message))
   })
 
@@ -169,7 +169,7 @@ describe.skipIf(browserPath === undefined)("the console's pages of workflows", (
     await until(async () => {
       status = await (await troupe.trace('send', () => troupe.workflow(sender).start(undefined))).status()
       return status?.traceId !== undefined
-    }, PATIENCE_MS)
+    }, TIMEOUT_MS)
     await go(`run?workflow=sender&id=${status?.id}`)
     const trace = page.getByRole('link', { name: `${status?.traceId}` })
     expect(await trace.getAttribute('href')).toBe(`#/trace?id=${status?.traceId}`)

@@ -18,7 +18,7 @@ import { freePorts, main, OsProcess, until } from './os-process.ts'
 const SECRET = 'a secret that is only for testing backups'
 
 export const things: MapDefinition<unknown> = defineMap('things')
-export const PATIENT = { timeout: 120_000 } as const
+export const LONG_TIMEOUT = { timeout: 120_000 } as const
 
 export function scratch(): string {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-backups-'))
@@ -62,7 +62,7 @@ export async function startNode(
 }
 
 export async function backupOf(client: Troupe): Promise<Partial<BackupStatus>> {
-  return (await client.cluster.status(PATIENT)).backup ?? {}
+  return (await client.cluster.status(LONG_TIMEOUT)).backup ?? {}
 }
 
 /** Waits for a backup that has all earlier writes, and returns its name. */

@@ -6,10 +6,10 @@ import { defineMap, defineQueue, open } from '../../src/entry/index.ts'
 import {
   backupOf,
   failsWith,
+  LONG_TIMEOUT,
   newKey,
   nextBackup,
   opened,
-  PATIENT,
   scratch,
   startNode,
   things,
@@ -24,7 +24,7 @@ const eventual = defineMap('notes', { consistency: 'eventual', merge: 'last-writ
 /** Runs a cluster until two of its backups have a key, and returns the path of the newest backup. */
 async function leaveBackups(folder: string, parameters = ''): Promise<string> {
   const old = await open({ backup: `${folder}?every=1s&${parameters}` })
-  await old.map(things).set('key', 'a private value', PATIENT)
+  await old.map(things).set('key', 'a private value', LONG_TIMEOUT)
   await nextBackup(old)
   await nextBackup(old)
   await old.close()
@@ -134,7 +134,7 @@ test('a new cluster passes over an encrypted backup that is cut off, and doctor 
   const newest = await leaveBackups(folder, `key=${key}`)
   truncateSync(newest, statSync(newest).size - 20)
   const { client, connect } = await startNode(`${folder}?restore=automatic&key=${key}`)
-  expect((await client.map(things).get('key', PATIENT))?.value).toBe('a private value')
+  expect((await client.map(things).get('key', LONG_TIMEOUT))?.value).toBe('a private value')
   expect((await troupe(['doctor'], connect)).stdout).toMatch(/DATA_DAMAGED.*cut\s+off/s)
 })
 
@@ -154,7 +154,7 @@ test('an empty cluster stays out of a history until troupe restore has loaded it
 test('a cluster with data serves although its new target is unusable', async () => {
   const dataDir = scratch()
   const first = await open({ dataDir })
-  await first.map(eventual).set('key', 'kept', PATIENT)
+  await first.map(eventual).set('key', 'kept', LONG_TIMEOUT)
   await first.close()
   const second = await opened({ dataDir, backup: `${await newKey()}/below-a-file?restore=automatic` })
   expect((await second.map(eventual).get('key'))?.value).toBe('kept')
@@ -169,7 +169,7 @@ test('early calls of all kinds wait for the restoration, and a later start needs
   ]
   const jobs = defineQueue('jobs')
   const old = await open({ backup })
-  for (const map of [old.map(eventual), old.map(registers), old.map(ranged)]) await map.set('key', 'old', PATIENT)
+  for (const map of [old.map(eventual), old.map(registers), old.map(ranged)]) await map.set('key', 'old', LONG_TIMEOUT)
   await old.queue(jobs).send('job')
   await nextBackup(old)
   await old.close()
@@ -177,7 +177,9 @@ test('early calls of all kinds wait for the restoration, and a later start needs
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`)
   const [own, ...others] = addresses.map((listen) => ({ backup, listen, join: addresses, dataDir: scratch() }))
   const early = await open(own)
-  const reads = [early.map(eventual), early.map(registers), early.map(ranged)].map((map) => map.get('key', PATIENT))
+  const reads = [early.map(eventual), early.map(registers), early.map(ranged)].map((map) =>
+    map.get('key', LONG_TIMEOUT),
+  )
   const handled = new Promise((resolve) => early.queue(jobs).work(resolve))
   await expect.poll(async () => (await early.health()).reasons[0]).toMatch(/^NO_QUORUM.*start the other nodes/)
   const rest = await Promise.all(others.map((options) => open(options)))
@@ -186,5 +188,5 @@ test('early calls of all kinds wait for the restoration, and a later start needs
   await Promise.all([early, ...rest].map((each) => each.close()))
 
   const alone = await opened(own)
-  expect((await alone.map(eventual).get('key', PATIENT))?.value).toBe('old')
+  expect((await alone.map(eventual).get('key', LONG_TIMEOUT))?.value).toBe('old')
 })

@@ -8,10 +8,10 @@ import { HAS_S3, type S3Server, startS3 } from '../s3.ts'
 import {
   backupOf,
   failsWith,
+  LONG_TIMEOUT,
   newKey,
   nextBackup,
   opened,
-  PATIENT,
   scratch,
   startNode,
   things,
@@ -25,7 +25,8 @@ function refuse(response: ServerResponse, status: number, code: string): void {
 }
 
 async function fill(client: Troupe, megabytes: number): Promise<void> {
-  for (let at = 0; at < megabytes; at++) await client.map(things).set(`large-${at}`, randomBytes(1_000_000), PATIENT)
+  for (let at = 0; at < megabytes; at++)
+    await client.map(things).set(`large-${at}`, randomBytes(1_000_000), LONG_TIMEOUT)
 }
 
 describe.skipIf(!HAS_S3)('backups in S3', () => {
@@ -57,7 +58,7 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
         return true
       }
       await failsWith(client, code)
-      await client.map(things).set('key', code, PATIENT)
+      await client.map(things).set('key', code, LONG_TIMEOUT)
       expect(s3.names('faults')).toContain((await backupOf(client)).last?.name)
       s3.intercept = undefined
     }
@@ -137,7 +138,7 @@ describe.skipIf(!HAS_S3)('backups in S3', () => {
     const [restoring, ...others] = startAll()
     await until(() => readings >= 2)
     expect(others.map(({ stdout }) => stdout)).toEqual(['', ''])
-    const early = client.map(things).get('large-8', PATIENT)
+    const early = client.map(things).get('large-8', LONG_TIMEOUT)
     await restoring?.end()
     await Promise.all(others.map((replica) => replica.says('serves')))
     expect(await early).toBeDefined()

@@ -14,7 +14,7 @@ const VALUES_IN_MEGABYTE = 16
 const CUT_AT = 0.45
 /** The share of the data that may be sent twice. A transfer that began again would send `CUT_AT` twice. */
 const MOST_REPEATED = 0.2
-const PATIENCE_MS = 600_000
+const TIMEOUT_MS = 600_000
 
 const blobs = defineMap<Uint8Array>('blobs')
 
@@ -44,7 +44,7 @@ test(
     }, 20)
     stage.afterwards(() => clearInterval(watch))
     await cluster.startNode(follower)
-    await until(() => receivedMb() > CUT_AT * MEGABYTES, PATIENCE_MS)
+    await until(() => receivedMb() > CUT_AT * MEGABYTES, TIMEOUT_MS)
     board.isolate(follower)
     stage.measure('cutAtMb', receivedMb())
     expect(receivedMb()).toBeLessThan(0.6 * MEGABYTES)
@@ -59,7 +59,7 @@ test(
     await until(async () => {
       const group = (await cluster.statusOf(follower))?.groups.find(({ shard }) => shard === 0)
       return group !== undefined && group.move === undefined && group.appliedIndex >= (committed ?? Number.NaN)
-    }, PATIENCE_MS)
+    }, TIMEOUT_MS)
     stage.measure('receivedMb', receivedMb(), (1 + MOST_REPEATED) * MEGABYTES)
     stage.measure('leaderGrowthMb', mostMemory - memoryBefore, 100)
     expect(receivedMb()).toBeGreaterThanOrEqual(MEGABYTES)

@@ -90,7 +90,7 @@ export class ProcessCluster {
   }
 
   /** Resolves when the node listens. */
-  async startNode(name: string, patienceMs?: number, members: readonly string[] = this.addresses): Promise<void> {
+  async startNode(name: string, timeoutMs?: number, members: readonly string[] = this.addresses): Promise<void> {
     const { environmentOf, programOf } = this.#options
     const address = this.addressOf(name)
     const behind = this.#board?.behind[this.names.indexOf(name)]
@@ -99,7 +99,7 @@ export class ProcessCluster {
     const words = [programOf?.(name) ?? main, 'start', ...place, '--join', members.join(',')]
     const started = new OsProcess(process.execPath, words, environmentOf?.(name))
     this.#lives.set(name, [...(this.#lives.get(name) ?? []), started])
-    await started.says('listens on', patienceMs)
+    await started.says('listens on', timeoutMs)
   }
 
   async client(addresses: readonly string[] = this.addresses): Promise<Troupe> {
@@ -120,13 +120,13 @@ export class ProcessCluster {
   }
 
   /** Waits until all nodes are up and every group has a live leader, and returns that status. */
-  async healthy(patienceMs?: number): Promise<ClusterStatus> {
+  async healthy(timeoutMs?: number): Promise<ClusterStatus> {
     const watcher = await this.client()
     let status: ClusterStatus | undefined
     await until(async () => {
       status = await watcher.cluster.status({ timeout: 1_000 }).catch(() => undefined)
       return status !== undefined && isHealthy(status, this.names.length)
-    }, patienceMs).catch((error: unknown) => {
+    }, timeoutMs).catch((error: unknown) => {
       throw new Error(`the cluster is not healthy: ${JSON.stringify(status)}`, { cause: error })
     })
     await watcher.close()

@@ -7,7 +7,7 @@ import { ProcessCluster } from './cluster.ts'
 import { flipBit } from './fault/damage.ts'
 import { endAll, until } from './os-process.ts'
 
-const PATIENCE_MS = 300_000
+const TIMEOUT_MS = 300_000
 const VALUES = 6000
 const VALUE_BYTES = 30_000
 const WRITERS = 16
@@ -38,7 +38,7 @@ test(
     const valueOfKey = (at: number): Uint8Array => new Uint8Array(VALUE_BYTES).fill(at)
     const write = async (at: number): Promise<boolean> => {
       try {
-        await contents.set(`key-${at}`, valueOfKey(at), { timeout: PATIENCE_MS })
+        await contents.set(`key-${at}`, valueOfKey(at), { timeout: TIMEOUT_MS })
         return true
       } catch (error) {
         // On a busy machine, writers can be faster than the disk.
@@ -46,18 +46,18 @@ test(
         return false
       }
     }
-    await forEach((at) => until(() => write(at), PATIENCE_MS))
+    await forEach((at) => until(() => write(at), TIMEOUT_MS))
     const directory = cluster.directoryOf('n1')
     expect(bytesOf(directory, 'blocks-')).toBeGreaterThan(20_000_000)
     const check = (): Promise<void> =>
       forEach(async (at) => {
-        const found = await contents.get(`key-${at}`, { timeout: PATIENCE_MS })
+        const found = await contents.get(`key-${at}`, { timeout: TIMEOUT_MS })
         if (found === undefined || Buffer.compare(found.value, valueOfKey(at)) !== 0)
           throw new Error(`key-${at} differs`)
       })
     await check()
     // Snapshots and log then lack values that only the cold files have.
-    await until(() => bytesOf(directory, 'snapshot-') + bytesOf(directory, 'log-') < VALUES * VALUE_BYTES, PATIENCE_MS)
+    await until(() => bytesOf(directory, 'snapshot-') + bytesOf(directory, 'log-') < VALUES * VALUE_BYTES, TIMEOUT_MS)
     for (megabytes of [256, 1000]) {
       await cluster.process('n1').end('SIGKILL')
       await cluster.startNode('n1')
@@ -66,7 +66,7 @@ test(
     expect(cluster.logOf('n1').join('\n')).not.toMatch(/damaged/)
     await cluster.close()
   },
-  2 * PATIENCE_MS,
+  2 * TIMEOUT_MS,
 )
 
 test(
@@ -77,16 +77,14 @@ test(
     const directory = cluster.directoryOf('n1')
     const first = 'the first record'
     await news.publish(first)
-    while (bytesOf(directory, 'blocks-') < 2_000_000) await news.publish('x'.repeat(200_000), { timeout: PATIENCE_MS })
+    while (bytesOf(directory, 'blocks-') < 2_000_000) await news.publish('x'.repeat(200_000), { timeout: TIMEOUT_MS })
     flipBit(
       readdirSync(directory).flatMap((name) => (name.startsWith('blocks-') ? join(directory, name) : [])),
       first,
     )
-    expect(await news.peek({ partition: 0, from: 0n, limit: 1, timeout: PATIENCE_MS })).toMatchObject([
-      { value: first },
-    ])
+    expect(await news.peek({ partition: 0, from: 0n, limit: 1, timeout: TIMEOUT_MS })).toMatchObject([{ value: first }])
     expect(cluster.process('n1').stderr).toContain('loads this copy again')
     await cluster.close()
   },
-  2 * PATIENCE_MS,
+  2 * TIMEOUT_MS,
 )

@@ -12,7 +12,7 @@ const COUNT = Number(count)
 const INFLIGHT = 2000
 /** How many reads begin in one turn of the event loop, so that the first ones leave before the last ones are made. */
 const PORTION = 5000
-const PATIENT = { timeout: 120_000 + 10 * COUNT }
+const LONG_TIMEOUT = { timeout: 120_000 + 10 * COUNT }
 
 /** A caller needs only the name and the types of the entity. */
 const counter = defineEntity('counter', {
@@ -21,7 +21,7 @@ const counter = defineEntity('counter', {
   queries: { get: (self) => ({ n: self.state.n, node: '' }) },
 })
 const troupe = await open({ connect: addresses.split(',') })
-const entity = (/** @type {number} */ at) => troupe.entity(counter, `id-${at}`).with(PATIENT)
+const entity = (/** @type {number} */ at) => troupe.entity(counter, `id-${at}`).with(LONG_TIMEOUT)
 
 async function countOwners() {
   const answers = await Promise.all(Array.from({ length: 100 }, (_, at) => entity(at).get()))

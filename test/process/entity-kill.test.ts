@@ -7,9 +7,9 @@ import { endAll, freePorts, OsProcess, root } from './os-process.ts'
 
 /** The number of entities. */
 const COUNT = sizeOf('entity-kill', 2000)
-const PATIENCE_MS = 120_000 + 10 * COUNT
+const TIMEOUT_MS = 120_000 + 10 * COUNT
 /** The limit is strict only in the campaign, which has a machine without other load. */
-const MOST_MS = IS_CAMPAIGN ? 3000 : PATIENCE_MS
+const MOST_MS = IS_CAMPAIGN ? 3000 : TIMEOUT_MS
 
 const directory = mkdtempSync(join(tmpdir(), 'troupe-entities-'))
 afterAll(async () => {
@@ -37,5 +37,5 @@ test(
     expect([before.wrong, afterKill.wrong]).toEqual([0, 0])
     expect(afterKill.answeredMs.max).toBeLessThan(MOST_MS)
   },
-  3 * PATIENCE_MS,
+  3 * TIMEOUT_MS,
 )

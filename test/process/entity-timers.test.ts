@@ -18,7 +18,7 @@ const LAST_MS = 20_000 + TIMERS / 4
 const YEAR_MS = 365 * 86_400_000
 /** Each program takes 64 timers at once. The timers of the programs of both kills stay leased for a while. */
 const MOST_LEASED = 3 * NAMES.length * 64
-const PATIENT = { timeout: 180_000 + TIMERS }
+const LONG_TIMEOUT = { timeout: 180_000 + TIMERS }
 
 /** Clients need only the name and the types of this entity. The nodes run it: see `alarm-node.mjs`. */
 const alarm = defineEntity('alarm', {
@@ -59,11 +59,11 @@ class CatchUp {
       const began = performance.now()
       await this.#troupe
         .entity(alarm, `other-${this.#calls++}`)
-        .with(PATIENT)
+        .with(LONG_TIMEOUT)
         .set([])
       // The first call waits for the start of the cluster.
       if (!isFirst) this.slowestCallMs = Math.max(this.slowestCallMs, Math.round(performance.now() - began))
-      const { waiting, delayed, leased, dead } = await this.#troupe.queue(alarm.timers).stats(PATIENT)
+      const { waiting, delayed, leased, dead } = await this.#troupe.queue(alarm.timers).stats(LONG_TIMEOUT)
       if (dead > 0) throw new Error(`${dead} timers have become dead letters`)
       if (waiting > 0) this.overtaking++
       this.mostLeased = Math.max(this.mostLeased, leased)
@@ -78,38 +78,38 @@ for (const [ground, where] of groundsOf(['nodes'])) {
     `each of ${TIMERS} timers fires once and not early, although all nodes are killed before they are due and while they catch up${where}`,
     async () => {
       await using site = await Site.prepare(ground, { file: 'alarm-node.mjs', ready: 'runs entities' })
-      await site.start(NAMES, PATIENT.timeout)
+      await site.start(NAMES, LONG_TIMEOUT.timeout)
       const troupe = await site.client()
-      const distant = troupe.entity(alarm, 'distant').with(PATIENT)
+      const distant = troupe.entity(alarm, 'distant').with(LONG_TIMEOUT)
       await distant.set([Date.now() + YEAR_MS])
       // On a slow machine, timers become due before all are set. The pause keeps them until the kill.
-      await troupe.queue(alarm.timers).pause(PATIENT)
+      await troupe.queue(alarm.timers).pause(LONG_TIMEOUT)
       const began = Date.now()
       const overdue = Array.from({ length: EACH - 1 }, (_, timer) => began + LEAD_MS + timer * STEP_MS)
       await callEach((id) =>
         troupe
           .entity(alarm, id)
-          .with(PATIENT)
+          .with(LONG_TIMEOUT)
           .set([...overdue, began + LEAD_MS + LAST_MS]),
       )
       const setMs = Date.now() - began
-      const { delayed } = await troupe.queue(alarm.timers).stats(PATIENT)
-      await troupe.queue(alarm.timers).resume(PATIENT)
+      const { delayed } = await troupe.queue(alarm.timers).stats(LONG_TIMEOUT)
+      await troupe.queue(alarm.timers).resume(LONG_TIMEOUT)
       await killAll(site)
       await sleep(Math.max(0, began + LEAD_MS + EACH * STEP_MS - Date.now()))
 
       const restarted = Date.now()
       const catchUp = new CatchUp(troupe)
-      await site.start(NAMES, PATIENT.timeout)
+      await site.start(NAMES, LONG_TIMEOUT.timeout)
       await catchUp.untilLeft(TIMERS / 2)
       await killAll(site)
-      await site.start(NAMES, PATIENT.timeout)
+      await site.start(NAMES, LONG_TIMEOUT.timeout)
       await catchUp.untilLeft(1)
       const firedMs = Date.now() - restarted
 
       const faults = { never: 0, twice: 0, early: 0 }
       await callEach(async (id) => {
-        const { rings, early } = await troupe.entity(alarm, id).with(PATIENT).get()
+        const { rings, early } = await troupe.entity(alarm, id).with(LONG_TIMEOUT).get()
         faults.never += EACH - rings.filter((count) => count > 0).length
         faults.twice += rings.filter((count) => count > 1).length
         faults.early += early
@@ -120,6 +120,6 @@ for (const [ground, where] of groundsOf(['nodes'])) {
       expect(catchUp.mostLeased).toBeLessThanOrEqual(MOST_LEASED)
       expect(catchUp.overtaking).toBeGreaterThan(0)
     },
-    10 * PATIENT.timeout,
+    10 * LONG_TIMEOUT.timeout,
   )
 }

@@ -13,13 +13,13 @@ const counter = defineEntity('counter', {
   queries: { get: (self) => ({ n: self.state.n, node: '' }) },
 })
 const IDS = Array.from({ length: 60 }, (_, at) => `id-${at}`)
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 
 /** The value of each counter, and the nodes that run them. */
 async function read(
   troupe: Troupe,
 ): Promise<{ readonly values: readonly number[]; readonly nodes: readonly string[] }> {
-  const found = await Promise.all(IDS.map((id) => troupe.entity(counter, id).with(PATIENT).get()))
+  const found = await Promise.all(IDS.map((id) => troupe.entity(counter, id).with(LONG_TIMEOUT).get()))
   return { values: found.map(({ n }) => n), nodes: [...new Set(found.map(({ node }) => node))].sort() }
 }
 
@@ -61,7 +61,7 @@ describe('entities of three nodes', () => {
     const calls = IDS.map(async (id, at) => {
       for (let call = 0; call < 10; call++) {
         if (at === 0 && call === 5) nodes[0]?.kill('SIGKILL')
-        await troupe.entity(counter, id).with(PATIENT).add(1)
+        await troupe.entity(counter, id).with(LONG_TIMEOUT).add(1)
       }
     })
     await until(async () => (await read(troupe)).nodes.length > 1)

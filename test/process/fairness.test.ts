@@ -7,11 +7,11 @@ import { until } from './os-process.ts'
 /** The number of messages of the large tenant. */
 const CROWD = sizeOf('fairness', 30_000)
 const BATCH = 1000
-const PATIENCE_MS = 60_000 + CROWD / 5
+const TIMEOUT_MS = 60_000 + CROWD / 5
 /**
  * The limit for a tenant with few messages. It is strict only in the campaign, which has a machine without other load.
  */
-const MOST_MS = IS_CAMPAIGN ? 1000 : PATIENCE_MS
+const MOST_MS = IS_CAMPAIGN ? 1000 : TIMEOUT_MS
 const report = IS_CAMPAIGN ? (facts: object) => console.log(JSON.stringify(facts)) : () => {}
 const FEW = 10
 
@@ -30,7 +30,7 @@ async function crowd(queue: QueueDefinition<string>, options: SendOptions): Prom
     while (left > 0) {
       const count = Math.min(BATCH, left)
       left -= count
-      await client.queue(queue).sendAll(Array<string>(count).fill('crowd'), { timeout: PATIENCE_MS, ...options })
+      await client.queue(queue).sendAll(Array<string>(count).fill('crowd'), { timeout: TIMEOUT_MS, ...options })
     }
   }
   await Promise.all([batches(), batches(), batches()])
@@ -64,7 +64,7 @@ describe.each([
       expect(waiting).toBeGreaterThan(0)
       expect(took).toBeLessThan(MOST_MS)
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
   )
 })
 
@@ -96,6 +96,6 @@ describe('ten messages of high priority', () => {
       // Messages of high priority still come first.
       expect(low).toBeLessThan(0.2 * worked.length)
     },
-    PATIENCE_MS,
+    TIMEOUT_MS,
   )
 })

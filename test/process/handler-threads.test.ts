@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads'
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest'
 import { defineQueue, inThread, memoryDriver, open, type QueueOptions } from '../../src/entry/index.ts'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const folder = mkdtempSync(join(tmpdir(), 'troupe #threads '))
 let files = 0
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -35,7 +35,7 @@ test.each([
   queue.work(inThread(moduleOf(`${start} ({ value }, c) => c.result([value, c.idempotencyKey('a/b')])`, type)))
   const value = { at: new Date(5), sizes: new Map([['a', 1n]]) }
   const { id } = await queue.send(value)
-  expect(await queue.result(id, PATIENT)).toEqual([value, `jobs/heavy/${id}/a/b`])
+  expect(await queue.result(id, LONG_TIMEOUT)).toEqual([value, `jobs/heavy/${id}/a/b`])
 })
 
 test('handlers compute at the same time, report progress meanwhile, and leave their threads to later ones', async () => {
@@ -46,7 +46,7 @@ test('handlers compute at the same time, report progress meanwhile, and leave th
   const sent = await queue.sendAll(Array(10).fill(join(folder, 'go')))
   for (const { id } of sent.slice(0, 2)) await expect.poll(() => queue.inspect(id)).toMatchObject({ progress: 'busy' })
   writeFileSync(join(folder, 'go'), '')
-  expect(new Set(await Promise.all(sent.map(({ id }) => queue.result(id, PATIENT)))).size).toBe(2)
+  expect(new Set(await Promise.all(sent.map(({ id }) => queue.result(id, LONG_TIMEOUT)))).size).toBe(2)
 })
 
 test.each([
@@ -68,7 +68,7 @@ test.each([
       moduleOf(`export default ({ attempt }, context) => { if (attempt === 1) ${code}; context.result(attempt) }`),
     ),
   )
-  expect(await queue.request(0, PATIENT)).toBe(2)
+  expect(await queue.request(0, LONG_TIMEOUT)).toBe(2)
   expect(retry.mock.calls[0]?.[0]).toMatchObject(error)
 })
 
@@ -80,7 +80,7 @@ test('the removal of a message aborts the signal of its handler, and ends an end
     progress('busy'); await new Promise((go) => signal.onabort = go); fs.mkdirSync(value); for (;;); }`),
   )
   const holdTimers = () => {
-    for (const end = Date.now() + PATIENT.timeout; !existsSync(aborted) && Date.now() < end; );
+    for (const end = Date.now() + LONG_TIMEOUT.timeout; !existsSync(aborted) && Date.now() < end; );
   }
   queue.work((message, context) => handler(message, context).finally(holdTimers))
   const { id } = await queue.send(aborted)
@@ -96,8 +96,8 @@ test('the context of an earlier message does not reach a later one', async () =>
   const code =
     'let first; export default async (_, c) => c.result(await (first ??= c).progress(1).catch((e) => e.message))'
   queue.work(inThread(moduleOf(code)))
-  expect(await queue.request(1, PATIENT)).toBeUndefined()
-  expect(await queue.request(2, PATIENT)).toContain('the handler has ended')
+  expect(await queue.request(1, LONG_TIMEOUT)).toBeUndefined()
+  expect(await queue.request(2, LONG_TIMEOUT)).toContain('the handler has ended')
 })
 
 test.each([
@@ -109,7 +109,10 @@ test.each([
 ])('a module that is no handler fails its attempts with the remedy (%#)', async (code, remedy) => {
   const queue = await queueOf({ maxAttempts: 1 })
   queue.work(inThread(moduleOf(code)))
-  await expect(queue.request(1, PATIENT)).rejects.toHaveProperty('details.failure', expect.stringContaining(remedy))
+  await expect(queue.request(1, LONG_TIMEOUT)).rejects.toHaveProperty(
+    'details.failure',
+    expect.stringContaining(remedy),
+  )
 })
 
 test('a relative path and a missing file are refused at once', () => {
@@ -120,7 +123,7 @@ test('a relative path and a missing file are refused at once', () => {
 test("the result of a handler in a thread follows JSON's rules if its queue has them", async () => {
   const queue = await queueOf({ values: 'json' } as QueueOptions)
   queue.work(inThread(moduleOf("export default (_, { result }) => result([new URL('a:b')])")))
-  expect(await queue.request(1, PATIENT)).toEqual(['a:b'])
+  expect(await queue.request(1, LONG_TIMEOUT)).toEqual(['a:b'])
 })
 
 test('a flood of progress becomes a few reports, and the last one arrives', async () => {
@@ -143,9 +146,9 @@ function runOnce(module: string, ...flags: string[]) {
     const troupe = await open({ driver: memoryDriver() })
     const queue = troupe.queue(defineQueue('q', { maxAttempts: 1 }))
     queue.work(inThread(process.argv[2]))
-    console.log(await queue.request(1, { timeout: ${PATIENT.timeout} }))
+    console.log(await queue.request(1, { timeout: ${LONG_TIMEOUT.timeout} }))
     await troupe.close()`)
-  return spawnSync(process.execPath, [...flags, program, module], { encoding: 'utf8', ...PATIENT })
+  return spawnSync(process.execPath, [...flags, program, module], { encoding: 'utf8', ...LONG_TIMEOUT })
 }
 
 test('a program prints all output of its handler, and only warns of a return value that cannot be copied', () => {

@@ -9,7 +9,7 @@ import { defineEntity, defineQueue, open, type Troupe } from '../../src/entry/in
 import { endAll, freePorts, OsProcess, root, until } from './os-process.ts'
 
 const NAMES = ['n1', 'n2', 'n3']
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 
 /** Clients need only the name and the types of this entity. The nodes run it: see `payer.mjs`. */
 const account = defineEntity('account', {
@@ -70,15 +70,15 @@ async function keysOf(reason: string, count: number): Promise<readonly string[]>
 }
 
 test('a payment provider gets the same idempotency key again after the node that paid was killed', async () => {
-  expect(await troupe.entity(account, 'ann').with(PATIENT).pay('call')).toBe(1)
+  expect(await troupe.entity(account, 'ann').with(LONG_TIMEOUT).pay('call')).toBe(1)
   const [first, second] = await keysOf('call', 2)
   expect(second).toBe(first)
 
-  await troupe.entity(account, 'ann').with(PATIENT).payLater('timer')
+  await troupe.entity(account, 'ann').with(LONG_TIMEOUT).payLater('timer')
   const timer = await keysOf('timer', 3)
   expect(new Set(timer).size).toBe(1)
 
-  await troupe.queue(payments).send('message', PATIENT)
+  await troupe.queue(payments).send('message', LONG_TIMEOUT)
   const message = await keysOf('message', 3)
   expect(new Set(message).size).toBe(1)
 

@@ -142,7 +142,7 @@ test('a program that has run for some seconds uses new parts after an upgrade in
     upgrade()
     const queue = troupe.queue(defineQueue('mails'))
     const handled = new Promise((resolve) => queue.work(resolve))
-    // The first call to an entity needs the deputy, which the node's thread loads.
+    // The first call to an entity needs the renewer, which the node's thread loads.
     const counter = defineEntity('counter', { state: () => 0, handlers: { read: () => 0 } })
     troupe.entity(counter, 'a').read().catch(() => {})
     while (!events.includes('a thread has failed')) await pause()

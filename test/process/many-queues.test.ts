@@ -7,15 +7,15 @@ const QUEUES = sizeOf('metrics', 1_200)
 
 test(`with ${QUEUES} queues in a node, the metrics count each message, name the fullest queue, and have less than 5 MB`, async () => {
   await using troupe = await open()
-  const patient = { timeout: 180_000 }
+  const longTimeout = { timeout: 180_000 }
   const left = Array.from({ length: QUEUES }, (_, at) => `tenant-${at}-confirmations`).values()
   const send = async (): Promise<void> => {
-    for (const name of left) await troupe.queue(defineQueue(name)).send(1, patient)
+    for (const name of left) await troupe.queue(defineQueue(name)).send(1, longTimeout)
   }
   await Promise.all(Array.from({ length: 200 }, send))
-  for (const value of [1, 2]) await troupe.queue(defineQueue('fullest')).send(value, { key: 'a', ...patient })
+  for (const value of [1, 2]) await troupe.queue(defineQueue('fullest')).send(value, { key: 'a', ...longTimeout })
   const began = performance.now()
-  const { body } = await troupe.metrics(patient)
+  const { body } = await troupe.metrics(longTimeout)
   const took = performance.now() - began
   const waiting = Array.from(body.matchAll(/^troupe_queue_messages\{.*state="waiting"\} (\d+)$/gm), ([, n]) =>
     Number(n),

@@ -18,7 +18,7 @@ const SESSIONS_PER_SECOND = 10_000
 const SESSION_MS = Math.min(60_000, Math.ceil((1000 * SESSIONS) / SESSIONS_PER_SECOND / 8))
 const AT_ONCE = 500
 const VALUE = randomBytes(200)
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 const LONGEST_WRITE_MS = 250
 /** How long nodes may take to remove the keys, and to free their memory and disk. */
 const RELEASE_MS = 180_000
@@ -56,7 +56,7 @@ async function write(troupe: Troupe, count: number, next: () => Promise<number> 
     const keys = Array.from({ length: Math.min(AT_ONCE, count - first) }, (_, at) => `session-${first + at}`)
     const entries = keys.map((key) => [key, VALUE] as const)
     const before = writing
-    writing = troupe.map(sessions).setMany(entries, { ttl: await next(), ...PATIENT })
+    writing = troupe.map(sessions).setMany(entries, { ttl: await next(), ...LONG_TIMEOUT })
     await before
   }
   await writing
@@ -64,7 +64,7 @@ async function write(troupe: Troupe, count: number, next: () => Promise<number> 
 
 /** The number of keys that the nodes store, including those that have expired and are not removed yet. */
 async function storedKeys(troupe: Troupe): Promise<number> {
-  return (await troupe.cluster.maps(PATIENT)).find(({ name }) => name === sessions.name)?.keys ?? 0
+  return (await troupe.cluster.maps(LONG_TIMEOUT)).find(({ name }) => name === sessions.name)?.keys ?? 0
 }
 
 function untilRemoved(troupe: Troupe): Promise<void> {
@@ -76,7 +76,7 @@ async function longestWriteMs(troupe: Troupe, isOver: () => boolean): Promise<nu
   let longest = 0
   for (let at = 0; !isOver(); at++) {
     const began = performance.now()
-    await troupe.map(probes).set(`probe-${at % 128}`, 'now', PATIENT)
+    await troupe.map(probes).set(`probe-${at % 128}`, 'now', LONG_TIMEOUT)
     longest = Math.max(longest, performance.now() - began)
     await sleep(2)
   }

@@ -15,7 +15,7 @@ const KILL_EVERY = IS_CAMPAIGN ? 7 : 4
 const INCREMENTS_PER_SECOND = IS_CAMPAIGN ? 1000 : 200
 const WORKERS = 40
 const KEYS_OF_WORKER = 25
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 
 const events = defineMap<number>('events', { sharding: 'range' })
 const carts = defineMap<number>('carts', { sharding: 'directory' })
@@ -46,7 +46,7 @@ class Counters {
       const key = `${tenantAt(turn % KEYS_OF_WORKER)}/${worker}`
       const expected = (counts.get(key) ?? 0) + 1
       const began = performance.now()
-      const { value } = await map.update(key, (count = 0) => count + 1, PATIENT)
+      const { value } = await map.update(key, (count = 0) => count + 1, LONG_TIMEOUT)
       this.longestMs = Math.max(this.longestMs, performance.now() - began)
       if (value !== expected) this.wrong.push(`${key} became ${value} instead of ${expected}`)
       counts.set(key, value)
@@ -64,12 +64,12 @@ function tenantAt(number: number): string {
 async function move(troupe: Troupe, number: number, nodes: readonly string[]): Promise<void> {
   const round = Math.floor(number / 4)
   const tenant = tenantAt(1 + ((7 * round) % (KEYS_OF_WORKER - 1)))
-  if (number % 4 === 0) await troupe.cluster.split(events, tenant, PATIENT)
-  else if (number % 4 === 1) await troupe.cluster.merge(events, tenant, PATIENT)
+  if (number % 4 === 0) await troupe.cluster.split(events, tenant, LONG_TIMEOUT)
+  else if (number % 4 === 1) await troupe.cluster.merge(events, tenant, LONG_TIMEOUT)
   else if (number % 4 === 2) await placeOn(troupe, tenant, nodes[round % nodes.length] ?? '')
   else {
-    await troupe.cluster.placeTenant(tenant, PATIENT)
-    await troupe.cluster.merge(carts, `${tenant}/`, PATIENT)
+    await troupe.cluster.placeTenant(tenant, LONG_TIMEOUT)
+    await troupe.cluster.merge(carts, `${tenant}/`, LONG_TIMEOUT)
   }
 }
 
@@ -77,7 +77,7 @@ async function move(troupe: Troupe, number: number, nodes: readonly string[]): P
 async function placeOn(troupe: Troupe, tenant: string, on: string): Promise<void> {
   for (;;) {
     try {
-      return await troupe.cluster.placeTenant(tenant, { on, ...PATIENT })
+      return await troupe.cluster.placeTenant(tenant, { on, ...LONG_TIMEOUT })
     } catch (error) {
       expect(error).toMatchObject({ code: 'CONFLICT' })
       await sleep(100)
@@ -88,7 +88,7 @@ async function placeOn(troupe: Troupe, tenant: string, on: string): Promise<void
 /** Kills the leader of the first range shard or of the other one, which give and take the keys. */
 async function killDuringMove(cluster: ProcessCluster, troupe: Troupe, kill: number): Promise<void> {
   await sleep(Math.random() * 200)
-  const { groups } = await troupe.cluster.status(PATIENT)
+  const { groups } = await troupe.cluster.status(LONG_TIMEOUT)
   const ranges = groups.filter(({ from, isSpare }) => from !== undefined || isSpare === true)
   const victim = ranges.at(kill % 2 === 0 ? 0 : -1)?.leader ?? 'n1'
   await cluster.process(victim).end('SIGKILL')
@@ -102,7 +102,7 @@ function p99Of(pauses: readonly number[]): number {
 
 async function sumOf(map: TroupeMap<number>): Promise<number> {
   let sum = 0
-  for await (const { value } of map.scan(PATIENT)) sum += value
+  for await (const { value } of map.scan(LONG_TIMEOUT)) sum += value
   return sum
 }
 
@@ -112,7 +112,7 @@ test(
   staged(async (stage) => {
     const cluster = await stage.cluster({ environmentOf: () => ({ TROUPE_BALANCING: 'manual' }) })
     const troupe = await cluster.client()
-    await troupe.map(events).get('first', PATIENT)
+    await troupe.map(events).get('first', LONG_TIMEOUT)
     const began = performance.now()
     const counters = new Counters(troupe)
     const pauses: Record<'quiet' | 'killed', number[]> = { quiet: [], killed: [] }

@@ -16,7 +16,7 @@ const ENDS = {
 type Fate = keyof typeof ENDS
 const FATES = [...Object.keys(ENDS), ...Array(5).fill('confirmed')] as Fate[]
 const UNDO: Readonly<Record<string, string>> = { reserve: 'release', charge: 'refund', pack: 'unpack' }
-export const PATIENT = { timeout: 180_000 }
+export const LONG_TIMEOUT = { timeout: 180_000 }
 
 export interface Order {
   readonly id: string
@@ -68,9 +68,9 @@ export async function audit(troupe: Troupe, orders: readonly Order[]): Promise<A
   await forEach(orders, async ({ id, fate }) => {
     const run = troupe.workflow(ordering).run(id)
     const [status, history, stored] = await Promise.all([
-      run.status(PATIENT),
-      run.history(PATIENT),
-      troupe.map(journals).get(id, PATIENT),
+      run.status(LONG_TIMEOUT),
+      run.history(LONG_TIMEOUT),
+      troupe.map(journals).get(id, LONG_TIMEOUT),
     ])
     const journal = stored?.value ?? []
     const types = history.map(({ type }) => type)
@@ -85,7 +85,7 @@ export async function audit(troupe: Troupe, orders: readonly Order[]): Promise<A
   })
   compare('the number of listed runs', listed.size, orders.length)
   await forEach([...balancesAfter(orders)], async ([account, balance]) =>
-    compare(`the account '${account}'`, (await troupe.map(accounts).get(account, PATIENT))?.value ?? 0, balance),
+    compare(`the account '${account}'`, (await troupe.map(accounts).get(account, LONG_TIMEOUT))?.value ?? 0, balance),
   )
   return { faults, counts }
 }
@@ -117,7 +117,8 @@ function balancesAfter(orders: readonly Order[]): Map<string, number> {
 
 async function listedStates(troupe: Troupe): Promise<Map<string, RunState[]>> {
   const states = new Map<string, RunState[]>()
-  for await (const { id, state } of troupe.workflows.list(PATIENT)) states.set(id, [...(states.get(id) ?? []), state])
+  for await (const { id, state } of troupe.workflows.list(LONG_TIMEOUT))
+    states.set(id, [...(states.get(id) ?? []), state])
   return states
 }
 
@@ -137,8 +138,8 @@ async function receivedSteps(troupe: Troupe): Promise<Map<string, string[]>> {
     { concurrency: 256 },
   )
   await until(async () => {
-    const { waiting, leased } = await queue.stats(PATIENT)
+    const { waiting, leased } = await queue.stats(LONG_TIMEOUT)
     return waiting + leased === 0 && seen.size >= noted
-  }, PATIENT.timeout + noted)
+  }, LONG_TIMEOUT.timeout + noted)
   return steps
 }

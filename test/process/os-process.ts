@@ -21,7 +21,7 @@ export interface Ended {
 }
 
 /** How long a test waits for a process. It is so long that no test fails only because the machine is busy. */
-const PATIENCE_MS = 180_000
+const TIMEOUT_MS = 180_000
 const WAIT_NOTICE = /^(troupe [a-z -]+|.*TroupeWarning: `open`) waits for .*\n(\(Use `node --trace-warnings .*\n)?/gm
 
 const running = new Set<OsProcess>()
@@ -96,13 +96,13 @@ export class OsProcess {
   /**
    * Resolves when its standard output contains `text`. Rejects when the process ends before, or when it takes too long.
    */
-  async says(text: string, patienceMs = PATIENCE_MS): Promise<void> {
+  async says(text: string, timeoutMs = TIMEOUT_MS): Promise<void> {
     await until(() => {
       if (this.stdout.includes(text)) return true
       if (!this.isRunning)
         throw new Error(`the process ended before it printed '${text}':\n${this.stdout}${this.stderr}`)
       return false
-    }, patienceMs)
+    }, timeoutMs)
   }
 }
 
@@ -117,11 +117,11 @@ export function troupe(words: readonly string[], environment?: Readonly<Record<s
 }
 
 /** Polls until `condition` holds. */
-export async function until(condition: () => boolean | Promise<boolean>, patienceMs = PATIENCE_MS): Promise<void> {
-  const end = performance.now() + patienceMs
+export async function until(condition: () => boolean | Promise<boolean>, timeoutMs = TIMEOUT_MS): Promise<void> {
+  const end = performance.now() + timeoutMs
   while (!(await condition())) {
     if (performance.now() > end)
-      throw new Error(`the condition is still false after ${patienceMs} ms: ${condition.toString()}`)
+      throw new Error(`the condition is still false after ${timeoutMs} ms: ${condition.toString()}`)
     await sleep(20)
   }
 }

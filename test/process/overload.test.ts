@@ -18,7 +18,7 @@ afterAll(async () => {
 
 /** The number of reports, one each second. */
 const SECONDS = sizeOf('overload', 10)
-const PATIENCE_MS = SECONDS * 10_000 + 180_000
+const TIMEOUT_MS = SECONDS * 10_000 + 180_000
 const LIMIT = 2000
 const MEGABYTE = 1_000_000
 /**
@@ -43,10 +43,10 @@ let isOver = false
 let sent = 0
 const payload = new Uint8Array(1024)
 // The timeout is long, because a busy machine replies late.
-const patient = { timeout: 300_000 }
+const longTimeout = { timeout: 300_000 }
 
 async function produce() {
-  while (!isOver) await queue.send(payload, patient).then(() => { sent++ }, (error) => count(error.code ?? String(error)))
+  while (!isOver) await queue.send(payload, longTimeout).then(() => { sent++ }, (error) => count(error.code ?? String(error)))
 }
 // Sends without waiting until a call is refused because too many are pending.
 async function flood() {
@@ -55,7 +55,7 @@ async function flood() {
     let isRefused = false
     const answers = []
     while (!isRefused) {
-      answers.push(queue.send(payload, patient).then(() => { sent++ }, (error) => {
+      answers.push(queue.send(payload, longTimeout).then(() => { sent++ }, (error) => {
         isRefused ||= error.code === 'OVERLOADED'
         count(error.code ?? String(error))
       }))
@@ -79,7 +79,7 @@ for (let report = 0; report < ${SECONDS} || !hasSeenAll(); report++) {
   await new Promise((resolve) => setTimeout(resolve, 1000))
   globalThis.gc?.()
   // This call may be refused, too, or wait until the flood is over.
-  queue.stats(patient).then(({ waiting, leased }) => { most = Math.max(most, waiting + leased) }, (error) => count(error.code))
+  queue.stats(longTimeout).then(({ waiting, leased }) => { most = Math.max(most, waiting + leased) }, (error) => count(error.code))
   console.log(JSON.stringify({ rss: process.memoryUsage().rss, sent, worked, most, codes }))
 }
 isOver = true
@@ -104,7 +104,7 @@ test(
     const file = join(directory, 'application.mjs')
     writeFileSync(file, APPLICATION)
     const application = new OsProcess(process.execPath, ['--expose-gc', file], { DIRECTORY: join(directory, 'data') })
-    await until(() => application.stdout.includes('over'), PATIENCE_MS)
+    await until(() => application.stdout.includes('over'), TIMEOUT_MS)
     const reports = application.stdout
       .split('\n')
       .filter((line) => line.startsWith('{'))
@@ -120,5 +120,5 @@ test(
     const half = Math.ceil(rss.length / 2)
     expect(Math.max(...rss.slice(half))).toBeLessThan(Math.max(...rss.slice(0, half)) + 100)
   },
-  PATIENCE_MS + 10_000,
+  TIMEOUT_MS + 10_000,
 )

@@ -6,7 +6,7 @@ import { type Ended, troupe, until } from './os-process.ts'
 
 const numbers = defineMap<number>('numbers')
 const KEYS = Array.from({ length: 200 }, (_, at) => `k${at}`)
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 let cluster: ProcessCluster
 
 afterEach(() => cluster.close())
@@ -16,11 +16,11 @@ function recover(...words: readonly string[]): Promise<Ended> {
 }
 
 async function fill(client: Troupe, value: number): Promise<void> {
-  await Promise.all(KEYS.map((key) => client.map(numbers).set(key, value, { ...PATIENT, ack: 'all' })))
+  await Promise.all(KEYS.map((key) => client.map(numbers).set(key, value, { ...LONG_TIMEOUT, ack: 'all' })))
 }
 
 async function values(client: Troupe): Promise<ReadonlySet<number | undefined>> {
-  return new Set((await client.map(numbers).getMany(KEYS, PATIENT)).map((entry) => entry?.value))
+  return new Set((await client.map(numbers).getMany(KEYS, LONG_TIMEOUT)).map((entry) => entry?.value))
 }
 
 test('`troupe recover` brings back all keys after two of five nodes were killed, and their return changes nothing', async () => {
@@ -69,7 +69,7 @@ test('`troupe recover` prints the remaining key of each transaction that three k
     while (!stop.signal.aborted) {
       const pair = [`from-${pairs.length}`, `to-${pairs.length}`]
       pairs.push(pair)
-      await client.transaction(async (t) => pair.map((key) => t.set(numbers, key, 1)), PATIENT).catch(() => {})
+      await client.transaction(async (t) => pair.map((key) => t.set(numbers, key, 1)), LONG_TIMEOUT).catch(() => {})
     }
   })
   await until(() => pairs.length > 1000)
@@ -78,7 +78,7 @@ test('`troupe recover` prints the remaining key of each transaction that three k
   const { code, stdout } = await recover('--without', 'n3,n4,n5')
   expect(code).toBe(0)
   await Promise.all(writers)
-  const found = await client.map(numbers).getMany(pairs.flat(), PATIENT)
+  const found = await client.map(numbers).getMany(pairs.flat(), LONG_TIMEOUT)
   const left = pairs.map((pair, at) => pair.filter((_, side) => found[2 * at + side] !== undefined))
   const halves = left.filter(({ length }) => length === 1).flat()
   expect(halves).not.toEqual([])

@@ -76,9 +76,9 @@ async function started({ later }: Release, options: object): Promise<Troupe> {
 
 /** Checks one item of every kind of data, and returns the number of users. */
 async function expectAll(troupe: Troupe, { later }: Release): Promise<number> {
-  const patient = { timeout: 50_000 }
+  const longTimeout = { timeout: 50_000 }
   const users = troupe.map(defineMap<unknown>('users'))
-  expect((await users.get('__proto__', patient))?.value).toBe('__proto__')
+  expect((await users.get('__proto__', longTimeout))?.value).toBe('__proto__')
   const found: string[] = []
   for await (const { key, value } of users.scan({ prefix: 'user/' })) {
     found.push(key)

@@ -11,7 +11,7 @@ import { freePorts, until } from './os-process.ts'
 
 const USERS = defineMap<number>('users')
 const KEYS = Array.from({ length: 50 }, (_, at) => `user-${at}`)
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 
 async function platform() {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-scaling-'))
@@ -40,7 +40,7 @@ async function platform() {
     },
     stop: async (troupe: Troupe) => {
       running.delete(troupe)
-      await troupe.drain(PATIENT)
+      await troupe.drain(LONG_TIMEOUT)
     },
     /** Waits until each replica reaches exactly these members, and no data moves. */
     rest: (names: string) =>
@@ -51,7 +51,7 @@ async function platform() {
             members.map(({ node, state }) => (state === 'up' ? node : '?')).join('') === names &&
             groups.every(({ move, replicas }) => move === undefined && replicas.length === 3),
         )
-      }, PATIENT.timeout),
+      }, LONG_TIMEOUT.timeout),
   }
 }
 
@@ -60,7 +60,7 @@ test('a cluster keeps its data while each replica gets another address and name,
   const first = await start('a')
   await first.map(USERS).setMany(
     KEYS.map((key) => [key, 1]),
-    PATIENT,
+    LONG_TIMEOUT,
   )
   const before = { a: first, b: await start('b'), c: await start('c') }
   await rest('abc')
@@ -73,6 +73,6 @@ test('a cluster keeps its data while each replica gets another address and name,
   const last = await start('d')
   await rest('abcd')
   for (const troupe of moved) await stop(troupe)
-  expect(await last.map(USERS).getMany(KEYS, PATIENT)).toMatchObject(KEYS.map(() => ({ value: 1 })))
-  expect(await last.map(USERS).set('alone', 2, PATIENT)).toMatchObject({ receipt: { copies: 1 } })
+  expect(await last.map(USERS).getMany(KEYS, LONG_TIMEOUT)).toMatchObject(KEYS.map(() => ({ value: 1 })))
+  expect(await last.map(USERS).set('alone', 2, LONG_TIMEOUT)).toMatchObject({ receipt: { copies: 1 } })
 }, 240_000)

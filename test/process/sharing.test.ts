@@ -14,11 +14,11 @@ import {
   type Troupe,
 } from '../../src/entry/index.ts'
 import { Handshake } from '../../src/native/format/wire/handshake.ts'
-import { passDoor, socketPath } from '../../src/platform/network/door.ts'
 import { HANDSHAKE_LIMITS, shakeHands, systemCrypto } from '../../src/platform/network/handshake.ts'
+import { connectLocalSocket, socketPath } from '../../src/platform/network/local-socket.ts'
 import { endAll, freePorts, OsProcess, until } from './os-process.ts'
 
-const PATIENT = { timeout: 180_000 }
+const LONG_TIMEOUT = { timeout: 180_000 }
 const opened: Troupe[] = []
 let directory: string
 let dataDir: string
@@ -42,13 +42,13 @@ describe('a second `open` of a directory in one process', () => {
   const users = defineMap<string>('users')
   const jobs = defineQueue<number>('jobs')
   const answers = async (troupe: Troupe, queue = jobs) =>
-    new Set(await Promise.all(Array.from({ length: 20 }, (_, at) => troupe.queue(queue).request(at, PATIENT))))
+    new Set(await Promise.all(Array.from({ length: 20 }, (_, at) => troupe.queue(queue).request(at, LONG_TIMEOUT))))
 
   test('calls at the same time get one node, which goes on when its Troupe closes', async () => {
     const troupes = await Promise.all([load(), load(), load()])
     for (const [at, troupe] of troupes.entries()) {
-      expect((await troupe.map(users).get('last', PATIENT))?.value).toBe(at === 0 ? undefined : `${at - 1}`)
-      await troupe.map(users).set('last', `${at}`, PATIENT)
+      expect((await troupe.map(users).get('last', LONG_TIMEOUT))?.value).toBe(at === 0 ? undefined : `${at - 1}`)
+      await troupe.map(users).set('last', `${at}`, LONG_TIMEOUT)
       await troupe.close()
     }
     expect(() => readFileSync(join(dataDir, 'lock'))).toThrow('ENOENT')
@@ -62,17 +62,17 @@ describe('a second `open` of a directory in one process', () => {
     })
   })
 
-  test('the door of a node opens only for the key in its lock', async () => {
+  test('the local socket of a node opens only for the key in its lock', async () => {
     await load()
     const { key } = JSON.parse(readFileSync(join(dataDir, 'lock'), 'utf8')).invitation
-    ;(await passDoor(key)).close()
-    await expect(passDoor(`${key}0`)).rejects.toMatchObject({ code: 'UNREACHABLE' })
+    ;(await connectLocalSocket(key)).close()
+    await expect(connectLocalSocket(`${key}0`)).rejects.toMatchObject({ code: 'UNREACHABLE' })
     // Other users can see the name of the socket, so the name alone must not be enough.
     for (const secret of [undefined, Buffer.from(`${key}0`)]) {
       const self = { role: 'client', cluster: '', node: '', generation: 0, address: '', secret } as const
       const handshake = new Handshake('dialer', self, systemCrypto)
       const result = await new Promise((done) =>
-        shakeHands(connect(socketPath(key)), handshake, { ...HANDSHAKE_LIMITS, timeoutMs: PATIENT.timeout }, done),
+        shakeHands(connect(socketPath(key)), handshake, { ...HANDSHAKE_LIMITS, timeoutMs: LONG_TIMEOUT.timeout }, done),
       )
       expect(result).toMatchObject({ type: 'refused', error: { code: 'UNAUTHENTICATED' } })
     }
@@ -108,13 +108,14 @@ describe('a second `open` of a directory in one process', () => {
     const ids = ['a', 'b', 'c', 'd', 'e', 'f']
     const first = versionOf(1)
     const oldest = await load({ entities: [first] })
-    for (const id of ids) await oldest.entity(first, id).with(PATIENT).add()
+    for (const id of ids) await oldest.entity(first, id).with(LONG_TIMEOUT).add()
     for (let version = 2; version <= 6; version++) {
       const counter = versionOf(version)
       const troupe = await load({ entities: [counter] })
-      for (const id of ids) expect(await troupe.entity(counter, id).with(PATIENT).add()).toBe(`${version}: ${version}`)
+      for (const id of ids)
+        expect(await troupe.entity(counter, id).with(LONG_TIMEOUT).add()).toBe(`${version}: ${version}`)
     }
-    expect(await oldest.entity(first, 'a').with(PATIENT).add()).toBe('6: 7')
+    expect(await oldest.entity(first, 'a').with(LONG_TIMEOUT).add()).toBe('6: 7')
   })
 
   test('its loop over a group ends the earlier loop, and gets all further records', async () => {
@@ -128,11 +129,11 @@ describe('a second `open` of a directory in one process', () => {
     }
     const old = await load()
     const loop = follow(old, 'old')
-    await old.topic(events).publish('first', PATIENT)
+    await old.topic(events).publish('first', LONG_TIMEOUT)
     await until(() => seen.length > 0)
     void follow(await load(), 'new')
     await loop
-    await old.topic(events).publish('second', PATIENT)
+    await old.topic(events).publish('second', LONG_TIMEOUT)
     await until(() => seen.includes('new second'))
     expect(seen.filter((line) => line.startsWith('old'))).toEqual(['old first'])
   })
@@ -150,14 +151,14 @@ describe('a second `open` of a directory in one process', () => {
       await until(() => steps.includes(`${version} begins`))
       const teller = defineActor('teller', { state: () => 0, handlers: { tell: () => version } })
       await troupe.spawn(teller, { name: 'local' })
-      await troupe.actors.register('global', await troupe.spawn(teller), PATIENT)
+      await troupe.actors.register('global', await troupe.spawn(teller), LONG_TIMEOUT)
       return { troupe, teller }
     }
     const { troupe: old, teller } = await start('old')
     await start('new')
     expect(steps).toEqual(['old begins', 'old ends', 'new begins'])
     expect(old.whereis('local')).toBeUndefined()
-    expect(await (await old.actors.lookup<typeof teller>('global', PATIENT))?.call.tell()).toBe('new')
+    expect(await (await old.actors.lookup<typeof teller>('global', LONG_TIMEOUT))?.call.tell()).toBe('new')
   })
 })
 
@@ -215,7 +216,7 @@ describe('a program with two Troupes on one directory', () => {
       import { defineMap, defineQueue, handleSignals, open } from '${new URL('../../bundle/index.js', import.meta.url)}'
       const load = () => open({ dataDir: ${JSON.stringify(dataDir)}, shards: 2, logLevel: 'error' })
       const jobs = defineQueue('jobs', { maxAttempts: 2, retry: () => 0 })
-      const PATIENT = { timeout: 180_000 }
+      const LONG_TIMEOUT = { timeout: 180_000 }
       ${code}`,
     )
     return new OsProcess(process.execPath, [file], {}, { terminal: true })
@@ -228,10 +229,10 @@ describe('a program with two Troupes on one directory', () => {
       next.queue(jobs).work(async () => {
         process.kill(process.pid, 'SIGTERM')
         while (await old.status().then(() => true, () => false));
-        await next.map(defineMap('m')).set('late', 1, PATIENT)
+        await next.map(defineMap('m')).set('late', 1, LONG_TIMEOUT)
         console.log('finished')
       })
-      await next.queue(jobs).send(1, PATIENT)`)
+      await next.queue(jobs).send(1, LONG_TIMEOUT)`)
     expect(await program.ended).toMatchObject({ code: 0, stdout: 'finished\n' })
   })
 
@@ -244,14 +245,14 @@ describe('a program with two Troupes on one directory', () => {
       } else {
         const [first, host] = [await load(), await load()]
         await first.close()
-        await host.status(PATIENT)
+        await host.status(LONG_TIMEOUT)
         const queue = (await load()).queue(jobs)
-        if (process.env.FIRST) await queue.send(1, PATIENT)
+        if (process.env.FIRST) await queue.send(1, LONG_TIMEOUT)
         queue.work((_, { attempt }) => {
           console.log('attempt', attempt)
           process.kill(process.pid, 'SIGKILL')
         })
-        while ((await queue.stats(PATIENT)).dead === 0);
+        while ((await queue.stats(LONG_TIMEOUT)).dead === 0);
         process.exit()
       }`)
     await until(() => !program.isRunning || program.stdout.split('\n').length > 3)
@@ -264,14 +265,14 @@ describe('a program with two Troupes on one directory', () => {
       const program = run(`
       const fs = await import('node:fs')
       const [host, guest] = [await load(), await load()]
-      await guest.map(defineMap('m')).set('k', 1, PATIENT)
+      await guest.map(defineMap('m')).set('k', 1, LONG_TIMEOUT)
       const isLog = (fd) => fs.existsSync('/proc/self/fd/' + fd) && /log-/.test(fs.readlinkSync('/proc/self/fd/' + fd))
       for (let fd = 3; fd < 500; fd++) if (isLog(fd)) (fs.closeSync(fd), fs.openSync('/dev/full', 'w'))
       await guest.map(defineMap('m')).set('k', 2, { timeout: 2000 }).catch(() => {})
       if (!host.signal.aborted) await new Promise((done) => host.signal.addEventListener('abort', done))
       console.log(await load().catch(({ message }) => /its node has stopped/.test(message)))
       await host.close()
-      await guest.map(defineMap('m')).set('k', 3, PATIENT)
+      await guest.map(defineMap('m')).set('k', 3, LONG_TIMEOUT)
       await guest.close()`)
       expect(await program.ended).toMatchObject({ code: 0, stdout: 'true\n' })
     },

@@ -61,14 +61,14 @@ export class Site {
     return site
   }
 
-  async start(names: readonly string[] = NAMES, patienceMs?: number): Promise<void> {
+  async start(names: readonly string[] = NAMES, timeoutMs?: number): Promise<void> {
     const starting = names.map((name) => {
       const place = [name, join(this.#directory, name), this.#addresses.join(',')]
       const behind = this.board?.behind[NAMES.indexOf(name)] ?? []
       const words = [join(root, 'test/process', this.#script.file), ...place, ...this.words].concat(behind)
       const program = new OsProcess(process.execPath, words)
       this.#programs.set(name, program)
-      return program.says(this.#script.ready, patienceMs)
+      return program.says(this.#script.ready, timeoutMs)
     })
     await Promise.all(starting)
   }

@@ -8,7 +8,7 @@ import { defineWorkflow, open } from 'troupe'
 
 const [dataDir = '', listen = '', count = ''] = process.argv.slice(2)
 const MONTH = 30 * 86_400_000
-const PATIENT = { timeout: 180_000 }
+const LONG_TIMEOUT = { timeout: 180_000 }
 const trial = defineWorkflow('trial', async (run, /** @type {number} */ customer) => {
   const account = await run.step('open', () => `account ${customer}`)
   await Promise.race([run.sleep(MONTH), run.signal('paid')])
@@ -19,12 +19,13 @@ const troupe = await open({ dataDir, listen, workflows: [trial] })
 let next = 0
 const work = async () => {
   for (let customer = next++; customer < Number(count); customer = next++)
-    await troupe.workflow(trial).start(customer, { id: `customer-${customer}`, ...PATIENT })
+    await troupe.workflow(trial).start(customer, { id: `customer-${customer}`, ...LONG_TIMEOUT })
 }
 await Promise.all(Array.from({ length: 256 }, work))
 for (let isBusy = true; isBusy; ) {
   await sleep(500)
   isBusy = false
-  for await (const _ of troupe.workflows.list({ state: ['queued', 'running'], limit: 1, ...PATIENT })) isBusy = true
+  for await (const _ of troupe.workflows.list({ state: ['queued', 'running'], limit: 1, ...LONG_TIMEOUT }))
+    isBusy = true
 }
 console.log('all runs sleep')

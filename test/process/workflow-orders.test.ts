@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { Troupe } from '../../src/entry/index.ts'
 import { IS_CAMPAIGN, sizeOf } from '../campaign.ts'
-import { audit, forEach, type Order, ordering, orderOf, PATIENT } from './order-books.ts'
+import { audit, forEach, LONG_TIMEOUT, type Order, ordering, orderOf } from './order-books.ts'
 import { until } from './os-process.ts'
 import { groundsOf, NAMES, Site } from './site.ts'
 
@@ -65,7 +65,7 @@ class Customers {
 
   /** No call is repeated here: each must succeed in spite of the faults. */
   async place(order: Order): Promise<void> {
-    await this.#troupe.workflow(ordering).start(order, { id: order.id, ...PATIENT })
+    await this.#troupe.workflow(ordering).start(order, { id: order.id, ...LONG_TIMEOUT })
     this.started++
     if (order.fate !== 'late') await this.finish(order)
   }
@@ -75,9 +75,9 @@ class Customers {
     if (fate === 'cancelled') {
       // Some orders are cancelled during each of their steps, and some while they wait.
       await sleep(200 * Math.random())
-      await run.cancel(PATIENT)
-    } else if (fate !== 'forgotten') await run.signal('confirmed', true, PATIENT)
-    this.outcomes.set(id, await run.result(PATIENT).catch(({ code, message }) => code ?? message))
+      await run.cancel(LONG_TIMEOUT)
+    } else if (fate !== 'forgotten') await run.signal('confirmed', true, LONG_TIMEOUT)
+    this.outcomes.set(id, await run.result(LONG_TIMEOUT).catch(({ code, message }) => code ?? message))
   }
 }
 
@@ -103,7 +103,7 @@ for (const [ground, where] of groundsOf(['nodes', 'hosts'])) {
         const [from = 0, end = 0] = [round, round + 1].map((at) =>
           Math.floor((at * ORDERS.length) / disturbances.length),
         )
-        const halfway = until(() => customers.started >= (from + end) / 2, PATIENT.timeout + 100 * (end - from))
+        const halfway = until(() => customers.started >= (from + end) / 2, LONG_TIMEOUT.timeout + 100 * (end - from))
         await Promise.all([
           forEach(ORDERS.slice(from, end), (order) => customers.place(order)),
           halfway.then(() => disturb(site)),
@@ -122,6 +122,6 @@ for (const [ground, where] of groundsOf(['nodes', 'hosts'])) {
       expect(Object.keys(counts)).toEqual(expect.arrayContaining(['version 1', 'version 2']))
       for (const name of NAMES) site.program(name)
     },
-    5 * PATIENT.timeout + 100 * ORDERS.length,
+    5 * LONG_TIMEOUT.timeout + 100 * ORDERS.length,
   )
 }

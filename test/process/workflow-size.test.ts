@@ -11,7 +11,7 @@ import { endAll, freePorts, OsProcess, root } from './os-process.ts'
 const RUNS = sizeOf('sleeping-runs', 500_000)
 const STEPS = sizeOf('long-run', 10_000)
 const WOKEN = 1000
-const PATIENT = { timeout: 180_000 + 5 * RUNS }
+const LONG_TIMEOUT = { timeout: 180_000 + 5 * RUNS }
 /** After a load, a node writes its snapshots, and V8 frees memory, for about so long. */
 const SETTLE_MS = 120_000
 const QUIET_SECONDS = 60
@@ -30,7 +30,7 @@ afterAll(async () => {
 async function start(name: string, address: string, runs: number): Promise<OsProcess> {
   const words = [join(root, 'test/process/sleeper-node.mjs'), join(directory, name), address, `${runs}`]
   const node = new OsProcess(process.execPath, words)
-  await node.says('all runs sleep', PATIENT.timeout)
+  await node.says('all runs sleep', LONG_TIMEOUT.timeout)
   return node
 }
 
@@ -65,11 +65,11 @@ test(
     const results = await Promise.all(
       customers.map(async (customer) => {
         const run = troupe.workflow(trial).run(`customer-${customer}`)
-        await run.signal('paid', true, PATIENT)
-        return await run.result(PATIENT)
+        await run.signal('paid', true, LONG_TIMEOUT)
+        return await run.result(LONG_TIMEOUT)
       }),
     )
-    const summary = await troupe.workflows.summary({ limit: RUNS, ...PATIENT })
+    const summary = await troupe.workflows.summary({ limit: RUNS, ...LONG_TIMEOUT })
     await troupe.close()
     expect(results).toEqual(customers.map((customer) => `account ${customer} is closed`))
     expect(summary).toMatchObject([{ runs: { waiting: RUNS - WOKEN, completed: WOKEN } }])
@@ -77,7 +77,7 @@ test(
     // Two idle nodes differ by a few tenths of a percent.
     expect(full.percent).toBeLessThan(idle.percent + 0.5)
   },
-  3 * PATIENT.timeout,
+  3 * LONG_TIMEOUT.timeout,
 )
 
 test(`step ${STEPS} of a run takes as long as step 10`, async () => {

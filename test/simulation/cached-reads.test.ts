@@ -3,7 +3,7 @@ import { defineMap, type MapDefinition, type MapOptions, type Troupe, type Troup
 import { backUp, operator, reading, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 const KINDS = ['hash', 'range', 'hash-range', 'directory'] as const
 const scenes: Scene[] = []
 
@@ -22,7 +22,7 @@ const cached = (options: MapOptions = {}) => plain({ cache: true, ...options })
 
 /** Reads a key, and returns its value with the guarantee. */
 async function read(scene: Scene, map: TroupeMap<number>, key = 't/a'): Promise<unknown[]> {
-  const { value, receipt } = await scene.settled(map.get(key, { receipt: true, ...PATIENT }))
+  const { value, receipt } = await scene.settled(map.get(key, { receipt: true, ...LONG_TIMEOUT }))
   return [value, receipt.guarantee]
 }
 
@@ -30,7 +30,7 @@ test.each(KINDS)('the leader invalidates a cached key of a %s map within millise
   const scene = await begin({ shards: 2 })
   const writer = scene.application().troupe.map(plain({ sharding }))
   const map = scene.application([scene.cluster.nodes[0] ?? scene.leader]).troupe.map(cached({ sharding }))
-  await scene.settled(writer.setMany(Object.entries({ 't/a': 1, 't/b': 1 }), PATIENT))
+  await scene.settled(writer.setMany(Object.entries({ 't/a': 1, 't/b': 1 }), LONG_TIMEOUT))
   await scene.settled(map.getMany(['t/a', 't/b']))
   expect(await read(scene, map)).toEqual([1, 'cached'])
   await scene.pass(3100)
@@ -58,7 +58,7 @@ test('a program at a leader that is cut off gets no cached answer after the boun
   expect([early?.receipt.guarantee, (early?.receipt.ageMs ?? 0) >= 400]).toEqual(['cached', true])
   await scene.pass(601)
   await expect(scene.settled(map.get('t/a', { timeout: 5000 }))).rejects.toMatchObject({ code: 'NO_QUORUM' })
-  await scene.settled(scene.application(followers).troupe.map(plain()).set('t/a', 2, PATIENT))
+  await scene.settled(scene.application(followers).troupe.map(plain()).set('t/a', 2, LONG_TIMEOUT))
   scene.split([leader], false)
   expect(await read(scene, map)).toEqual([2, 'linearizable'])
   // The leadership returns to its first node meanwhile.
@@ -154,7 +154,7 @@ test('a restoration ends the cached absences of an empty cluster', async () => {
   const map = scene.application().troupe.map(cached({ cache: { maxStalenessMs: 600_000 } }))
   await read(scene, map)
   expect(await read(scene, map)).toEqual([undefined, 'cached'])
-  await scene.settled(operator(scene).driver.backups.restore(reading(backup), PATIENT))
+  await scene.settled(operator(scene).driver.backups.restore(reading(backup), LONG_TIMEOUT))
   await scene.pass(3000)
   expect(await read(scene, map)).toEqual([1, 'linearizable'])
 })
@@ -223,7 +223,7 @@ test.each([
     const scene = await begin({ shards: 2, seed, delayMs: 3 })
     const { nodes } = scene.cluster
     const { troupe } = scene.application()
-    await scene.settled(troupe.map(plain({ sharding })).set('t/', 0, PATIENT))
+    await scene.settled(troupe.map(plain({ sharding })).set('t/', 0, LONG_TIMEOUT))
     const counters = new Counters(scene)
     const definition = cached({ sharding, cache: { maxStalenessMs: BOUND_MS } })
     const readers = [nodes, ...nodes.map((node) => [node])].map((seeds) =>
@@ -233,7 +233,7 @@ test.each([
     loops.push(counters.write(troupe, plain({ sharding })))
     for (const [at, node] of nodes.entries()) {
       await scene.pass(1000)
-      if (sharding === 'range') await scene.settled(troupe.cluster.split(definition, `t/${'zmb'[at]}`, PATIENT))
+      if (sharding === 'range') await scene.settled(troupe.cluster.split(definition, `t/${'zmb'[at]}`, LONG_TIMEOUT))
       await scene.pass(500)
       scene.split([node])
       await scene.pass(2500)

@@ -4,7 +4,7 @@ import { held, keysOf, STORIES, type Stage } from '../unit/api/data/cache-storie
 import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 const DAY = 86_400_000
 const KINDS = ['hash', 'range', 'hash-range', 'directory'] as const
 const scenes: Scene[] = []
@@ -36,7 +36,7 @@ test('snapshots and a restart of all nodes keep a computation valid, and one aft
   const { scene, one, other } = await begin({ shards: 1, logBytes: 64 * 1024 })
   const pages = defineMap<string>('pages')
   const slow = { kept: held('kept'), deleted: held('deleted') }
-  const calls = Object.entries(slow).map(([key, { compute }]) => one.map(pages).remember(key, compute, PATIENT))
+  const calls = Object.entries(slow).map(([key, { compute }]) => one.map(pages).remember(key, compute, LONG_TIMEOUT))
   await scene.pass(500)
   await scene.settled(other.map(pages).delete('deleted'))
   for (let round = 0; round < 60; round++) await scene.settled(other.map(pages).set('filler', 'x'.repeat(8000)))
@@ -50,13 +50,13 @@ test('snapshots and a restart of all nodes keep a computation valid, and one aft
 test('a computation stays valid while its key moves to another shard, unless that one deletes the key', async () => {
   const { scene, one, other } = await begin()
   const pages = defineMap<string>('pages', { sharding: 'range' })
-  await scene.settled(other.map(pages).set('a', 'first', PATIENT))
+  await scene.settled(other.map(pages).set('a', 'first', LONG_TIMEOUT))
   const slow = { kept: held('kept'), late: held('deleted') }
-  const calls = Object.entries(slow).map(([key, { compute }]) => one.map(pages).remember(key, compute, PATIENT))
+  const calls = Object.entries(slow).map(([key, { compute }]) => one.map(pages).remember(key, compute, LONG_TIMEOUT))
   await scene.pass(500)
-  await scene.settled(other.cluster.split(pages, 'b', PATIENT))
+  await scene.settled(other.cluster.split(pages, 'b', LONG_TIMEOUT))
   await scene.settled(other.map(pages).delete('late'))
-  const joined = other.map(pages).remember('kept', () => 'second', PATIENT)
+  const joined = other.map(pages).remember('kept', () => 'second', LONG_TIMEOUT)
   await scene.pass(500)
   for (const { end } of Object.values(slow)) end()
   expect(await scene.settled(Promise.all([...calls, joined]))).toEqual(['kept', 'deleted', 'kept'])
@@ -66,14 +66,14 @@ test('a computation stays valid while its key moves to another shard, unless tha
 test('a `clear` at any moment of a split ends the computations of the keys that move', async () => {
   const { scene, one, other } = await begin({ delayMs: 5 })
   const pages = defineMap<string>('pages', { sharding: 'range' })
-  await scene.settled(other.map(pages).set('a', 'first', PATIENT))
+  await scene.settled(other.map(pages).set('a', 'first', LONG_TIMEOUT))
   for (let round = 0; round < 40; round++) {
     const old = held('old')
-    const slow = one.map(pages).remember('z', old.compute, PATIENT)
+    const slow = one.map(pages).remember('z', old.compute, LONG_TIMEOUT)
     await scene.settled(old.begun)
-    const splitting = other.cluster.split(pages, `m${round + 10}`, PATIENT)
+    const splitting = other.cluster.split(pages, `m${round + 10}`, LONG_TIMEOUT)
     await scene.pass(round * 15)
-    await scene.settled(Promise.all([other.map(pages).clear(PATIENT), splitting]))
+    await scene.settled(Promise.all([other.map(pages).clear(LONG_TIMEOUT), splitting]))
     old.end()
     await scene.settled(slow)
     expect([round, await scene.settled(other.map(pages).get('z'))]).toEqual([round, undefined])
@@ -85,7 +85,7 @@ test('a backup that was made during a computation can be restored, with the used
   const [pages, slow, rule] = [defineMap<string>('pages'), held('old'), { limit: 10, per: DAY }]
   void one
     .map(pages)
-    .remember('a', slow.compute, PATIENT)
+    .remember('a', slow.compute, LONG_TIMEOUT)
     .catch(() => {})
   await scene.settled(Promise.all([slow.begun, one.rateLimit('api', rule).take('ann', { cost: 4 })]))
   const later = await restored(await backUp(scene), {}, 60_000)
@@ -98,7 +98,7 @@ test('a backup that was made during a computation can be restored, with the used
 test.each(KINDS)('a %s map with a limit keeps a key that another program reads from its cache', async (sharding) => {
   const { scene, one, other } = await begin()
   const pages = defineMap<number>('pages', { sharding, cache: true, limit: { keys: 10 } })
-  await scene.settled(one.map(pages).set('t/hot', 0, PATIENT))
+  await scene.settled(one.map(pages).set('t/hot', 0, LONG_TIMEOUT))
   for (let key = 0; key < 50; key++) {
     await scene.settled(Promise.all([one.map(pages).set(`t/${key}`, key), other.map(pages).get('t/hot')]))
     await scene.pass(20)

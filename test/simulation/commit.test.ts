@@ -13,8 +13,8 @@ import { backUp, operator, restored, SHARDS } from './backup-scene.ts'
 import { Scene, type SceneOptions, SPREAD } from './scene.ts'
 
 const ANYWHERE: Place = { map: '', key: '' }
-const PATIENT = { timeout: 60_000 }
-const UNBOUNDED = { ...PATIENT, min: 0, max: Number.MAX_SAFE_INTEGER }
+const LONG_TIMEOUT = { timeout: 60_000 }
+const UNBOUNDED = { ...LONG_TIMEOUT, min: 0, max: Number.MAX_SAFE_INTEGER }
 const scenes: Scene[] = []
 
 async function begin(options: SceneOptions = {}): Promise<Scene> {
@@ -49,11 +49,11 @@ const decode = ({ value }: { readonly value: Uint8Array | undefined }): number |
 const setting = (place: Place, number: number): TransactionEffect => ({ type: 'set', ...place, value: encode(number) })
 
 async function get({ maps }: NativeDriver, { map, key }: Place): Promise<number | undefined> {
-  return decode(await maps.get(map, key, PATIENT))
+  return decode(await maps.get(map, key, LONG_TIMEOUT))
 }
 
 async function total({ transactions }: NativeDriver): Promise<number> {
-  const entries = (await transactions.read?.(ACCOUNTS, PATIENT)) ?? []
+  const entries = (await transactions.read?.(ACCOUNTS, LONG_TIMEOUT)) ?? []
   expect(entries).toHaveLength(ACCOUNTS.length)
   return entries.reduce((sum, entry) => sum + (decode(entry) ?? 0), 0)
 }
@@ -67,11 +67,11 @@ function transfer(scene: Scene, workers: number): { done(): number; stop(): Prom
     const to = (from + 1 + Math.floor(scene.random.next() * (ACCOUNTS.length - 1))) % ACCOUNTS.length
     const change = async (at: number): Promise<TransactionEffect> => {
       const { map, key } = ACCOUNTS[at] ?? ANYWHERE
-      const entry = await maps.get(map, key, PATIENT)
+      const entry = await maps.get(map, key, LONG_TIMEOUT)
       const value = encode((decode(entry) ?? 0) + (at === to ? 1 : -1))
       return { type: 'set', map, key, value, ifRevision: entry.value === undefined ? 0n : entry.revision }
     }
-    await transactions.commit(ANYWHERE, await Promise.all([from, to].map(change)), PATIENT)
+    await transactions.commit(ANYWHERE, await Promise.all([from, to].map(change)), LONG_TIMEOUT)
     balances[from] = (balances[from] ?? 0) - 1
     balances[to] = (balances[to] ?? 0) + 1
     done++
@@ -101,7 +101,7 @@ function heldKeys(scene: Scene, shard: number): number {
 /** Lets a client die after it has prepared `B`, and before it decides in the shard of `A`. */
 async function abandonIntent(scene: Scene): Promise<void> {
   const { driver, computer } = operator(scene)
-  void driver.transactions.commit(A, [setting(A, 99), setting(B, 99)], PATIENT).catch(() => {})
+  void driver.transactions.commit(A, [setting(A, 99), setting(B, 99)], LONG_TIMEOUT).catch(() => {})
   await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
   computer.powerOff()
   expect(heldKeys(scene, 1)).toBe(1)
@@ -111,7 +111,7 @@ test('a transaction changes keys of all kinds of maps together, or none of them'
   const scene = await begin()
   const { driver } = operator(scene)
   const commit = (effects: readonly TransactionEffect[]): Promise<unknown> =>
-    scene.settled(driver.transactions.commit(ANYWHERE, effects, PATIENT))
+    scene.settled(driver.transactions.commit(ANYWHERE, effects, LONG_TIMEOUT))
   await commit(ACCOUNTS.map((place) => setting(place, 1)))
   for (const place of ACCOUNTS) {
     const others = ACCOUNTS.filter((other) => other !== place).map((other) => setting(other, 2))
@@ -170,7 +170,7 @@ test.each(['get', 'scan'])('no %s misses an expired key before a transaction tha
   const scene = await begin()
   const [{ driver, computer }, other] = [operator(scene), operator(scene).driver]
   const { revision: ifRevision } = await scene.settled(other.maps.set(B.map, B.key, encode(1), { ttl: 500 }))
-  const committing = driver.transactions.commit(A, [{ type: 'expect', ...B, ifRevision }, setting(A, 2)], PATIENT)
+  const committing = driver.transactions.commit(A, [{ type: 'expect', ...B, ifRevision }, setting(A, 2)], LONG_TIMEOUT)
   await scene.until(scene.now + 400, () => heldKeys(scene, 1) > 0)
   computer.pause()
   expect(await scene.settled(get(other, B))).toBe(1)
@@ -212,7 +212,7 @@ test('a client that pauses between the phases for too long begins again, and com
   const scene = await begin()
   const { driver, computer } = operator(scene)
   const effects = [A, B].map((place) => ({ ...setting(place, 1), ifRevision: 0n }))
-  const committing = driver.transactions.commit(A, effects, PATIENT)
+  const committing = driver.transactions.commit(A, effects, LONG_TIMEOUT)
   await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
   computer.pause()
   await scene.pass(INTENT_MS + 1000)
@@ -290,7 +290,9 @@ test('a migration of a queue waits for the messages of intents, and refuses furt
   await scene.until(scene.now + 1000, () => heldKeys(scene, 1) > 0)
   computer.pause()
   expect(heldKeys(scene, 1)).toBe(1)
-  await scene.settled(migration.mark(['queue jobs'], { state: 'frozen', step: 1, other: 'other', note: '' }, PATIENT))
+  await scene.settled(
+    migration.mark(['queue jobs'], { state: 'frozen', step: 1, other: 'other', note: '' }, LONG_TIMEOUT),
+  )
   expect(heldKeys(scene, 1)).toBe(0)
   computer.resume()
   await expect(scene.settled(emit())).rejects.toMatchObject({

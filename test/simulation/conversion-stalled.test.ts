@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { required } from '../../src/base/assert.ts'
 import { defineMap, type MapDefinition, type MapOptions, type Troupe } from '../../src/entry/index.ts'
 import { Scene } from './scene.ts'
-import { PATIENT, stall } from './stalled-run.ts'
+import { LONG_TIMEOUT, stall } from './stalled-run.ts'
 
 const KINDS: Readonly<Record<string, object>> = {
   hash: {},
@@ -21,7 +21,7 @@ const PAIRS = [
   ['eventual', 'hash'],
   ['paxos', 'hash'],
 ] as const
-const STOPPED = { ...PATIENT, stopped: true }
+const STOPPED = { ...LONG_TIMEOUT, stopped: true }
 const CANCEL = { ...STOPPED, cancel: true }
 /** About the number of tasks that one round trip takes. */
 const STRIDE = 3

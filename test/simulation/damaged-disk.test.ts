@@ -67,7 +67,7 @@ test('a node with a damaged snapshot of one shard serves its other shards, and g
   await scene.settled(texts.set('7', 'y'))
 })
 
-test('a node whose charter (the file that lists the members) is damaged gets the list from the others, and votes once it is up to date', async () => {
+test('a node whose manifest (the file that lists the members) is damaged gets the list from the others, and votes once it is up to date', async () => {
   await begin(2)
   const [damaged, other] = scene.followers as [NodeId, NodeId]
   scene.cluster.crash(damaged)

@@ -68,7 +68,7 @@ test.for(CASES)('no work pauses for more than $limit ms at the $end of $victim',
   expect(Object.entries(longestOf(notes, since)).filter(([, pause]) => pause > limit)).toEqual([])
 })
 
-test('a leader that stops in order stays until the other replicas have read its bequests', async () => {
+test('a leader that stops in order stays until the other replicas have read its handover notes', async () => {
   const [shards, followers] = [2, 2]
   scene = await Scene.begin({ shards, delayMs: 50 })
   const inherit = vi.spyOn(LeaderTasks.prototype, 'inherit')

@@ -6,7 +6,7 @@ import { defineEntity } from '../../src/entry/index.ts'
 import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import { Scene } from './scene.ts'
 
-const PATIENT = { timeout: 200_000 }
+const LONG_TIMEOUT = { timeout: 200_000 }
 
 /** Starts a program that runs a counter, and notes its name in `runs` when a handler begins to compute. */
 function startHost(scene: Scene, name: string, nodes: readonly NodeId[], runs: string[] = []) {
@@ -26,7 +26,7 @@ function startHost(scene: Scene, name: string, nodes: readonly NodeId[], runs: s
   })
   const ports = { clock: computer, scheduler: computer, random: cluster.fork() }
   const troupe = createTroupe({ driver: cluster.connect(computer, nodes), ...ports, entities: [counter] })
-  return { computer, troupe, one: troupe.entity(counter, 'one').with(PATIENT) }
+  return { computer, troupe, one: troupe.entity(counter, 'one').with(LONG_TIMEOUT) }
 }
 
 /** Starts two programs, and returns the one that runs the entity and the other one. */
@@ -136,11 +136,11 @@ test('quick calls with slow commits do not wait for the slow handler that delays
   const old = open()
   await scene.settled(old.entity(counter, 'quick').add())
   computer.lagMs = 400
-  const waiting = old.entity(counter, 'slow').with(PATIENT).wait()
+  const waiting = old.entity(counter, 'slow').with(LONG_TIMEOUT).wait()
   await scene.pass(2000)
-  const quick = open().entity(counter, 'quick').with(PATIENT)
+  const quick = open().entity(counter, 'quick').with(LONG_TIMEOUT)
   await scene.settled(quick.add())
-  const drained = old.drain(PATIENT)
+  const drained = old.drain(LONG_TIMEOUT)
   for (let count = 3; count < 20; count++) {
     const began = scene.now
     expect(await scene.settled(quick.add())).toBe(count)

@@ -84,9 +84,9 @@ test.each([300, 450, 700, 1500].flatMap((lagMs) => [[lagMs, 'spread'] as const, 
     expect(before).toHaveLength(4)
     await scene.pass(60_000)
     expect(await tokens()).toEqual(before)
-    const patient = { timeout: 60_000 }
+    const longTimeout = { timeout: 60_000 }
     const counter = counterOn('')
-    const adding = IDS.map((id) => troupe.entity(counter, id).with(patient).add())
+    const adding = IDS.map((id) => troupe.entity(counter, id).with(longTimeout).add())
     expect(await scene.settled(Promise.all(adding))).toEqual(IDS.map(() => 1))
     scene.close()
   },

@@ -5,7 +5,7 @@ import { backUp, restored, SHARDS } from './backup-scene.ts'
 import { Scene } from './scene.ts'
 
 const HOUR = 3_600_000
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 const KINDS: readonly MapOptions['sharding'][] = ['hash', 'range', 'hash-range', 'directory']
 const scenes: Scene[] = []
 
@@ -42,13 +42,13 @@ async function stored(scene: Scene): Promise<number> {
 test.each(KINDS)('a key of a %s map keeps its end through snapshots and a restart of all nodes', async (sharding) => {
   const scene = await begin({ logBytes: 64 * 1024 })
   const map = mapOf(scene, { ...(sharding && { sharding }) })
-  await scene.settled(map.setMany(entries(50), { ttl: 30_000, ...PATIENT }))
+  await scene.settled(map.setMany(entries(50), { ttl: 30_000, ...LONG_TIMEOUT }))
   await scene.settled(map.set('t/long', 1, { ttl: HOUR }))
   for (let round = 0; round < 60; round++) await scene.settled(map.set('t/filler', 'x'.repeat(8000)))
   for (const node of scene.cluster.nodes) scene.cluster.crash(node)
   await scene.pass(10_000)
   for (const node of scene.cluster.nodes) scene.cluster.restart(node)
-  expect((await scene.settled(map.get('t/k00000', PATIENT)))?.ttl).toBeLessThan(20_000)
+  expect((await scene.settled(map.get('t/k00000', LONG_TIMEOUT)))?.ttl).toBeLessThan(20_000)
   await scene.pass(20_000)
   expect(await stored(scene)).toBe(2)
   expect((await scene.settled(map.get('t/long')))?.ttl).toBeGreaterThan(HOUR - 60_000)
@@ -79,7 +79,7 @@ test('keys that expire during a split reach a watch once each, and the others ke
   await scene.settled(map.set('z', 0, { ttl: HOUR }))
   const { changes, first } = await scene.settled(standing((onStanding) => map.watch({ onStanding })))
   await scene.settled(Promise.all(entries(300).map(([key, at]) => map.set(key, at, { ttl: 200 + 10 * at }))))
-  await scene.settled(troupe.cluster.split(sessions, 't/k00001', PATIENT))
+  await scene.settled(troupe.cluster.split(sessions, 't/k00001', LONG_TIMEOUT))
   const expired: string[] = []
   for (let next = first; expired.length < 300; next = changes.next()) {
     const { value } = await scene.settled(next)
@@ -122,8 +122,8 @@ test('increments and swaps happen once, and return their results, while leaders 
   const former: Promise<unknown>[] = []
   for (let round = 0; round < 6; round++) {
     for (let call = 0; call < 50; call++) {
-      counts.push(map.increment('count', 1, PATIENT).then(({ value }) => value))
-      former.push(map.getAndSet('last', counts.length, PATIENT).then((found) => found?.value ?? 0))
+      counts.push(map.increment('count', 1, LONG_TIMEOUT).then(({ value }) => value))
+      former.push(map.getAndSet('last', counts.length, LONG_TIMEOUT).then((found) => found?.value ?? 0))
     }
     await scene.pass(3 + round)
     await scene.restart(scene.leader, 2000)
@@ -137,7 +137,7 @@ test('increments and swaps happen once, and return their results, while leaders 
 test.each(KINDS)('a %s map with a limit drops the keys that were used longest ago', async (sharding) => {
   const scene = await begin()
   const map = mapOf(scene, { ...(sharding && { sharding }), limit: { keys: 3 } })
-  for (const key of ['t/a', 't/b', 't/c']) await scene.settled(map.set(key, 1, PATIENT))
+  for (const key of ['t/a', 't/b', 't/c']) await scene.settled(map.set(key, 1, LONG_TIMEOUT))
   await scene.settled(map.get('t/a'))
   await scene.settled(map.set('t/d', 1))
   await scene.pass(200)
@@ -162,7 +162,7 @@ test('one of many callers in several programs computes a remembered value, also 
         .remember(
           'home',
           () => new Promise((done) => computer.at(computer.now() + 12_000, done.bind(null, ++runs))),
-          PATIENT,
+          LONG_TIMEOUT,
         ),
     )
   const values = await scene.settled(Promise.all([1, 2, 3].flatMap(() => remember(scene.application()))))
@@ -201,7 +201,7 @@ test('a node that needs seconds to catch up, and then leads, lets keys expire on
   const [map, first] = [mapOf(scene), scene.leader]
   scene.cluster.crash(first)
   const filler = new Uint8Array(500_000)
-  for (let round = 0; round < 50; round++) await scene.settled(map.set('filler', filler, PATIENT))
+  for (let round = 0; round < 50; round++) await scene.settled(map.set('filler', filler, LONG_TIMEOUT))
   await scene.settled(map.set('k', 1, { ttl: 60_000 }))
   const endAt = scene.now + 60_000
   scene.cluster.restart(first)

@@ -9,7 +9,7 @@ const KEYS = [...Array.from({ length: 300 }, (_, at) => `k${at}`), 'a', 'a\0', '
 const SHARDS = sizeOf('resize', 2)
 const INCREMENTS_PER_SECOND = IS_CAMPAIGN ? 1000 : 50
 const COUNTED_KEYS = 10 * INCREMENTS_PER_SECOND
-const PATIENT = { timeout: 600_000 }
+const LONG_TIMEOUT = { timeout: 600_000 }
 let scene: Scene
 let troupe: Troupe
 let map: TroupeMap<number>
@@ -39,7 +39,7 @@ async function count(isOver: () => boolean): Promise<number> {
   const adds: Promise<unknown>[] = []
   while (!isOver()) {
     for (let left = INCREMENTS_PER_SECOND / 50; left > 0; left--)
-      adds.push(program.map(counts).update(`k${scene.random.below(COUNTED_KEYS)}`, (sum = 0) => sum + 1, PATIENT))
+      adds.push(program.map(counts).update(`k${scene.random.below(COUNTED_KEYS)}`, (sum = 0) => sum + 1, LONG_TIMEOUT))
     await new Promise<void>((resolve) => computer.at(computer.now() + 20, resolve))
   }
   return (await Promise.all(adds)).length
@@ -48,12 +48,12 @@ async function count(isOver: () => boolean): Promise<number> {
 test('a map gets four times as many shards, and then fewer, while programs count and nodes crash, and each increment counts once', {
   timeout: 900_000 + 60_000 * SHARDS,
 }, async () => {
-  await scene.settled(troupe.cluster.resize(counts, SHARDS, PATIENT))
+  await scene.settled(troupe.cluster.resize(counts, SHARDS, LONG_TIMEOUT))
   expect(await shards()).toBe(SHARDS)
   let [added, crashes] = [0, 0]
   for (const wanted of [4 * SHARDS, 3]) {
     let isResized = false
-    const resized = troupe.cluster.resize(counts, wanted, PATIENT).finally(() => {
+    const resized = troupe.cluster.resize(counts, wanted, LONG_TIMEOUT).finally(() => {
       isResized = true
     })
     const counted = count(() => isResized)

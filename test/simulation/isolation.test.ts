@@ -6,7 +6,7 @@ import { INTENT_MS } from '../../src/native/format/command/intent.ts'
 import { ISOLATION_CASES, scanBusyRange } from '../isolation-cases.ts'
 import { Scene, type SceneOptions } from './scene.ts'
 
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 const SHARDS = 4
 const KINDS = [
   ['a hashed map', {}],
@@ -25,9 +25,9 @@ function sleep(duration: number): Promise<void> {
 
 /** Gives the keys from `bob/` on another shard, or half of all keys of a map with hashed ranges. */
 async function divide({ cluster }: Troupe, map: MapDefinition<number>, sharding?: string): Promise<void> {
-  if (sharding === 'range') await cluster.split(map, 'bob/', PATIENT)
-  if (sharding === 'hash-range') await cluster.resize(map, 2, PATIENT)
-  if (sharding === 'directory') await cluster.placeTenant('bob', { on: scene.leader, ...PATIENT })
+  if (sharding === 'range') await cluster.split(map, 'bob/', LONG_TIMEOUT)
+  if (sharding === 'hash-range') await cluster.resize(map, 2, LONG_TIMEOUT)
+  if (sharding === 'directory') await cluster.placeTenant('bob', { on: scene.leader, ...LONG_TIMEOUT })
 }
 
 describe.each(KINDS)('%s', (kind, options) => {
@@ -104,7 +104,7 @@ describe('a scanned range', () => {
     for (const node of scene.cluster.nodes) scene.cluster.crash(node)
     for (const node of scene.cluster.nodes) scene.cluster.restart(node)
     await scene.until(scene.now + 10_000, () => claims() > 0)
-    const writing = troupe.map(rooms).set('ann/2', 1, PATIENT)
+    const writing = troupe.map(rooms).set('ann/2', 1, LONG_TIMEOUT)
     await scene.until(scene.now + 10_000, () => claims() !== 1)
     expect(claims()).toBe(2)
     await scene.settled(writing)
@@ -135,17 +135,17 @@ describe('a scanned range', () => {
           if (seen.push((await t.scan(map)).length) === 1) await disturb()
           t.set(map, 'ann/1', 2)
         }
-        await scene.settled(one.transaction(count, PATIENT))
+        await scene.settled(one.transaction(count, LONG_TIMEOUT))
         return seen
       }
       expect(await seenDuring(() => divide(other, map, sharding).then(() => other.map(map).set('bob/2', 1)))).toEqual([
         3, 4,
       ])
       const join = async (): Promise<unknown> => {
-        if (sharding === 'directory') await other.cluster.placeTenant('bob', PATIENT)
+        if (sharding === 'directory') await other.cluster.placeTenant('bob', LONG_TIMEOUT)
         return sharding === 'hash-range'
-          ? other.cluster.resize(map, 1, PATIENT)
-          : other.cluster.merge(map, 'bob/', PATIENT)
+          ? other.cluster.resize(map, 1, LONG_TIMEOUT)
+          : other.cluster.merge(map, 'bob/', LONG_TIMEOUT)
       }
       expect(await seenDuring(join)).toEqual([4])
     },
@@ -167,7 +167,7 @@ describe('a scanned range', () => {
   test('a transaction scans 10,000 keys of all shards, and notices one more', async () => {
     const [one, other] = await begin()
     const entries = Array.from({ length: 10_000 }, (_, at) => [`${at}`, at] as const)
-    await scene.settled(other.map(totals).setMany(entries, PATIENT))
+    await scene.settled(other.map(totals).setMany(entries, LONG_TIMEOUT))
     expect(await scene.settled(one.transaction((t) => t.scan(totals)))).toHaveLength(10_000)
     const overtaken = one.transaction(async (t) => {
       await t.scan(totals)

@@ -11,7 +11,7 @@ import { Scene } from './scene.ts'
 const events = defineMap<number>('events', { sharding: 'range' })
 const carts = defineMap<number>('carts', { sharding: 'directory' })
 const counts = defineMap<number>('counts', { sharding: 'hash-range' })
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 let scene: Scene
 let troupe: Troupe
 let computer: Computer
@@ -43,7 +43,7 @@ async function disorder(
   const writes = keys.map((key) => ({ key, calls: [] as Promise<{ readonly revision: bigint }>[] }))
   while (!isOver) {
     for (const { key, calls } of writes) {
-      calls.push(troupe.map(map).set(key, calls.length, PATIENT))
+      calls.push(troupe.map(map).set(key, calls.length, LONG_TIMEOUT))
       await scene.pass(1)
     }
   }
@@ -77,7 +77,9 @@ async function whenSealed(): Promise<NodeId> {
 }
 
 const splitOrMerge = (round: number): Promise<unknown> =>
-  round % 2 === 0 ? operator.cluster.split(events, 'm', PATIENT) : operator.cluster.merge(events, 'm', PATIENT)
+  round % 2 === 0
+    ? operator.cluster.split(events, 'm', LONG_TIMEOUT)
+    : operator.cluster.merge(events, 'm', LONG_TIMEOUT)
 
 test.each([
   { program: 'a client', hasOneNode: false },

@@ -369,7 +369,7 @@ test('the list of maps outlasts a lost entry of the catalogue', async () => {
   expect((await scene.settled(troupe.cluster.maps())).map(({ name }) => name)).toEqual(['texts'])
 })
 
-test('a single node replaces a damaged charter by its copy, which it keeps only while it is alone', async () => {
+test('a single node replaces a damaged manifest by its copy, which it keeps only while it is alone', async () => {
   await begin()
   for (const file of ['charter', 'charter.copy', 'charter']) {
     await whileStopped((disk) => numbers(40).map((at) => disk.flip(file, at)))

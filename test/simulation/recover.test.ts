@@ -3,10 +3,10 @@ import { required } from '../../src/base/assert.ts'
 import { TroupeError } from '../../src/base/error.ts'
 import type { NodeId } from '../../src/base/identity.ts'
 import { crdt, defineMap, defineQueue, type Troupe } from '../../src/entry/index.ts'
-import { replaceDamagedCharter } from '../../src/native/engine/cluster/node/join/charter.ts'
+import { replaceDamagedManifest } from '../../src/native/engine/cluster/node/join/manifest.ts'
 import { planRecovery, type Recovery } from '../../src/native/engine/cluster/rescue/recovery-plan.ts'
 import { examineDirectory, openData } from '../../src/native/engine/cluster/rescue/repair-directory.ts'
-import { CharterFile } from '../../src/native/engine/host/directory/data-directory.ts'
+import { ManifestFile } from '../../src/native/engine/host/directory/data-directory.ts'
 import { LOCAL_GROUP } from '../../src/native/engine/host/local-log.ts'
 import { toPromise } from '../../src/native/engine/host/port.ts'
 import { ORIGIN } from '../../src/native/engine/protocol/core.ts'
@@ -173,7 +173,7 @@ test('a node that continues alone after most nodes are lost keeps its Paxos regi
   expect((await scene.settled(later.map(visits).get('page')))?.value).toBe(2)
 })
 
-test('a node of the lost cluster does not join the recovered one by itself, even if it has lost its charter (the list of members)', async () => {
+test('a node of the lost cluster does not join the recovered one by itself, even if it has lost its manifest (the list of members)', async () => {
   scene = await Scene.begin()
   const { cluster } = scene
   const [node, other] = scene.followers as [NodeId, NodeId]
@@ -306,7 +306,7 @@ test('`recover` does not call a node empty whose file `charter` was damaged', as
     throw new TroupeError('DATA_DAMAGED', 'the file is damaged')
   }
   await scene.cluster.storageOf(N1).whileStopped(async (disk) => {
-    await replaceDamagedCharter(Object.assign(new CharterFile(disk), { read }), true)
+    await replaceDamagedManifest(Object.assign(new ManifestFile(disk), { read }), true)
   })
   await expect(planOf(N1)).rejects.toMatchObject({ message: expect.stringContaining('has lost its file `charter`') })
 })

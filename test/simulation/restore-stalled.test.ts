@@ -4,7 +4,7 @@ import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { defineMap, type MapDefinition, type Troupe, TroupeError } from '../../src/entry/index.ts'
 import { backUp, reading } from './backup-scene.ts'
 import { Scene } from './scene.ts'
-import { PATIENT, stall, type Tool, toolOf } from './stalled-run.ts'
+import { LONG_TIMEOUT, stall, type Tool, toolOf } from './stalled-run.ts'
 
 const SIZE = { nodes: 1, shards: 2 }
 /** About the number of tasks that one round trip takes. */
@@ -18,8 +18,8 @@ const MAPS = [
 const KEYS = ['a', 'b', 'c']
 let backup: readonly Uint8Array[] = []
 
-const restore = ({ driver }: Tool): Promise<unknown> => driver.backups.restore(reading(backup), PATIENT)
-const cancel = ({ driver }: Tool): Promise<unknown> => driver.backups.cancel(PATIENT)
+const restore = ({ driver }: Tool): Promise<unknown> => driver.backups.restore(reading(backup), LONG_TIMEOUT)
+const cancel = ({ driver }: Tool): Promise<unknown> => driver.backups.cancel(LONG_TIMEOUT)
 
 beforeAll(async () => {
   const scene = await Scene.begin(SIZE)
@@ -40,7 +40,7 @@ async function interrupt(scene: Scene): Promise<void> {
   const { driver, computer } = toolOf(scene)
   const onProgress = (): void => void (++reports > SIZE.shards && scene.cluster.abandon(computer))
   let reports = 0
-  void driver.backups.restore(reading(backup), { ...PATIENT, onProgress })
+  void driver.backups.restore(reading(backup), { ...LONG_TIMEOUT, onProgress })
   await scene.pass(3000)
   await expect(valuesOf(scene, troupe)).rejects.toThrow(TroupeError)
 }

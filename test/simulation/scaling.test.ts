@@ -24,8 +24,8 @@ async function begin(roles: string, count: number, copies = 3) {
   const helpers = {
     members: () => status()?.members.map(({ node, role }) => (role === undefined ? node : `${node} ${role}`)),
     places: () => status()?.groups.map(({ replicas }) => replicas.join()),
-    rest: async (patienceMs = 60_000) => {
-      const end = scene.now + patienceMs
+    rest: async (timeoutMs = 60_000) => {
+      const end = scene.now + timeoutMs
       do await scene.pass(2000)
       while (fleet.unrest !== undefined && scene.now < end)
       expect(fleet.unrest).toBeUndefined()

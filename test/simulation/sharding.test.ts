@@ -12,7 +12,7 @@ import { type Application, Scene, type SceneOptions } from './scene.ts'
 
 const SHARDINGS = ['hash', 'hash-range', 'range', 'directory'] as const
 const MOVES = sizeOf('outdated-map', 10)
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 const TENANTS = ['acme', 'bolt', 'core', 'dash', 'echo', 'flux']
 const KEYS = TENANTS.flatMap((tenant) => [1, 2, 3, 4].map((cart) => `${tenant}/cart-${cart}`))
 
@@ -29,7 +29,7 @@ async function begin(options: SceneOptions = {}): Promise<void> {
 /** Writes all keys to a map that has four shards. */
 async function filled(sharding: (typeof SHARDINGS)[number]): Promise<TroupeMap<number>> {
   const carts = defineMap<number>('carts', { sharding })
-  await scene.settled(Promise.all(KEYS.map((key) => troupe.map(carts).set(key, 1, PATIENT))))
+  await scene.settled(Promise.all(KEYS.map((key) => troupe.map(carts).set(key, 1, LONG_TIMEOUT))))
   if (sharding === 'hash-range') await scene.settled(troupe.cluster.resize(carts, 4))
   if (sharding === 'range' || sharding === 'directory')
     for (const key of ['bolt/', 'dash/', 'flux/']) await scene.settled(troupe.cluster.split(carts, key))
@@ -53,7 +53,7 @@ class Counter {
     const count = async (): Promise<void> => {
       for (let turn = 0; !this.#isOver; turn++) {
         const [key, begun] = [keys[turn % keys.length] ?? '', scene.now]
-        const { value } = await map.update(key, (before = 0) => before + 1, PATIENT)
+        const { value } = await map.update(key, (before = 0) => before + 1, LONG_TIMEOUT)
         expect(value).toBe((this.counts.get(key) ?? 0) + 1)
         this.counts.set(key, value)
         this.#durations.push(scene.now - begun)
@@ -194,7 +194,7 @@ test('a fourth node gets only its share of the replicas, and the p99 of calls do
 test('while a tenant moves to a node of its own, the p99 of the other tenants stays as it is', async () => {
   await begin({ nodes: 5, delayMs: 2 })
   const carts = defineMap<number>('carts', { sharding: 'directory' })
-  const moving = Array.from({ length: 2000 }, (_, at) => troupe.map(carts).set(`tenant42/${at}`, at, PATIENT))
+  const moving = Array.from({ length: 2000 }, (_, at) => troupe.map(carts).set(`tenant42/${at}`, at, LONG_TIMEOUT))
   await scene.settled(Promise.all(moving))
   const program = scene.application()
   const counter = new Counter(program, program.troupe.map(carts), KEYS)
@@ -216,11 +216,11 @@ test('an old owner that was suspended while its keys moved neither executes nor 
   const { revision = 0n } = (await scene.settled(left.get('z'))) ?? {}
   scene.cluster.pause(owner)
   await scene.pass(5000)
-  await scene.settled(troupe.cluster.split(events, 'm', PATIENT))
+  await scene.settled(troupe.cluster.split(events, 'm', LONG_TIMEOUT))
   const moved = await scene.settled(troupe.map(events).set('z', 'new'))
   expect(moved.receipt.shard).not.toBe(receipt.shard)
-  const write = left.set('z', 'late', { ifRevision: revision, ...PATIENT }).catch((error: unknown) => error)
-  const read = left.get('z', PATIENT)
+  const write = left.set('z', 'late', { ifRevision: revision, ...LONG_TIMEOUT }).catch((error: unknown) => error)
+  const read = left.get('z', LONG_TIMEOUT)
   await scene.pass(25_000)
   scene.cluster.resume(owner)
   expect(await scene.settled(write)).toMatchObject({ code: 'CONFLICT' })

@@ -7,7 +7,7 @@ import { Scene, type SceneOptions } from './scene.ts'
 
 const events = defineMap<string>('events', { sharding: 'range' })
 const KIB = 1024
-const PATIENT = { timeout: 120_000 }
+const LONG_TIMEOUT = { timeout: 120_000 }
 let scene: Scene
 let troupe: Troupe
 
@@ -17,8 +17,8 @@ afterEach(() => scene.close())
 async function begin(options: SceneOptions, borders: readonly string[] = []): Promise<void> {
   scene = await Scene.begin(options)
   troupe = scene.application().troupe
-  await scene.settled(troupe.map(events).set('z', 'first', PATIENT))
-  for (const key of borders) await scene.settled(troupe.cluster.split(events, key, PATIENT))
+  await scene.settled(troupe.map(events).set('z', 'first', LONG_TIMEOUT))
+  for (const key of borders) await scene.settled(troupe.cluster.split(events, key, LONG_TIMEOUT))
   await scene.pass(10_000)
 }
 
@@ -119,7 +119,7 @@ test('a node learns of the first range shard although it has no link to the lead
   troupe = scene.application().troupe
   const [leader, node] = (await leaderFirst()) as [NodeId, NodeId]
   cut(leader, node)
-  await scene.settled(scene.application([leader]).troupe.map(events).set('a', 'first', PATIENT))
+  await scene.settled(scene.application([leader]).troupe.map(events).set('a', 'first', LONG_TIMEOUT))
   expect(await failingNodes('a')).toEqual([])
 })
 
@@ -168,10 +168,10 @@ test('the meta group keeps its leader while another node is down, and when that 
 
 test('a split and a merge end although each of their steps takes more than a second', async () => {
   await begin({ delayMs: 300 })
-  await scene.settled(troupe.cluster.split(events, 'm', PATIENT))
+  await scene.settled(troupe.cluster.split(events, 'm', LONG_TIMEOUT))
   await scene.pass(20_000)
-  await scene.settled(troupe.cluster.merge(events, 'm', PATIENT))
-  expect((await scene.settled(troupe.map(events).get('z', PATIENT)))?.value).toBe('first')
+  await scene.settled(troupe.cluster.merge(events, 'm', LONG_TIMEOUT))
+  expect((await scene.settled(troupe.map(events).get('z', LONG_TIMEOUT)))?.value).toBe('first')
 })
 
 test('the status says that only some calls succeed while a range shard has no majority', async () => {

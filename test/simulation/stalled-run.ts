@@ -7,7 +7,7 @@ import { Computer } from '../../src/testing/simulation/world/computer.ts'
 import type { Scene } from './scene.ts'
 
 /** A stalled call must not run out of time, or it would prove nothing. */
-export const PATIENT = { timeout: 3_600_000 } as const
+export const LONG_TIMEOUT = { timeout: 3_600_000 } as const
 
 export interface Tool {
   readonly troupe: Troupe

@@ -3,7 +3,7 @@ import { defineMap, defineQueue, type Troupe } from '../../src/entry/index.ts'
 import { ProcessCluster } from '../process/cluster.ts'
 
 /** So long that no call fails only because the machine is busy. */
-const PATIENT = { timeout: 180_000 }
+const LONG_TIMEOUT = { timeout: 180_000 }
 const KEYS = Array.from({ length: 200 }, (_, at) => `key-${at}`)
 
 const stock = defineMap<string>('stock')
@@ -17,12 +17,15 @@ afterAll(() => cluster.close())
 
 function write(client: Troupe, keys: readonly string[]): Promise<unknown> {
   return Promise.all(
-    keys.flatMap((key) => [client.map(stock).set(key, key, PATIENT), client.queue(orders).send(key, PATIENT)]),
+    keys.flatMap((key) => [
+      client.map(stock).set(key, key, LONG_TIMEOUT),
+      client.queue(orders).send(key, LONG_TIMEOUT),
+    ]),
   )
 }
 
 function read(client: Troupe): Promise<(string | undefined)[]> {
-  return Promise.all(KEYS.map(async (key) => (await client.map(stock).get(key, PATIENT))?.value))
+  return Promise.all(KEYS.map(async (key) => (await client.map(stock).get(key, LONG_TIMEOUT))?.value))
 }
 
 test('three real nodes lose no write and no message when a leader is killed, and that node serves again after its restart', async () => {

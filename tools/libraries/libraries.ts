@@ -97,11 +97,11 @@ export const LIBRARIES: Libraries = {
   Prisma(connectionString) {
     const plain = new PrismaClient({ adapter: new PrismaPg({ connectionString }) })
     const db = plain.$extends({})
-    const patient = { timeout: 120_000, maxWait: 120_000 }
+    const longTimeout = { timeout: 120_000, maxWait: 120_000 }
     return {
       pools: [plain, db],
       end: () => db.$disconnect(),
-      transact: (work) => db.$transaction((tx) => work(tx, (text) => tx.$executeRawUnsafe(text)), patient),
+      transact: (work) => db.$transaction((tx) => work(tx, (text) => tx.$executeRawUnsafe(text)), longTimeout),
     }
   },
 }

@@ -8,7 +8,7 @@ export const settings = 'concurrency N, prefetch AHEAD; sends in `within`'
 export { missing } from '../postgres.mjs'
 export { serve, workloads } from './jobs.mjs'
 
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 
 /** @param {string} address */
 export async function connect(address) {
@@ -19,11 +19,11 @@ export async function connect(address) {
   const queue = (await open({ driver })).queue(defineQueue('bench'))
   return clientOf(address, {
     send: (connection) => driver.within(connection, () => queue.send(JOB)),
-    sendAll: (jobs) => Promise.all(jobs.map((job) => queue.send(job, PATIENT))),
+    sendAll: (jobs) => Promise.all(jobs.map((job) => queue.send(job, LONG_TIMEOUT))),
     work: async (handle, concurrency, prefetch) => {
       const worker = queue.work(() => handle(1), { concurrency, prefetch })
       return () => worker.close()
     },
-    clear: () => queue.purge('all', PATIENT),
+    clear: () => queue.purge('all', LONG_TIMEOUT),
   })
 }

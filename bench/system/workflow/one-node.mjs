@@ -8,7 +8,7 @@ export { missing } from '../embedded.mjs'
 export { workloads } from './three-steps.mjs'
 
 /** On a busy machine, the first runs wait long for their cluster. */
-const PATIENCE_MS = 120_000
+const TIMEOUT_MS = 120_000
 
 /** @typedef {{ dataDir: string, node?: string, listen?: string, join?: string[] }} Place */
 
@@ -38,5 +38,5 @@ export async function countOn(open) {
     return count
   })
   const workflow = (await open(api, [counting])).workflow(counting)
-  return clientOf(async (id) => (await workflow.start(0, { id, timeout: PATIENCE_MS })).result())
+  return clientOf(async (id) => (await workflow.start(0, { id, timeout: TIMEOUT_MS })).result())
 }

@@ -31,7 +31,7 @@ admin.bind-port = ${PORTS.admin}
 `
 /** The arguments with which `unshare` runs the command that follows them in a new network. */
 const ISOLATED = ['--map-root-user', '--net', 'sh', '-c', '"$0" link set lo up && exec "$@"', find('ip') ?? 'ip']
-const PATIENCE_MS = 120_000
+const TIMEOUT_MS = 120_000
 const agent = new Agent({ keepAlive: true })
 
 export function missing() {
@@ -72,10 +72,10 @@ export async function connect() {
   const services = [workflow({ name: 'counting', handlers: { run } })]
   const server = createServer(createEndpointHandler({ services, logger: () => {} }))
   await once(server.listen(PORTS.code, '127.0.0.1'), 'listening')
-  await eventually(() => post(PORTS.admin, '/deployments', { uri: `http://127.0.0.1:${PORTS.code}` }), PATIENCE_MS)
+  await eventually(() => post(PORTS.admin, '/deployments', { uri: `http://127.0.0.1:${PORTS.code}` }), TIMEOUT_MS)
   const execute = (/** @type {string} */ id) => post(PORTS.ingress, `/counting/${id}/run`, 0)
   let probes = 0
-  await eventually(() => execute(`probe-${probes++}`), PATIENCE_MS)
+  await eventually(() => execute(`probe-${probes++}`), TIMEOUT_MS)
   return clientOf(execute)
 }
 

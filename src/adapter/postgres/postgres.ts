@@ -19,11 +19,11 @@ import { PostgresWatches } from './map/watches.ts'
 import { postgresMigration } from './move/move.ts'
 import { BusyRows } from './part/busy-rows.ts'
 import { PostgresCaches } from './part/caches.ts'
-import { deputyOf, type PostgresDeputy } from './part/deputy.ts'
 import { PostgresLine } from './part/line.ts'
 import { PostgresOutcomes } from './part/outcomes.ts'
 import type { PostgresParts } from './part/parts.ts'
 import { DefinedQueues } from './part/queue-rules.ts'
+import { type PostgresRenewer, renewerOf } from './part/renewer.ts'
 import { followStandby } from './part/standby.ts'
 import { DefinedTopics } from './part/topic-rules.ts'
 import { keepUp } from './part/upkeep.ts'
@@ -138,7 +138,7 @@ export function postgres(url: string, options: PostgresOptions = {}): PostgresDr
     confirmReads,
     connectMs: address.connectMs,
   }
-  return driverOf(database, deputyOf({ address, password }, schema), settings)
+  return driverOf(database, renewerOf({ address, password }, schema), settings)
 }
 
 interface DriverSettings {
@@ -169,14 +169,14 @@ async function withTables(
   })
 }
 
-function partsOf(database: Database, deputy: PostgresDeputy, url: string): PostgresParts {
+function partsOf(database: Database, renewer: PostgresRenewer, url: string): PostgresParts {
   const poll = new PostgresPoll(database)
   const notifier = new PostgresNotifier(database, poll)
   return {
     database,
     notifier,
     poll,
-    deputy,
+    renewer,
     own: new OwnTransactions(database, notifier, url),
     defined: new DefinedQueues(database),
     definedTopics: new DefinedTopics(database),
@@ -190,10 +190,10 @@ function partsOf(database: Database, deputy: PostgresDeputy, url: string): Postg
 
 function driverOf(
   database: Database,
-  deputy: PostgresDeputy,
+  renewer: PostgresRenewer,
   { url, codec, historyMs, confirmReads, connectMs }: DriverSettings,
 ): PostgresDriver {
-  const parts = partsOf(database, deputy, url)
+  const parts = partsOf(database, renewer, url)
   const { notifier, own } = parts
   const writes = new PostgresWrites(parts)
   const atomics = new PostgresAtomics(parts, writes)
@@ -241,7 +241,7 @@ function driverOf(
     ping: (call) => database.calls.run(call, (signal) => health.ping(signal)),
     async close() {
       await Promise.all([queues.close(), topics.close(), leases.close(), peers.close()])
-      deputy.close()
+      renewer.close()
       await database.close()
     },
   }

@@ -43,7 +43,7 @@ const MOST_NAMES = 5
 const RETIRE_OPTIONS: ReadonlySet<string> = new Set(['notice'])
 const NOTICE_MS: Millis = 5_000
 /** How long a health check may take. */
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 /** How long it waits for a broker behind an outbox. A slower answer would count as a failure in Kubernetes. */
 const BROKER_MS: Millis = 800
 /** How long a program stays ready while a majority elects a leader. Its calls only wait meanwhile. */
@@ -83,7 +83,7 @@ export class HealthChecks {
     if (this.#isRetired || ending.aborted) {
       return { isReady: false, isWritable: false, reasons: ['CLOSED: this program is about to end.'] }
     }
-    const call = { timeout: PATIENCE_MS, ...options }
+    const call = { timeout: TIMEOUT_MS, ...options }
     const brief = { timeout: BROKER_MS, ...options }
     const asked = status(hasStatusOfBroker ? brief : call)
     const barred = (hasStatusOfBroker ? Promise.resolve({ members: [] }) : asked).then((known) =>

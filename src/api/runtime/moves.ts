@@ -34,7 +34,7 @@ const MOVES_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'adding', '
 const CHANGE_OPTIONS: ReadonlySet<string> = new Set([...CALL_OPTIONS, 'action', 'bytesPerSecond', 'concurrency'])
 const ASK_MS: Millis = 50
 /** How long to wait for the sizes of a node's shards. The plan then lacks them. */
-const PATIENCE_MS: Millis = 2000
+const TIMEOUT_MS: Millis = 2000
 /** How long a change may take by default. A move cannot be rolled back while one of its shards has no leader. */
 const CHANGE_MS: Millis = 60_000
 
@@ -112,10 +112,10 @@ function checkZones(zones: unknown): Readonly<Record<string, string>> {
 /** Asks each member for the sizes of the groups that it leads. */
 async function sourcesOf({ driver }: MemberParts, call: CallOptions): Promise<ReadonlyMap<number, Source>> {
   const sources = new Map<number, Source>()
-  const patient = { ...call, timeout: Math.min(PATIENCE_MS, call.timeout ?? PATIENCE_MS) }
+  const limited = { ...call, timeout: Math.min(TIMEOUT_MS, call.timeout ?? TIMEOUT_MS) }
   const ask = async (node: string): Promise<void> => {
     try {
-      for (const [group, bytes] of (await driver.nodes.ask(node, { type: 'sizes' }, patient)) ?? [])
+      for (const [group, bytes] of (await driver.nodes.ask(node, { type: 'sizes' }, limited)) ?? [])
         sources.set(group, { node, bytes })
     } catch (error) {
       if (!isTroupeError(error) || error.code === 'CLOSED') throw error

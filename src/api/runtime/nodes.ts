@@ -10,7 +10,7 @@ import { CALL_OPTIONS, checkCall } from '../data/call.ts'
 import type { MemberParts } from './members.ts'
 
 /** How long to wait for the answer of a node. After that, the node counts as silent. */
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 const LONGEST_SAMPLE_MS: Millis = 10_000
 const MOST_EVENTS = 2_000
 
@@ -127,7 +127,7 @@ async function askAll<Type extends NodeQuestion['type']>(
   const { members, answeredBy } = await driver.status(options)
   // A cluster that has not begun yet has no members.
   const names = members.length > 0 ? members.map(({ node }) => node) : [answeredBy ?? '']
-  const timeout = Math.min(PATIENCE_MS + extraMs, options.timeout ?? Number.POSITIVE_INFINITY)
+  const timeout = Math.min(TIMEOUT_MS + extraMs, options.timeout ?? Number.POSITIVE_INFINITY)
   return Promise.all(
     names.map(async (node): Promise<Answered<Type>> => {
       try {

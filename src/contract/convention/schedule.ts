@@ -3,14 +3,14 @@
 import { neverFires } from '../../base/calendar/calendar.ts'
 import type { Millis, WallMillis } from '../../base/time.ts'
 import type { OutgoingMessage, ScheduleRule } from '../contract.ts'
-import { FIRING_HEADER, JUST_PASSED_MICROS, PATIENCE_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../model/rules.ts'
+import { FIRING_HEADER, GRACE_MICROS, JUST_PASSED_MICROS, PLAN_LIMIT, PUNCTUAL_MICROS } from '../model/rules.ts'
 
 /** Returns the next times of a cron expression after a time, in microseconds. Throws if the expression is invalid. */
 export type PlanCron = (spec: string, timeZone: string, afterMicros: number, count: number) => readonly number[]
 
 /** How late a schedule may fire: after an outage, and for a time that passed during a pause. */
 export const LATENESS_MS: { readonly outage: Millis; readonly pause: Millis } = {
-  outage: PATIENCE_MICROS / 1000,
+  outage: GRACE_MICROS / 1000,
   pause: PUNCTUAL_MICROS / 1000,
 }
 
@@ -56,9 +56,9 @@ export class ScheduleTimes {
   /**
    * Returns the times that have passed.
    *
-   * @param patience how late a time may fire; after that it counts as missed
+   * @param grace how late a time may fire; after that it counts as missed
    */
-  passed({ rule, nextAt }: PlannedSchedule, patience: Millis, now: WallMillis): PassedTimes {
+  passed({ rule, nextAt }: PlannedSchedule, grace: Millis, now: WallMillis): PassedTimes {
     const { until = Number.POSITIVE_INFINITY, missed } = rule
     const passed: WallMillis[] = []
     let next = nextAt
@@ -66,7 +66,7 @@ export class ScheduleTimes {
       passed.push(next)
       next = this.#following(rule, next)
     }
-    const isLate = now - (passed.at(-1) ?? now) > patience
+    const isLate = now - (passed.at(-1) ?? now) > grace
     const most = missed === 'all' ? PLAN_LIMIT : missed === 'latest' || !isLate ? 1 : 0
     return { nextAt: next, missed: passed.splice(0, Math.max(0, passed.length - most)), due: passed }
   }

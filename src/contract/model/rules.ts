@@ -88,7 +88,7 @@ export interface TopicRules {
 /** How long ago a single time may have passed when its schedule is set, because clocks differ and calls take time. */
 export const JUST_PASSED_MICROS = 60_000_000
 /** How late a schedule may fire, because its leader was suspended or replaced at that time. */
-export const PATIENCE_MICROS = 600_000_000
+export const GRACE_MICROS = 600_000_000
 /**
  * How late a schedule may fire for a time that passed during a pause. In log entries below level 3, this limit applies
  * to all times.

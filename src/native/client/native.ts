@@ -113,7 +113,7 @@ export function nativeDriver(options: NativeDriverOptions): NativeDriver {
     settled: (): Promise<void> => router.settled(),
     close: (): Promise<void> => {
       madeQueues?.close()
-      options.deputy?.close()
+      options.renewer?.close()
       return router.close()
     },
   }

@@ -15,14 +15,14 @@ import { FolderStore } from './folder.ts'
 import { type Ask, PART_BYTES, type Store } from './store.ts'
 
 /** A request may take as long as the interval of the backups, within these bounds. */
-const [LEAST_PATIENCE_MS, MOST_PATIENCE_MS] = [10_000, 60_000]
+const [LEAST_TIMEOUT_MS, MOST_TIMEOUT_MS] = [10_000, 60_000]
 const READ_BYTES = 4 * 2 ** 20
 
 /** Does not touch the target yet. Rejects if a key is invalid, or if the client of S3 is missing. */
 export async function openArchive(settings: BackupSettings, signal?: AbortSignal): Promise<Archive> {
   const { target, everyMs } = settings
   const keys = await loadKeys(settings)
-  const ask = within(Math.min(Math.max(everyMs, LEAST_PATIENCE_MS), MOST_PATIENCE_MS), target, signal)
+  const ask = within(Math.min(Math.max(everyMs, LEAST_TIMEOUT_MS), MOST_TIMEOUT_MS), target, signal)
   const store = isBucket(target) ? await openBucket(settings, ask) : new FolderStore(resolve(target), ask)
   return {
     target,
@@ -38,11 +38,11 @@ export async function openArchive(settings: BackupSettings, signal?: AbortSignal
   }
 }
 
-function within(patienceMs: Millis, target: string, closed: AbortSignal | undefined): Ask {
+function within(timeoutMs: Millis, target: string, closed: AbortSignal | undefined): Ask {
   return async (action, request) => {
     const end = new JoinedSignal([closed])
-    const message = `cannot ${action} ${target} within ${patienceMs / 1000} s: check its server and the network`
-    const timer = setTimeout(() => end.abort(new TroupeError('TIMEOUT', message)), patienceMs)
+    const message = `cannot ${action} ${target} within ${timeoutMs / 1000} s: check its server and the network`
+    const timer = setTimeout(() => end.abort(new TroupeError('TIMEOUT', message)), timeoutMs)
     try {
       end.signal.throwIfAborted()
       return await orAborted(request(end.signal), end.signal)

@@ -47,7 +47,7 @@ interface Owner {
 
 /** The facts with which other programs of an application use the node of the owner. */
 export interface Invitation {
-  /** The key of the node's door. */
+  /** The key of the node's local socket. */
   readonly key: string
   /** The options of `open` that a guest must have, too. */
   readonly options: Readonly<Record<string, string | undefined>>

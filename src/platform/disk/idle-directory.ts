@@ -28,7 +28,7 @@ export async function withIdleDirectory<Result>(
   const abandoned = await watchLock(path, pause, () => {})
   const disk = openDirectory(path, { abandoned })
   try {
-    const drawing = new Reserve(disk).diskFor('charter')
+    const drawing = new Reserve(disk).diskFor('manifest')
     return await task({ disk: drawing, salt: 1 + randomSeed(), isSeized: abandoned !== undefined })
   } finally {
     await new Promise<void>((resolve) => disk.close(resolve))

@@ -1,4 +1,4 @@
-/** Opens everything that a node keeps: its identity, log, snapshots, pieces of large payloads, and charter. */
+/** Opens everything that a node keeps: its identity, log, snapshots, pieces of large payloads, and manifest. */
 
 import { randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers'
@@ -6,12 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
 import type { TroupeError } from '../../base/error.ts'
 import type { NodeId } from '../../base/identity.ts'
-import { acceptLoss, replaceDamagedCharter } from '../../native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../native/engine/cluster/node/shared/ports.ts'
+import { acceptLoss, replaceDamagedManifest } from '../../native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../native/engine/cluster/node/shared/ports.ts'
 import { ColdFiles } from '../../native/engine/host/cold/cold-files.ts'
 import {
-  CharterFile,
   claimDirectory,
+  ManifestFile,
   nameFile,
   readIdentity,
   saltsOf,
@@ -76,7 +76,7 @@ export interface Storage {
   readonly cold: ColdStore | undefined
   readonly reserve: Reserve | undefined
   readonly syncs: Syncs | undefined
-  readonly charter: CharterStore
+  readonly manifest: ManifestStore
   /**
    * Sets the function that is called when another process has taken over the data directory while this one was
    * suspended.
@@ -127,7 +127,7 @@ function memoryStorage({ cluster, node }: StorageSettings): Storage {
     pieces: new MemoryPieceStores(),
     cold: undefined,
     reserve: undefined,
-    charter: { read: () => undefined, replace: (_, done) => done(undefined) },
+    manifest: { read: () => undefined, replace: (_, done) => done(undefined) },
     onLost: () => {},
     syncs: undefined,
     close: async () => log.close(),
@@ -144,17 +144,17 @@ async function diskStorage(
       'DATA_DAMAGED',
     )
   const reserve = new Reserve(disk)
-  const small = reserve.diskFor('charter')
+  const small = reserve.diskFor('manifest')
   const found = readIdentity(disk, report)
   const wanted = settings.roles === 'automatic' && found !== undefined ? undefined : settings.node
   const node = wanted ?? found?.node ?? randomNodeName()
-  const charter = new CharterFile(small)
-  // A damaged charter of a node without others must be refused before the start is counted.
-  const damaged = await replaceDamagedCharter(charter, (settings.join ?? []).length > 0)
+  const manifest = new ManifestFile(small)
+  // A damaged manifest of a node without others must be refused before the start is counted.
+  const damaged = await replaceDamagedManifest(manifest, (settings.join ?? []).length > 0)
   if (damaged !== undefined) {
     const remedy = 'The node gets its content from the other members, and has no vote until then. Check the disk.'
     settings.notice?.(`the file \`charter\` is damaged. ${remedy}`, 'DATA_DAMAGED')
-  } else charter.read(report)
+  } else manifest.read(report)
   const scheduler = { defer: (task: () => void) => void setImmediate(task) }
   const cold = new ColdFiles(disk, { clock: new RealClock(), scheduler })
   const directory = await directoryName(small, found !== undefined, report)
@@ -165,7 +165,7 @@ async function diskStorage(
   try {
     const check: LogOptions['check'] = (groups) => snapshots.check(groups)
     const options = { reserve, isSeized: settings.isSeized, salt: start, salts: saltsOf(identity), check }
-    log = await openLog({ disk: reserve.diskFor('log'), ...options, ...logOptionsOf(settings, charter) })
+    log = await openLog({ disk: reserve.diskFor('log'), ...options, ...logOptionsOf(settings, manifest) })
     snapshots.follow(log)
     reserve.begin()
   } catch (error) {
@@ -181,17 +181,17 @@ async function diskStorage(
       log.close(() => disk.close(resolve))
     })
   const onLost: Storage['onLost'] = (listener) => disk.onLost(listener)
-  return { identity, log, snapshots, pieces, cold, reserve, charter, close, onLost, syncs: disk.syncs }
+  return { identity, log, snapshots, pieces, cold, reserve, manifest, close, onLost, syncs: disk.syncs }
 }
 
 function logOptionsOf(
   { durability, notice, loaded }: StorageSettings,
-  charter: CharterStore,
+  manifest: ManifestStore,
 ): Pick<LogOptions, 'durability' | 'accept' | 'yieldTurn' | 'dropped'> {
   return {
     durability: durability === 'os' ? 'os' : 'disk',
     accept: async (loss) => {
-      await acceptLoss(charter, loss)
+      await acceptLoss(manifest, loss)
       const remedy =
         loss.groups?.length === 0 ? 'Check the disk.' : 'The other members send them again. Check the disk.'
       notice?.(`${describeLoss(loss)}. ${remedy}`, 'DATA_DAMAGED')

@@ -17,9 +17,9 @@ export interface Engine {
   /** Opens a channel for an application of this process. */
   connect(): Channel
   /** Accepts channels for a program in another thread, which asks for them through this port. */
-  admit(door: MessagePort): void
-  /** Runs a program's deputy in the engine's thread. Absent if the engine has no thread of its own. */
-  runDeputy?(port: MessagePort): void
+  admit(port: MessagePort): void
+  /** Runs a program's renewer in the engine's thread. Absent if the engine has no thread of its own. */
+  runRenewer?(port: MessagePort): void
   /** Lets the cluster prepare for the stop of this node within `timeout` milliseconds. The node goes on serving. */
   announceStop(timeout: Millis): void
   /** Waits until the stop costs no majority, and transfers leaderships. Takes at most `timeout` milliseconds. */

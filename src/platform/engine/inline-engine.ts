@@ -27,7 +27,7 @@ import type { NodeBackups } from '../backup/node-backups.ts'
 import { openStorage, type Storage } from '../disk/storage.ts'
 import { BufferReclaimer } from '../network/buffer-reclaimer.ts'
 import { CredentialFiles } from '../network/credentials.ts'
-import { openDoor } from '../network/door.ts'
+import { openLocalSocket } from '../network/local-socket.ts'
 import { MeteredNetwork } from '../network/metered-network.ts'
 import { advertisedAddress } from '../network/own-address.ts'
 import { SplitNetwork } from '../network/split-network.ts'
@@ -37,7 +37,7 @@ import { RealClock, RealScheduler } from '../system/clock.ts'
 import { EagerScheduler } from '../system/eager-scheduler.ts'
 import { randomSecret, randomSeed } from '../system/random.ts'
 import { LoopWatch } from '../thread/loop-watch.ts'
-import { type Knock, PortChannel } from '../thread/port-channel.ts'
+import { type ConnectRequest, PortChannel } from '../thread/port-channel.ts'
 import { PROCESS_EVENTS } from '../thread/watchdog.ts'
 import type { Engine, EngineSettings } from './engine.ts'
 import { EngineMeters } from './engine-meters.ts'
@@ -113,7 +113,7 @@ export async function startInlineEngine(
       notice: (message, code) => warn('disk', code, message),
     })
     const engine = new InlineEngine(settings, { scheduler, network, credentials, storage, backups, log })
-    if (settings.invitation !== undefined) await engine.openDoor(settings.invitation.key, warn)
+    if (settings.invitation !== undefined) await engine.openLocalSocket(settings.invitation.key, warn)
     return engine
   } catch (error) {
     credentials.close()
@@ -158,7 +158,7 @@ export class InlineEngine implements Engine {
   readonly #stopMeasuring: () => void
   /** A timer that keeps the process alive until the node is closed. The scheduler's timers do not. */
   readonly #alive: NodeJS.Timeout
-  #closeDoor: (() => void) | undefined
+  #closeLocalSocket: (() => void) | undefined
   #closed: Promise<void> | undefined
 
   constructor(
@@ -249,24 +249,24 @@ export class InlineEngine implements Engine {
     this.#node.accept(channel)
   }
 
-  /** Lets other programs of this machine use the node. Without its door the node still serves this program. */
-  async openDoor(key: string, warn: Warn): Promise<void> {
+  /** Lets other programs of this machine use the node. Without its local socket the node still serves this program. */
+  async openLocalSocket(key: string, warn: Warn): Promise<void> {
     try {
-      this.#closeDoor = await openDoor(key, this)
+      this.#closeLocalSocket = await openLocalSocket(key, this)
     } catch (error) {
       warn('network', 'UNSUPPORTED', `other workers and reloaded modules cannot share this node: ${String(error)}`)
     }
   }
 
-  admit(door: MessagePort): void {
-    door.on('message', ({ end }: Knock) => this.accept(new PortChannel(end)))
-    door.unref()
+  admit(port: MessagePort): void {
+    port.on('message', ({ end }: ConnectRequest) => this.accept(new PortChannel(end)))
+    port.unref()
     const progress = setInterval(() => {
       this.#loaded?.set([1, this.#node.loaded])
       if (this.#node.loaded === 1) clearInterval(progress)
     }, PROGRESS_MS)
     progress.unref()
-    door.once('close', () => clearInterval(progress))
+    port.once('close', () => clearInterval(progress))
   }
 
   /** Stores an event of the application's thread in the node's log. */
@@ -305,7 +305,7 @@ export class InlineEngine implements Engine {
 
   #stop(): Promise<void> {
     clearInterval(this.#alive)
-    this.#closeDoor?.()
+    this.#closeLocalSocket?.()
     this.#processEvents.close()
     this.#stopMeasuring()
     this.#memory.close()

@@ -9,8 +9,8 @@ import type { PortEnd } from '../thread/port-channel.ts'
 
 export type ToEngine =
   | { readonly type: 'connect'; readonly end: PortEnd }
-  | { readonly type: 'admit'; readonly door: MessagePort }
-  | { readonly type: 'deputy'; readonly port: MessagePort }
+  | { readonly type: 'admit'; readonly port: MessagePort }
+  | { readonly type: 'renewer'; readonly port: MessagePort }
   | { readonly type: 'announce-stop'; readonly timeout: Millis }
   | { readonly type: 'drain'; readonly timeout: Millis }
   /** An event of the application, for the log of the node. */

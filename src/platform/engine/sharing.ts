@@ -20,14 +20,14 @@ import type { Channel } from '../../native/format/wire/channel.ts'
 import type { Log } from '../../telemetry/log/log.ts'
 import { type Invitation, liveOwner } from '../disk/directory-lock.ts'
 import { takeTurnOnMacOs } from '../disk/kernel-lock.ts'
-import { FREES_SOCKETS, listenLocally, passDoor, socketPath } from '../network/door.ts'
+import { connectLocalSocket, FREES_SOCKETS, listenLocally, socketPath } from '../network/local-socket.ts'
 import { processWide } from '../system/process-wide.ts'
 
 /** The result of `reachNode`: the node that this program has started, or a channel to the node of another one. */
 export type Reached<Node> = { readonly own: Node } | { readonly channel: Channel }
 
 /** How long a program waits for another one that starts or closes the node. */
-const PATIENCE_MS: Millis = 120_000
+const TIMEOUT_MS: Millis = 120_000
 /** After how long a program says that it waits. */
 const NOTICE_MS: Millis = 5000
 const AGAIN_MS: Millis = 25
@@ -47,7 +47,7 @@ export async function reachNode<Node>(
   const directory = directoryOf(settings)
   if (directory === undefined) return { own: await start() }
   const invitation = { key: randomBytes(32).toString('hex'), options: optionsOf(settings) }
-  const end = performance.now() + PATIENCE_MS
+  const end = performance.now() + TIMEOUT_MS
   let noticeAt = performance.now() + NOTICE_MS
   while (performance.now() < end) {
     const key = keyOfHost(directory, invitation)
@@ -55,7 +55,7 @@ export async function reachNode<Node>(
     if (reached !== undefined) return reached
     if (performance.now() >= noticeAt) {
       noticeAt = Number.POSITIVE_INFINITY
-      const message = `this program waits for another one, which starts or closes the node of ${directory}. End that program if it hangs. The wait ends after ${PATIENCE_MS / 1000} s.`
+      const message = `this program waits for another one, which starts or closes the node of ${directory}. End that program if it hangs. The wait ends after ${TIMEOUT_MS / 1000} s.`
       log?.add({ level: 'warn', module: 'cluster', code: 'DIRECTORY_IN_USE', message })
     }
     await sleep(AGAIN_MS * (0.5 + Math.random()))
@@ -125,7 +125,7 @@ function isWorker(): boolean {
 /** Connects to the node of another program. Undefined while that node starts or closes. */
 async function visit(key: string, directory: string): Promise<{ readonly channel: Channel } | undefined> {
   try {
-    return { channel: await passDoor(key) }
+    return { channel: await connectLocalSocket(key) }
   } catch (cause) {
     if (!isTroupeError(cause) || isTroupeError(cause, 'UNREACHABLE')) return undefined
     if (!isTroupeError(cause, 'DIRECTORY_IN_USE')) throw cause

@@ -75,12 +75,12 @@ class ThreadedEngine implements Engine {
     return new PortChannel(near)
   }
 
-  admit(door: MessagePort): void {
-    this.#worker.postMessage({ type: 'admit', door } satisfies ToEngine, [door])
+  admit(port: MessagePort): void {
+    this.#worker.postMessage({ type: 'admit', port } satisfies ToEngine, [port])
   }
 
-  runDeputy(port: MessagePort): void {
-    this.#worker.postMessage({ type: 'deputy', port } satisfies ToEngine, [port])
+  runRenewer(port: MessagePort): void {
+    this.#worker.postMessage({ type: 'renewer', port } satisfies ToEngine, [port])
   }
 
   announceStop(timeout: Millis): void {

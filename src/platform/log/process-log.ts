@@ -69,7 +69,7 @@ export function jsonLine(event: LogEvent): string {
 const PAUSE_MS: Millis = 200
 /** How many events are sent within one pause. Further ones are only in the program's own log. */
 const MOST_EVENTS = 100
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 
 /** Sends the events of a program without a node to the cluster, so that people find them in one place. */
 export function reporter(nodes: Nodes): Outlet {
@@ -80,7 +80,7 @@ export function reporter(nodes: Nodes): Outlet {
         const report = { type: 'report', events } as const
         events = []
         // Ignore the error: if no node answers, the events are only in the program's own log.
-        nodes.ask('', report, { timeout: PATIENCE_MS }).catch(() => undefined)
+        nodes.ask('', report, { timeout: TIMEOUT_MS }).catch(() => undefined)
       }, PAUSE_MS).unref()
     }
     if (events.length < MOST_EVENTS) events.push(event)

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 
-const PATIENCE_MS = 10_000
+const TIMEOUT_MS = 10_000
 
 /** Returns the whole path, because Windows would prefer a program of the same name in the working directory. */
 export function systemProgram(name: string): string {
@@ -16,7 +16,7 @@ export function systemProgram(name: string): string {
 export function runSystemProgram(name: string, words: readonly string[]): string {
   try {
     return (
-      spawnSync(systemProgram(name), words, { encoding: 'utf8', windowsHide: true, timeout: PATIENCE_MS }).stdout ?? ''
+      spawnSync(systemProgram(name), words, { encoding: 'utf8', windowsHide: true, timeout: TIMEOUT_MS }).stdout ?? ''
     )
   } catch {
     // Node's permission model may forbid child processes.

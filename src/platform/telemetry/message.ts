@@ -34,7 +34,7 @@ export type ToTelemetry =
   /** Says that the engine of this process is ready, and accepts channels through this port. */
   | {
       readonly type: 'engine'
-      readonly door: MessagePort
+      readonly enginePort: MessagePort
       readonly node: string
       /** The memory in which the engine's thread counts. */
       readonly meters: SharedArrayBuffer

@@ -123,7 +123,7 @@ export class Telemetry implements SpanExchange {
     const { port1, port2 } = new MessageChannel()
     engine.admit(port1)
     const { node, meters } = engine
-    this.#worker.postMessage({ type: 'engine', door: port2, node, meters } satisfies ToTelemetry, [port2])
+    this.#worker.postMessage({ type: 'engine', enginePort: port2, node, meters } satisfies ToTelemetry, [port2])
     const { failed } = engine
     failed.addEventListener('abort', () => this.#tell({ state: 'failed', reason: String(failed.reason) }))
   }

@@ -38,7 +38,7 @@ export interface PortEnd {
 }
 
 /** Asks an engine in another thread to accept a channel. */
-export interface Knock {
+export interface ConnectRequest {
   readonly end: PortEnd
 }
 

@@ -79,13 +79,13 @@ export class ExportQueue<Item> {
     this.#schedule(this.#isFull() ? 0 : this.#delayMs)
   }
 
-  /** Sends the items that wait, if the collector takes them within `patienceMs`. The others are lost. */
-  async close(patienceMs: Millis): Promise<void> {
+  /** Sends the items that wait, if the collector takes them within `timeoutMs`. The others are lost. */
+  async close(timeoutMs: Millis): Promise<void> {
     const { clock, scheduler } = this.#ports
     this.#isClosed = true
     this.#timer?.cancel()
     let isLate = false
-    const limit = scheduler.at(clock.now() + patienceMs, () => {
+    const limit = scheduler.at(clock.now() + timeoutMs, () => {
       isLate = true
       this.#sending?.abort.abort()
     })

@@ -78,11 +78,11 @@ export class QueueScene extends Scene {
     return this.driver.queues.consume(this.queue, { consumer, credit })[Symbol.asyncIterator]()
   }
 
-  /** Returns the next `count` messages of a consumer. Rejects when a message takes longer than `patience`. */
-  async take(consumer: AsyncIterator<Delivery>, count: number, patience: Millis = 5000): Promise<Delivery[]> {
+  /** Returns the next `count` messages of a consumer. Rejects when a message takes longer than `timeout`. */
+  async take(consumer: AsyncIterator<Delivery>, count: number, timeout: Millis = 5000): Promise<Delivery[]> {
     const taken: Delivery[] = []
     while (taken.length < count) {
-      const next = await Promise.race([consumer.next(), this.sleep(limitOf(this, patience))])
+      const next = await Promise.race([consumer.next(), this.sleep(limitOf(this, timeout))])
       if (next === undefined) throw new ConformanceError(`wanted ${count} messages, found ${texts(taken).join(' ')}`)
       check(next.done !== true, 'a consumer must not end before its `return` is called')
       taken.push(next.value)
@@ -91,20 +91,20 @@ export class QueueScene extends Scene {
   }
 
   /** Checks that `drain` finds exactly these texts. */
-  async checkDrained(wanted: readonly string[], what: string, patience: Millis = 300): Promise<void> {
-    checkEqual(await this.drain(patience, wanted.length), wanted, what)
+  async checkDrained(wanted: readonly string[], what: string, timeout: Millis = 300): Promise<void> {
+    checkEqual(await this.drain(timeout, wanted.length), wanted, what)
   }
 
   /**
-   * Receives and acknowledges messages until none comes for `patience`. Returns their texts.
+   * Receives and acknowledges messages until none comes for `timeout`. Returns their texts.
    *
    * @param expected how many messages must come; a slow machine gets more time for them
    */
-  async drain(patience: Millis = 300, expected = 0): Promise<string[]> {
+  async drain(timeout: Millis = 300, expected = 0): Promise<string[]> {
     const consumer = this.consume()
     const drained: string[] = []
     for (;;) {
-      const wait = drained.length < expected ? limitOf(this, patience) : patience
+      const wait = drained.length < expected ? limitOf(this, timeout) : timeout
       const next = await Promise.race([consumer.next(), this.sleep(wait)])
       if (next === undefined || next.done === true) break
       drained.push(...texts([next.value]))

@@ -15,13 +15,13 @@ import type { Lack } from './lack.ts'
 import { LOCK_CASES } from './lease-case.ts'
 import { CALL_CASES, CONDITION_CASES, RECORD_CASES, REGISTER_CASES, SCAN_CASES } from './map-case.ts'
 import { NAMESPACE_CASES } from './namespace-case.ts'
-import { runPatiently } from './patient.ts'
 import { NODE_CASES, PEER_CASES } from './peer-case.ts'
 import { DEDUPLICATION_CASES, DELIVERY_CASES, LARGE_CASES, LEASE_CASES, ORDER_CASES } from './queue-case.ts'
 import { FLOW_CASES, RESULT_CASES } from './queue-flow-case.ts'
 import { DEAD_LETTER_CASES, EFFECT_CASES, LIMIT_CASES, OPERATOR_CASES } from './queue-limit-case.ts'
 import { OVERLAP_CASES, SCHEDULE_CASES } from './queue-schedule-case.ts'
 import { TIMING_CASES } from './queue-timing-case.ts'
+import { runWithSlack } from './slack.ts'
 import { TOPIC_CASES } from './topic-case.ts'
 import { TRANSACTION_CASES } from './transaction-case.ts'
 import { WATCH_CASES } from './watch-case.ts'
@@ -122,7 +122,7 @@ async function runWithFacets(run: Case['run'], { driver, connect, ...rest }: Fac
     )
   try {
     const given = { ...rest, driver: checked(driver), connect: async () => checked(await connect()) }
-    await runPatiently(run, caseContext(given, refuse))
+    await runWithSlack(run, caseContext(given, refuse))
   } catch (error) {
     missing ??= refusedFeature(error)
     if (missing === undefined) throw error

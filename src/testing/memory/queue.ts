@@ -61,7 +61,7 @@ export interface MemoryQueueServices {
 }
 
 /** How long a call waits, and the message of its `TIMEOUT` error. */
-interface Patience {
+interface WaitLimit {
   readonly end: number
   readonly late: string
   readonly options: CallOptions
@@ -467,7 +467,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     return new MemoryQueueState({ ...parts, nextNumber, noteRemoval, reportDeath }, DEFAULT_QUEUE_RULES)
   }
 
-  #until(subscribe: (wake: () => void) => () => void, { end, late, options: { signal } }: Patience): Promise<void> {
+  #until(subscribe: (wake: () => void) => () => void, { end, late, options: { signal } }: WaitLimit): Promise<void> {
     return new Promise((resolve, reject) => {
       const finish = (error?: unknown): void => {
         stop()

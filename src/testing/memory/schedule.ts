@@ -123,10 +123,10 @@ export class MemorySchedules {
   /**
    * Fires at the times that are due.
    *
-   * @param patience how late a time may fire; after that it counts as missed
+   * @param grace how late a time may fire; after that it counts as missed
    */
-  #fireDue(schedule: Schedule, patience: Millis): void {
-    const { nextAt, missed, due } = this.#times.passed(schedule, patience, this.#ports.clock.wallTime())
+  #fireDue(schedule: Schedule, grace: Millis): void {
+    const { nextAt, missed, due } = this.#times.passed(schedule, grace, this.#ports.clock.wallTime())
     schedule.nextAt = nextAt
     // A time also counts as missed if the queue has no room for its message.
     const missedTimes = [...missed, ...due.filter((at) => !this.#fireAt(schedule, at))]

@@ -152,9 +152,9 @@ export class Round {
   #works(name: string, working: Promise<unknown>, timeout: Millis = LONGEST_WAIT_MS): void {
     const { hanging } = this.#plan
     if (hanging.has(name)) return
-    const patience = Math.min(LONGEST_WAIT_MS, Math.max(SHORTEST_WAIT_MS, timeout))
+    const waitMs = Math.min(LONGEST_WAIT_MS, Math.max(SHORTEST_WAIT_MS, timeout))
     const wait = async (): Promise<void> => {
-      if (!(await this.#ports.within(patience, working))) hanging.add(name)
+      if (!(await this.#ports.within(waitMs, working))) hanging.add(name)
       this.#working.delete(waiting)
     }
     const waiting = wait()

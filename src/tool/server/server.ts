@@ -43,7 +43,7 @@ type Ports = ApiPorts | MountedPorts
 /**
  * How long a route may take to answer a page that stays open. The page shows a slow answer as an error, and asks again.
  */
-const LIVE_PATIENCE_MS: Millis = 5_000
+const LIVE_TIMEOUT_MS: Millis = 5_000
 
 /** How often the token of a stream is checked again: a change of the cluster's secret revokes it. */
 const TOKEN_CHECK_MS: Millis = 5_000
@@ -162,7 +162,7 @@ async function readForPage(
       )
     const query = readSearch(get.split(/\?(.*)/s)[1] ?? '')
     const request = { signal, lasting: reading.signal, header, query, body: noBody }
-    const asked = { request, grants, read, patience: LIVE_PATIENCE_MS }
+    const asked = { request, grants, read, timeout: LIVE_TIMEOUT_MS }
     checkGrant(route, asked)
     const value = await route.run(ports.services().within(namespace), asked)
     if (isStream(value))

@@ -16,7 +16,7 @@ import { processUsage } from '../../platform/otel/thread-meters.ts'
 import { measuresOfOthers } from '../../platform/telemetry/engine-metrics.ts'
 import type { TelemetryData } from '../../platform/telemetry/message.ts'
 import type { Engines } from '../../platform/telemetry/same-thread.ts'
-import { type Knock, PortChannel, portEnds } from '../../platform/thread/port-channel.ts'
+import { type ConnectRequest, PortChannel, portEnds } from '../../platform/thread/port-channel.ts'
 import type { SpanRecord } from '../../telemetry/span.ts'
 import { ROOM } from '../server/service/peer-servers.ts'
 import type { Connected, ServerPorts } from '../server/service/services.ts'
@@ -37,12 +37,12 @@ interface Known extends Engines {
 /**
  * Connects to the engine of this process.
  *
- * @param door where the engine accepts channels
+ * @param enginePort where the engine accepts channels
  */
-export function connectThrough(door: MessagePort, ports: ServerPorts, known: Known): Client {
+export function connectThrough(enginePort: MessagePort, ports: ServerPorts, known: Known): Client {
   const connect = async (): Promise<PortChannel> => {
     const [near, far] = portEnds()
-    door.postMessage({ end: far } satisfies Knock, [far.port])
+    enginePort.postMessage({ end: far } satisfies ConnectRequest, [far.port])
     return new PortChannel(near)
   }
   return { ...openOwn(ports, { connect, seeds: [''], direct: false, isInProcess: true }, known), isClient: false }

@@ -44,8 +44,8 @@ export function exportMetrics(
   )
   const deltas = new Deltas()
   let { startedAt } = ports
-  const exportOnce = async (patience: Millis): Promise<void> => {
-    const samples = await metrics.samples(patience)
+  const exportOnce = async (timeout: Millis): Promise<void> => {
+    const samples = await metrics.samples(timeout)
     const [origin, now] = [{ resource: ports.resource(), version: VERSION, startedAt, isDelta }, clock.wallTime()]
     queue.add([JSON.stringify(otlpMetrics(isDelta ? deltas.of(samples) : samples, origin, now))])
     if (isDelta) startedAt = now

@@ -8,7 +8,7 @@ import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
 import { ENGINES, type Interruptible } from '../engines.ts'
-import { all, closeAll, closedLater, engineOf, type Kind, migrate, PATIENT } from './stage.ts'
+import { all, closeAll, closedLater, engineOf, type Kind, LONG_TIMEOUT, migrate } from './stage.ts'
 
 const users = defineMap<number>('users')
 const mails = defineQueue<string>('mails', { retry: () => 'reject' })
@@ -32,7 +32,7 @@ async function read(troupe: Troupe, group: string, count: number): Promise<numbe
   const seen: number[] = []
   for await (const batch of troupe.topic(news).subscribe({ group, batch: 1 })) {
     seen.push(...batch.records.map(({ value }) => value))
-    await batch.commit(PATIENT)
+    await batch.commit(LONG_TIMEOUT)
     if (seen.length >= count) break
   }
   return seen
@@ -65,7 +65,7 @@ for (const { name, from, url, hasTopics, hasQueues } of BROKERS) {
       let broker: Interruptible
       const program = async (): Promise<Troupe> => {
         const driver: FacetDriver = await driverOfUrl(url(broker.address))
-        await driver.connect?.(PATIENT)
+        await driver.connect?.(LONG_TIMEOUT)
         return closedLater((await open({ driver })) as Troupe)
       }
       beforeAll(async () => {
@@ -89,14 +89,14 @@ for (const { name, from, url, hasTopics, hasQueues } of BROKERS) {
           seen.push(...(await read(after, 'mail', 13)))
           for (let key = 0; key < 5; key++)
             expect(seen.filter((at) => at % 5 === key)).toEqual([0, 5, 10, 15].map((at) => at + key))
-          await after.topic(news).publish(20, PATIENT)
+          await after.topic(news).publish(20, LONG_TIMEOUT)
           expect(await read(after, 'audit', 1)).toEqual([20])
 
           const both = before.transaction(async (t) => {
             t.set(users, 'ann', 1)
             t.publish(news, 21)
           })
-          const other = before.transaction(async (t) => t.set(users, 'bob', 2), PATIENT)
+          const other = before.transaction(async (t) => t.set(users, 'bob', 2), LONG_TIMEOUT)
           await expect(both).rejects.toMatchObject({ code: 'MIGRATED' })
           await other
           expect((await all(before.map(users).scan())).map(({ key }) => key)).toEqual(['bob'])
@@ -130,7 +130,7 @@ for (const { name, from, url, hasTopics, hasQueues } of BROKERS) {
           await copy.drain()
           expect(values).toEqual(sent.map(({ id }, at) => `${mails.name}/${id}/${at + 1}`))
           // RabbitMQ has no statistics.
-          await until(async () => name === 'rabbitmq' || (await after.queue(mails).stats(PATIENT)).dead === 1)
+          await until(async () => name === 'rabbitmq' || (await after.queue(mails).stats(LONG_TIMEOUT)).dead === 1)
 
           await expect(before.queue(mails).send('late')).rejects.toMatchObject({ code: 'MIGRATED' })
           await before.queue(others).send('more')

@@ -15,7 +15,7 @@ import {
 } from '../../../src/entry/index.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
-import { all, closeAll, type Engine, engineOf, type Kind, MigratingTerminal, migrate, PATIENT } from './stage.ts'
+import { all, closeAll, type Engine, engineOf, type Kind, LONG_TIMEOUT, MigratingTerminal, migrate } from './stage.ts'
 
 const DAY = 86_400_000
 const users = defineMap<unknown>('users')
@@ -74,9 +74,9 @@ describe.skipIf(Postgres.programs() === undefined)(
       test('keys keep their values and ends, revisions and tokens grow, and the source is barred', async () => {
         const { source, target, before } = await pair(from, to)
         const values = { 'a\0b': new Map([[1n, new Date(5)]]), '🙂': new Uint8Array(1_000_000), é: null }
-        for (const [key, value] of Object.entries(values)) await before.map(users).set(key, value, PATIENT)
+        for (const [key, value] of Object.entries(values)) await before.map(users).set(key, value, LONG_TIMEOUT)
         const { revision } = await before.map(users).set('session', 1, { ttl: DAY })
-        await Promise.all(Array.from({ length: 2500 }, (_, at) => before.map(events).set(`${at}`, at, PATIENT)))
+        await Promise.all(Array.from({ length: 2500 }, (_, at) => before.map(events).set(`${at}`, at, LONG_TIMEOUT)))
         await (await source.open({ namespace: 'shop' })).map(users).set('bob', 2)
         const released = await before.lock('door')
         await released.release()
@@ -96,16 +96,16 @@ describe.skipIf(Postgres.programs() === undefined)(
         await expect(after.lock('gate', { wait: false })).rejects.toMatchObject({ code: 'LOCKED' })
 
         const moved = { code: 'MIGRATED', message: having(target.url.replace(/^.*\/\/(.*@)?/, '')) }
-        await expect(before.map(users).set('late', 1, PATIENT)).rejects.toMatchObject(moved)
-        await expect(before.map(users).get('session', PATIENT)).rejects.toMatchObject(moved)
-        await expect(before.queue(jobs).send('late', PATIENT)).rejects.toMatchObject(moved)
-        await expect(before.topic(news).publish(1, PATIENT)).rejects.toMatchObject(moved)
-        await expect(before.lock('other', PATIENT)).rejects.toMatchObject(moved)
-        expect(await before.health(PATIENT)).toMatchObject({
+        await expect(before.map(users).set('late', 1, LONG_TIMEOUT)).rejects.toMatchObject(moved)
+        await expect(before.map(users).get('session', LONG_TIMEOUT)).rejects.toMatchObject(moved)
+        await expect(before.queue(jobs).send('late', LONG_TIMEOUT)).rejects.toMatchObject(moved)
+        await expect(before.topic(news).publish(1, LONG_TIMEOUT)).rejects.toMatchObject(moved)
+        await expect(before.lock('other', LONG_TIMEOUT)).rejects.toMatchObject(moved)
+        expect(await before.health(LONG_TIMEOUT)).toMatchObject({
           isReady: false,
           reasons: expect.arrayContaining([having('MIGRATED')]),
         })
-        expect(await after.health(PATIENT)).toMatchObject({ isReady: true, isWritable: true })
+        expect(await after.health(LONG_TIMEOUT)).toMatchObject({ isReady: true, isWritable: true })
       })
 
       test('messages keep their order, delays, attempts, errors, deduplication ids and flows', async () => {
@@ -221,18 +221,18 @@ describe.skipIf(Postgres.programs() === undefined)(
           queries: { read: (self) => self.state.reminders },
         })
         const before = await source.open({ workflows: [order], entities: [cart] })
-        const started = await before.workflow(order).start(undefined, { id: 'a', ...PATIENT })
+        const started = await before.workflow(order).start(undefined, { id: 'a', ...LONG_TIMEOUT })
         await until(async () => (await started.status())?.state === 'waiting')
         await before.queue(cart.timers).pause()
-        await before.entity(cart, 'ann').with(PATIENT).add()
+        await before.entity(cart, 'ann').with(LONG_TIMEOUT).add()
         const { id } = await before.queue(idle.queue).send(undefined)
 
         await move(source, target)
         const after = await target.open({ workflows: [order, idle], entities: [cart] })
-        await after.workflow(order).run('a').signal('paid', 10, PATIENT)
-        expect([await after.workflow(order).run('a').result(PATIENT), steps]).toEqual([11, 1])
+        await after.workflow(order).run('a').signal('paid', 10, LONG_TIMEOUT)
+        expect([await after.workflow(order).run('a').result(LONG_TIMEOUT), steps]).toEqual([11, 1])
         await after.queue(cart.timers).resume()
-        await until(async () => (await after.entity(cart, 'ann').with(PATIENT).read()) === 1)
+        await until(async () => (await after.entity(cart, 'ann').with(LONG_TIMEOUT).read()) === 1)
         await until(async () => (await all(after.workflows.list({ workflow: 'idle' }))).some((run) => run.id === id))
       })
 
@@ -295,8 +295,8 @@ describe.skipIf(Postgres.programs() === undefined)(
       const terminal = new MigratingTerminal()
       terminal.change = dyingAfter(3)
       expect(await terminal.migrate(source.url, target.url)).toEqual([expect.any(Number), having('add --cancel')])
-      expect(await before.health(PATIENT)).toMatchObject({ isReady: true, isWritable: false })
-      const waiting = before.map(users).set('bob', 2, PATIENT)
+      expect(await before.health(LONG_TIMEOUT)).toMatchObject({ isReady: true, isWritable: false })
+      const waiting = before.map(users).set('bob', 2, LONG_TIMEOUT)
       expect(await migrate(source.url, target.url, '--cancel')).toEqual([0, having('deleted the copies')])
       await waiting
       expect(await take(before, jobs, 1)).toEqual(['1'])

@@ -21,7 +21,7 @@ import {
 import { driverOfUrl } from '../../../src/tool/cli/client/engine-url.ts'
 import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
-import { all, closeAll, closedLater, type Engine, engineOf, MigratingTerminal, migrate, PATIENT } from './stage.ts'
+import { all, closeAll, closedLater, type Engine, engineOf, LONG_TIMEOUT, MigratingTerminal, migrate } from './stage.ts'
 
 const having = (part: string): unknown => expect.stringContaining(part)
 const SWITCHED = [0, having('switched to')]
@@ -61,9 +61,9 @@ async function driverOf({ url }: Engine): Promise<CompleteDriver> {
 
 async function rulesIn(engine: Engine): Promise<unknown> {
   const { migration, topicAdmin, schedules } = await driverOf(engine)
-  const plans = (await schedules.schedules(PATIENT)).map((each) => ({ ...each, payload: [...each.payload] }))
-  expect(await migration?.expiry?.('plain', 'yearly', PATIENT)).toBe(400 * DAY)
-  return [await migration?.queues(PATIENT), await topicAdmin.topics(PATIENT), plans]
+  const plans = (await schedules.schedules(LONG_TIMEOUT)).map((each) => ({ ...each, payload: [...each.payload] }))
+  expect(await migration?.expiry?.('plain', 'yearly', LONG_TIMEOUT)).toBe(400 * DAY)
+  return [await migration?.queues(LONG_TIMEOUT), await topicAdmin.topics(LONG_TIMEOUT), plans]
 }
 
 /** Adds a message, and lets it and all dead letters fail. Notes their idempotency keys. */
@@ -72,7 +72,7 @@ async function failAll(troupe: Troupe, keys: Map<string, Set<string>>): Promise<
   const count = keys.size + 1
   for (const { headers } of await all(queue.deadLetters())) expect(headers).toEqual({})
   await queue.redrive()
-  await queue.send(`${count}`, PATIENT)
+  await queue.send(`${count}`, LONG_TIMEOUT)
   const worker = queue.work(({ value, headers }, { idempotencyKey }) => {
     keys.set(value, new Set([...(keys.get(value) ?? []), idempotencyKey('charge'), ...Object.keys(headers)]))
     throw new Error('the mail server is down')
@@ -101,12 +101,12 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     const message = { ...content, delay: 0, ttl: Infinity, priority: 0, deduplication: undefined }
     for (const [name, value] of Object.entries(QUEUE_RULES)) {
       const rules = { ...orders.rules, single: name === 'rate' || name === 'concurrency', [name]: value } as QueueRules
-      await driver.queues.send({ name, rules }, message, PATIENT)
+      await driver.queues.send({ name, rules }, message, LONG_TIMEOUT)
     }
-    await driver.queueAdmin.pause('limit', true, PATIENT)
-    await driver.topics.publish({ name: 'news', rules: TOPIC_RULES }, content, PATIENT)
+    await driver.queueAdmin.pause('limit', true, LONG_TIMEOUT)
+    await driver.topics.publish({ name: 'news', rules: TOPIC_RULES }, content, LONG_TIMEOUT)
     const plain = troupe.topic(defineTopic('plain'))
-    await plain.publish(1, PATIENT)
+    await plain.publish(1, LONG_TIMEOUT)
     for await (const batch of plain.subscribe({ group: 'yearly', from: 'earliest', expires: 400 * DAY })) {
       await batch.commit()
       break
@@ -228,9 +228,9 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     await before.lock(long, { ttl: DAY })
     expect(await migrate(own.url, other.url)).toEqual(SWITCHED)
     const [between, { migration }] = [await other.open(), await driverOf(other)]
-    const since = await migration?.changes(undefined, PATIENT)
+    const since = await migration?.changes(undefined, LONG_TIMEOUT)
     await between.map(users).set(long, 1)
-    expect((await migration?.changes(since?.position, PATIENT))?.keys).toContainEqual({ map: 'users', key: long })
+    expect((await migration?.changes(since?.position, LONG_TIMEOUT))?.keys).toContainEqual({ map: 'users', key: long })
     expect(await between.queue(orders).send('2', options)).toMatchObject({ isDuplicate: true })
     expect(await migrate(other.url, own.url)).toEqual(SWITCHED)
     const after = await own.open()
@@ -266,7 +266,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration (skipped without
     await until(async () => (await server.run(carried)) === 't')
     const { migration } = await driverOf(source)
     const longest = async (): Promise<number> =>
-      Math.max(0, ...((await migration?.holds(PATIENT)) ?? []).map(({ ms }) => ms))
+      Math.max(0, ...((await migration?.holds(LONG_TIMEOUT)) ?? []).map(({ ms }) => ms))
     await until(async () => (await longest()) > 0)
     expect(await longest()).toBeLessThan(DAY)
   })

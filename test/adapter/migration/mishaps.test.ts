@@ -11,7 +11,7 @@ import { endAll, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
 import { Pgbouncer } from '../pgbouncer.ts'
 import { PostgresPair } from '../postgres-pair.ts'
-import { all, closeAll, closedLater, engineOf, MigratingTerminal, migrate, PATIENT } from './stage.ts'
+import { all, closeAll, closedLater, engineOf, LONG_TIMEOUT, MigratingTerminal, migrate } from './stage.ts'
 
 const users = defineMap<number>('users')
 const mails = defineQueue<string>('mails')
@@ -112,7 +112,7 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
         },
       }))
       expect(await terminal.migrate(source.url, target.url)).toEqual([1, having('interrupted')])
-      await before.map(users).set('bob', 2, PATIENT)
+      await before.map(users).set('bob', 2, LONG_TIMEOUT)
       expect(await before.queue(mails).stats()).toMatchObject({ waiting: 1, isPaused: false })
     },
   )
@@ -128,7 +128,7 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
       },
     }))
     expect((await terminal.migrate(source.url, target.url))[1]).toContain('FENCED')
-    await before.map(users).set('bob', 2, PATIENT)
+    await before.map(users).set('bob', 2, LONG_TIMEOUT)
     expect(await (await target.open()).map(users).get('ann')).toBeUndefined()
   })
 
@@ -140,7 +140,7 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
     await migrate(target.url, source.url, '--prepare')
     await migrate(target.url, source.url, '--prepare')
     expect(await migrate(target.url, source.url, '--cancel')).toEqual([0, having('deleted the copies')])
-    await expect(before.map(users).set('late', 1, PATIENT)).rejects.toMatchObject({ code: 'MIGRATED' })
+    await expect(before.map(users).set('late', 1, LONG_TIMEOUT)).rejects.toMatchObject({ code: 'MIGRATED' })
     expect(await migrate(target.url, source.url)).toEqual(SWITCHED)
   })
 
@@ -164,16 +164,16 @@ describe.skipIf(Postgres.programs() === undefined)('mishaps of a migration (skip
     const [from = '', to = ''] = ['one', 'two'].map((schema) => `${pair.address}?schema=${schema}`)
     const program = async (url: string): Promise<Troupe> => {
       const driver = await driverOfUrl(url)
-      await driver.connect?.(PATIENT)
+      await driver.connect?.(LONG_TIMEOUT)
       return closedLater((await open({ driver })) as Troupe)
     }
     const before = await program(from)
-    await before.map(users).set('ann', 1, PATIENT)
+    await before.map(users).set('ann', 1, LONG_TIMEOUT)
     await before.queue(pages).sendFlow('atlas', (children) => children.send(mails, 'child'))
-    await before.topic(defineTopic<number>('news')).publish(1, PATIENT)
+    await before.topic(defineTopic<number>('news')).publish(1, LONG_TIMEOUT)
     await before.schedule(mails, 'nightly', { every: 86_400_000 }, { value: 'report' })
     expect(await migrate(from, to)).toEqual(SWITCHED)
-    expect(await (await program(to)).map(users).get('ann', PATIENT)).toMatchObject({ value: 1 })
-    await expect(before.map(users).set('late', 1, PATIENT)).rejects.toMatchObject({ code: 'MIGRATED' })
+    expect(await (await program(to)).map(users).get('ann', LONG_TIMEOUT)).toMatchObject({ value: 1 })
+    await expect(before.map(users).set('late', 1, LONG_TIMEOUT)).rejects.toMatchObject({ code: 'MIGRATED' })
   })
 })

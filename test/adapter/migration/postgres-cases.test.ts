@@ -7,7 +7,7 @@ import { type CompleteDriver, completeDriver } from '../../../src/contract/middl
 import { IS_CAMPAIGN } from '../../campaign.ts'
 import { MIGRATION_CASES } from '../../conformance/migration-cases.ts'
 import { Postgres } from '../../process/postgres.ts'
-import { closeAll, closedLater, PATIENT } from './stage.ts'
+import { closeAll, closedLater, LONG_TIMEOUT } from './stage.ts'
 
 /** These cases have about a second between two steps, which a busy machine can exceed. So only a campaign runs them. */
 const TIMED = /^(?:workers, |a frozen queue|a held lock|a mark of a queue)/
@@ -28,7 +28,7 @@ describe.skipIf(Postgres.programs() === undefined)('a migration on PostgreSQL (s
   for (const { name, run } of CASES) {
     const connect = async (schema: string): Promise<CompleteDriver> => {
       const driver = closedLater(postgres(server.address, { schema }))
-      await driver.connect?.(PATIENT)
+      await driver.connect?.(LONG_TIMEOUT)
       return completeDriver(driver)
     }
     test(name, async () => {

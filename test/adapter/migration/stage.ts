@@ -11,7 +11,7 @@ import type { Postgres } from '../../process/postgres.ts'
 import { FakeTerminal } from '../../unit/tool/cli/fake-terminal.ts'
 
 /** No call of these tests fails only because the machine is busy. */
-export const PATIENT = { timeout: 120_000 }
+export const LONG_TIMEOUT = { timeout: 120_000 }
 
 export interface Engine {
   readonly url: string
@@ -39,7 +39,7 @@ export async function engineOf(kind: Kind, server: Postgres, shards = 4): Promis
     const schema = `moving_${++schemas}`
     const connected = async (): Promise<FacetDriver> => {
       const driver = postgres(server.address, { schema })
-      await driver.connect?.(PATIENT)
+      await driver.connect?.(LONG_TIMEOUT)
       return driver
     }
     await (await connected()).close()
@@ -49,7 +49,7 @@ export async function engineOf(kind: Kind, server: Postgres, shards = 4): Promis
     }
   }
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
-  closedLater(await open({ listen: address, shards, waitForClusterMs: PATIENT.timeout }))
+  closedLater(await open({ listen: address, shards, waitForClusterMs: LONG_TIMEOUT.timeout }))
   return {
     url: `troupe://${address}`,
     open: async (options) => closedLater(await open({ ...options, connect: [address] })),

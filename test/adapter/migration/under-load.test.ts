@@ -13,7 +13,7 @@ import { OUTPUT } from '../../examples/output.ts'
 import { troupe as command, endAll, freePorts, main, OsProcess, until } from '../../process/os-process.ts'
 import { Postgres } from '../../process/postgres.ts'
 import { hasKafka, KafkaServer } from '../kafka-server.ts'
-import { all, closeAll, closedLater, PATIENT } from './stage.ts'
+import { all, closeAll, closedLater, LONG_TIMEOUT } from './stage.ts'
 
 const EXAMPLE = '17-engines.ts'
 const SMALL = 3000
@@ -32,7 +32,7 @@ describe.skipIf(Postgres.programs() === undefined)('the example for all engines 
     await server.run(`CREATE DATABASE ${name}`)
     const url = server.address.replace(/postgres$/, name)
     const driver = postgres(url)
-    await driver.connect?.(PATIENT)
+    await driver.connect?.(LONG_TIMEOUT)
     await driver.close()
     return url
   }
@@ -65,7 +65,7 @@ describe.skipIf(Postgres.programs() === undefined)('the example for all engines 
       const address = `127.0.0.1:${(await freePorts(1))[0]}`
       const node = new OsProcess(process.execPath, [main, 'start', '--listen', address, '--data-dir', directory])
       const url = await database('shop')
-      const own = closedLater(await open({ connect: [address], waitForClusterMs: PATIENT.timeout }))
+      const own = closedLater(await open({ connect: [address], waitForClusterMs: LONG_TIMEOUT.timeout }))
       await fill(own)
       const places = [
         {
@@ -120,18 +120,18 @@ describe.skipIf(Postgres.programs() === undefined)('the example for all engines 
 async function fill(troupe: Troupe): Promise<void> {
   for (let first = 0; first < KEYS; first += 1000) {
     const names = Array.from({ length: Math.min(1000, KEYS - first) }, (_, at) => `user-${first + at}`)
-    await Promise.all(names.map((name) => troupe.map(users).set(name, { name, notes: 'x'.repeat(60) }, PATIENT)))
+    await Promise.all(names.map((name) => troupe.map(users).set(name, { name, notes: 'x'.repeat(60) }, LONG_TIMEOUT)))
   }
 }
 
 /** Waits until the running program has placed further orders. */
 async function morePlaced(troupe: Troupe): Promise<void> {
   const count = async (): Promise<number> =>
-    (await troupe.map(defineMap<number>('totals')).get('orders', PATIENT))?.value ?? 0
+    (await troupe.map(defineMap<number>('totals')).get('orders', LONG_TIMEOUT))?.value ?? 0
   const before = await count()
   await until(async () => (await count()) >= before + ORDERS_BETWEEN)
 }
 
 async function valuesOf(troupe: Troupe, map: string): Promise<number[]> {
-  return (await all(troupe.map(defineMap<number>(map)).scan(PATIENT))).map(({ value }) => value)
+  return (await all(troupe.map(defineMap<number>(map)).scan(LONG_TIMEOUT))).map(({ value }) => value)
 }

@@ -5,14 +5,15 @@ import { defineMap, handleSignals, open } from 'troupe'
 
 const troupe = await open({ waitForClusterMs: Number.POSITIVE_INFINITY })
 const orders = troupe.map(defineMap('orders'))
-const patient = { timeout: 120_000 }
+const longTimeout = { timeout: 120_000 }
 
 /** @param {string} path */
 async function answer(path) {
   const [, route, key = ''] = path.split('/')
-  if (route === 'status') return troupe.cluster.status(patient)
-  if (route === 'set') return orders.set(key, key, patient).then(() => key)
-  if (route === 'get') return Promise.all(key.split(',').map(async (each) => (await orders.get(each, patient))?.value))
+  if (route === 'status') return troupe.cluster.status(longTimeout)
+  if (route === 'set') return orders.set(key, key, longTimeout).then(() => key)
+  if (route === 'get')
+    return Promise.all(key.split(',').map(async (each) => (await orders.get(each, longTimeout))?.value))
   const { isReady, reasons } = await troupe.health()
   if (route === 'health' && isReady) return 'ready'
   throw new Error(reasons.join())

@@ -12,7 +12,7 @@ const SIZE = 'size=256m'
 const LARGE = 'x'.repeat(128 * 1024)
 /** These values have four times the size of the reserve. */
 const WRITES = 256
-const PATIENCE = { timeout: 30_000 }
+const LONG_TIMEOUT = { timeout: 30_000 }
 
 function mount(...words: readonly string[]): void {
   const { status, stderr } = spawnSync('mount', ['-t', 'tmpfs', ...words])
@@ -55,14 +55,14 @@ scenario(
     const makeRoom = fill(cluster, leader)
     const member = async () => (await client.cluster.status()).members.find(({ node }) => node === leader)
     for (let at = 0; at < WRITES; at++) await client.map(probes).set(`large-${at}`, LARGE)
-    await expect.poll(member, PATIENCE).toMatchObject({ isDiskFull: true })
+    await expect.poll(member, LONG_TIMEOUT).toMatchObject({ isDiskFull: true })
     await cluster.process(leader).end('SIGKILL')
     await cluster.startNode(leader)
-    await expect.poll(member, PATIENCE).toMatchObject({ state: 'up', isDiskFull: true })
+    await expect.poll(member, LONG_TIMEOUT).toMatchObject({ state: 'up', isDiskFull: true })
     await writeEverywhere(client, 'one full disk')
 
     makeRoom()
-    await expect.poll(member, PATIENCE).not.toHaveProperty('isDiskFull')
+    await expect.poll(member, LONG_TIMEOUT).not.toHaveProperty('isDiskFull')
     await cluster.healthy()
     await writeEverywhere(client, 'all nodes')
     await stage.finish(load, client)

@@ -65,7 +65,7 @@ scenario(
   'strangers',
   'strangers stay outside: each is refused within seconds, named in the log without a secret, and disturbs nobody',
   async (stage) => {
-    const directory = mkdtempSync(join(tmpdir(), 'troupe-doors-'))
+    const directory = mkdtempSync(join(tmpdir(), 'troupe-sockets-'))
     stage.afterwards(() => rmSync(directory, { recursive: true }))
     await onlyLoopbackByDefault(stage, directory)
 

@@ -11,7 +11,7 @@ import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest'
 import { endAll, freePorts, main, OsProcess, root, troupe, until } from '../os-process.ts'
 
 const PACKAGE = JSON.stringify(pathToFileURL(join(root, 'bundle/index.js')))
-const PATIENT = ['--timeout', '3m']
+const LONG_TIMEOUT = ['--timeout', '3m']
 /** Wine 8 has no `taskkill /t`, and its cmd.exe expands variables twice. */
 const IS_WINE = process.platform === 'win32' && existsSync('C:/windows/system32/wineboot.exe')
 
@@ -87,20 +87,20 @@ test('the workers of pm2 agree on one new host when theirs is killed, also with 
 
 test('a backup replaces an older file, and a new node restores it', async () => {
   const [old, fresh, file] = [await startNode('old'), await startNode('new'), write('today.backup', 'older')]
-  await outputOf(['map', 'set', 'users', 'ann', 'Ann', ...PATIENT], old)
+  await outputOf(['map', 'set', 'users', 'ann', 'Ann', ...LONG_TIMEOUT], old)
   await outputOf(['backup', file], old)
   await outputOf(['restore', file], fresh)
-  expect(await outputOf(['map', 'get', 'users', 'ann', ...PATIENT], fresh)).toBe('Ann\n')
+  expect(await outputOf(['map', 'get', 'users', 'ann', ...LONG_TIMEOUT], fresh)).toBe('Ann\n')
   expect(readdirSync(folder).sort()).toEqual(['new', 'old', 'today.backup'])
 })
 
 test('a node writes backups to a folder, and deletes the old ones', async () => {
   const node = await startNode('data', { TROUPE_BACKUP: `${folder}?every=1s&keep=1` })
-  await outputOf(['map', 'set', 'users', 'ann', 'Ann', ...PATIENT], node)
+  await outputOf(['map', 'set', 'users', 'ann', 'Ann', ...LONG_TIMEOUT], node)
   const backups = (): string[] => readdirSync(folder).filter((name) => name.endsWith('.backup'))
   await until(() => backups().length > 0)
   const [first] = backups()
-  await outputOf(['map', 'set', 'users', 'bob', 'Bob', ...PATIENT], node)
+  await outputOf(['map', 'set', 'users', 'bob', 'Bob', ...LONG_TIMEOUT], node)
   await expect.poll(backups).not.toContain(first)
 })
 
@@ -114,7 +114,7 @@ test('`troupe queue work` runs a command that npm has installed, with its argume
   write('deliver.cmd', `@"${process.execPath}" "%~dp0echo.cjs" %*\r\n`)
   const words = ['--to=ann', 'two words', '', 'a&b|c>d', 'say "hi"', 'C:\\my files\\']
   if (!IS_WINE) words.push('%PATH%', '100%', '!PATH!', 'a^b', '"&echo no&"')
-  await outputOf(['queue', 'send', 'mails', 'hello', ...PATIENT], node)
+  await outputOf(['queue', 'send', 'mails', 'hello', ...LONG_TIMEOUT], node)
   const output = await outputOf(['queue', 'work', 'mails', '--limit', '1', '--', 'deliver', ...words], node)
   expect(output).toContain(JSON.stringify(['hello', ...words]))
 })
@@ -123,14 +123,14 @@ test.each(IS_WINE ? ['a program'] : ['a program', "a script's child"])(
   '`troupe queue work` ends %s that has lost its message',
   async (kind) => {
     const node = await startNode('data')
-    const id = await outputOf(['queue', 'send', 'mails', 'hello', ...PATIENT], node)
+    const id = await outputOf(['queue', 'send', 'mails', 'hello', ...LONG_TIMEOUT], node)
     const program = write('wait.cjs', 'console.log(process.pid + " runs"); setTimeout(() => {}, 400_000)')
     const script = write('wait', `#!/bin/sh\n"${process.execPath}" "${program}"\nexit\n`)
     write('wait.cmd', `@"${process.execPath}" "%~dp0wait.cjs"\r\n`)
     const command = kind === 'a program' ? [process.execPath, program] : [script]
     const worker = new OsProcess(process.execPath, [main, 'queue', 'work', 'mails', '--', ...command], node)
     await worker.says('runs')
-    await outputOf(['queue', 'remove', 'mails', id.trim(), ...PATIENT], node)
+    await outputOf(['queue', 'remove', 'mails', id.trim(), ...LONG_TIMEOUT], node)
     await expect.poll(() => isRunning(Number.parseInt(worker.stdout, 10))).toBe(false)
   },
 )

@@ -47,12 +47,12 @@ describe('open', () => {
     const node = await start({ engine: 'inline', listen: '127.0.0.1:0', shards: 1 })
     const client = await start({ connect: [await addressOf(node)] })
     const sizes = Array.from({ length: 20 }, (_, at) => 1_000_000 + at)
-    const patient = { timeout: 120_000 }
+    const longTimeout = { timeout: 120_000 }
     for (const size of sizes) {
-      await client.map(users).set(`${size}`, new Uint8Array(size), patient)
-      await client.queue(pictures).send(new Uint8Array(size), patient)
+      await client.map(users).set(`${size}`, new Uint8Array(size), longTimeout)
+      await client.queue(pictures).send(new Uint8Array(size), longTimeout)
     }
-    const read = await Promise.all(sizes.map((size) => client.map(users).get(`${size}`, patient)))
+    const read = await Promise.all(sizes.map((size) => client.map(users).get(`${size}`, longTimeout)))
     expect(read.map((found) => (found?.value as Uint8Array | undefined)?.length)).toEqual(sizes)
     const delivered = new Set<number>()
     const keep = ({ value }: { readonly value: unknown }) => void delivered.add((value as Uint8Array).length)

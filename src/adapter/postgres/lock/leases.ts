@@ -5,13 +5,13 @@ import { clearInterval, setInterval } from 'node:timers'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { AcquireOptions, CallOptions, Hold, LeaseHold, Leases } from '../../../contract/contract.ts'
-import type { SharedRenewals } from '../../../platform/deputy/shared-renewals.ts'
+import type { SharedRenewals } from '../../../platform/renewer/shared-renewals.ts'
 import { leaseEnded } from '../../shared/errors.ts'
 import type { Database, Statement } from '../connection/database.ts'
 import { newId, numbersArray } from '../connection/encoding.ts'
 import { type Asker, type Inquiry, type PostgresPoll, ROUND_MS } from '../connection/poll.ts'
-import type { PostgresDeputy } from '../part/deputy.ts'
 import type { PostgresParts } from '../part/parts.ts'
+import type { PostgresRenewer } from '../part/renewer.ts'
 import { RENEWAL } from '../schema/poll-functions.ts'
 import type { PostgresWrites } from '../write/writes.ts'
 import { Slowness } from './slowness.ts'
@@ -44,12 +44,12 @@ interface Grant {
 class Kept {
   readonly ttl: Millis
   /**
-   * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the deputy renews is
+   * Leases with a similar `ttl` have the same pace, and share their renewals. A lock that the renewer extends is
    * `CARRIED`: its terms grow while the server is slow, because losing it makes the server slower still.
    */
   readonly pace: number
   readonly #lost = new AbortController()
-  /** Undefined if the deputy does not renew this lease. */
+  /** Undefined if the renewer does not extend this lease. */
   readonly #shared: SharedRenewals | undefined
   /** When this thread sent its last successful renewal: at the server, the `ttl` began later. */
   renewedAt: Millis
@@ -71,7 +71,9 @@ class Kept {
   get lost(): AbortSignal {
     const soon = performance.now() + CHECK_MS
     const isOver =
-      !this.#isEnded && this.endsAt <= soon && (this.#shared === undefined || this.#shared.deputyAt + this.ttl <= soon)
+      !this.#isEnded &&
+      this.endsAt <= soon &&
+      (this.#shared === undefined || this.#shared.renewerSentAt + this.ttl <= soon)
     if (isOver) this.lose('could not be renewed within its `ttl`')
     return this.#lost.signal
   }
@@ -101,7 +103,7 @@ export class PostgresLeases implements Leases {
   readonly slowness: Slowness = new Slowness()
   readonly #database: Database
   readonly #writes: PostgresWrites
-  readonly #deputy: PostgresDeputy
+  readonly #renewer: PostgresRenewer
   readonly #kept = new Map<bigint, Kept>()
   readonly #poll: PostgresPoll
   /** The places in lines that the program carries, each with its `ttl`. */
@@ -117,11 +119,11 @@ export class PostgresLeases implements Leases {
   /** The paces whose renewal is under way. */
   readonly #renewing = new Set<number>()
 
-  constructor({ database, deputy, poll }: PostgresParts, writes: PostgresWrites) {
+  constructor({ database, renewer, poll }: PostgresParts, writes: PostgresWrites) {
     this.#poll = poll
     this.#database = database
     this.#writes = writes
-    this.#deputy = deputy
+    this.#renewer = renewer
   }
 
   async lease(options: CallOptions & { readonly ttl: Millis }): Promise<LeaseHold> {
@@ -156,14 +158,14 @@ export class PostgresLeases implements Leases {
     { ttl, pauseLimit }: Pick<AcquireOptions, 'ttl' | 'pauseLimit'>,
     grant: Grant,
   ): Pick<Hold, 'lost'> {
-    const errand =
+    const delegation =
       pauseLimit === undefined
         ? undefined
         : ({ table: 'holds', id: holder, program: this.#poll.program, ttl, pauseLimit } as const)
-    const kept = new Kept(ttl, grant, errand && this.#deputy.take(errand, grant.sentAt))
+    const kept = new Kept(ttl, grant, delegation && this.#renewer.take(delegation, grant.sentAt))
     this.#kept.set(holder, kept)
     this.#places.delete(holder)
-    this.#poll.add(this.#askers[errand === undefined ? 'others' : 'carried'], ttl / 3)
+    this.#poll.add(this.#askers[delegation === undefined ? 'others' : 'carried'], ttl / 3)
     this.#timer ??= setInterval(() => this.#check(), CHECK_MS)
     return kept
   }

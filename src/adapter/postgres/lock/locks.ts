@@ -14,8 +14,8 @@ import type { Database, Statement } from '../connection/database.ts'
 import { bytesOf, newId, textOf } from '../connection/encoding.ts'
 import { type PostgresNotifier, topicOf } from '../connection/notifier.ts'
 import type { Question } from '../connection/poll.ts'
-import type { PostgresDeputy } from '../part/deputy.ts'
 import type { PostgresParts } from '../part/parts.ts'
+import type { PostgresRenewer } from '../part/renewer.ts'
 import { SUM_LIMIT } from '../schema/poll-functions.ts'
 import type { PostgresLeases } from './leases.ts'
 import { LockWaiters } from './waiters.ts'
@@ -50,15 +50,15 @@ interface Candidate {
 export class PostgresLocks implements Locks, Elections {
   readonly #database: Database
   readonly #notifier: PostgresNotifier
-  readonly #deputy: PostgresDeputy
+  readonly #renewer: PostgresRenewer
   readonly #leases: PostgresLeases
   readonly #waiters: LockWaiters
 
   constructor(parts: PostgresParts, leases: PostgresLeases) {
-    const { database, notifier, deputy } = parts
+    const { database, notifier, renewer } = parts
     this.#database = database
     this.#notifier = notifier
-    this.#deputy = deputy
+    this.#renewer = renewer
     this.#leases = leases
     this.#waiters = new LockWaiters(parts)
   }
@@ -125,7 +125,7 @@ export class PostgresLocks implements Locks, Elections {
 
   async #acquire(name: string, holder: bigint, options: AcquireOptions, signal: AbortSignal): Promise<Hold> {
     const { permits, of, value, ttl, lockDelay, wait } = options
-    if (options.pauseLimit !== undefined) await orAborted(this.#deputy.ready(), signal)
+    if (options.pauseLimit !== undefined) await orAborted(this.#renewer.ready(), signal)
     const { slowness } = this.#leases
     const termNow = (): Millis => (options.pauseLimit === undefined ? Math.ceil(ttl) : slowness.termOf(ttl))
     const denials = denialRetry(`the request for '${name}'`)

@@ -7,17 +7,17 @@ import type { PostgresPoll } from '../connection/poll.ts'
 import type { OwnTransactions } from '../within/own-transactions.ts'
 import type { BusyRows } from './busy-rows.ts'
 import type { PostgresCaches } from './caches.ts'
-import type { PostgresDeputy } from './deputy.ts'
 import type { PostgresLine } from './line.ts'
 import type { PostgresOutcomes } from './outcomes.ts'
 import type { DefinedQueues } from './queue-rules.ts'
+import type { PostgresRenewer } from './renewer.ts'
 import type { DefinedTopics } from './topic-rules.ts'
 
 export interface PostgresParts {
   readonly database: Database
   readonly notifier: PostgresNotifier
   readonly poll: PostgresPoll
-  readonly deputy: PostgresDeputy
+  readonly renewer: PostgresRenewer
   readonly defined: DefinedQueues
   readonly definedTopics: DefinedTopics
   readonly own: OwnTransactions

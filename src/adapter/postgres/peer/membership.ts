@@ -11,7 +11,7 @@ import { pauseUnlessAborted, repeat } from '../../../call/pause.ts'
 import { isRetryable } from '../../../call/retry.ts'
 import type { Membership, PeerHandler } from '../../../contract/contract.ts'
 import { closed } from '../../../contract/errors.ts'
-import type { SharedRenewals } from '../../../platform/deputy/shared-renewals.ts'
+import type { SharedRenewals } from '../../../platform/renewer/shared-renewals.ts'
 import { REAL_TIME } from '../../shared/time.ts'
 import type { Wakeup } from '../../shared/wakeup.ts'
 import { warn } from '../../shared/warning.ts'
@@ -61,7 +61,7 @@ class Session {
   turn = 0
   hasJoined = false
   renewedAt: Millis = Number.NEGATIVE_INFINITY
-  /** Undefined if the deputy does not renew this session. */
+  /** Undefined if the renewer does not extend this session. */
   shared: SharedRenewals | undefined
 
   constructor(id: bigint) {
@@ -121,13 +121,13 @@ export class PostgresMembership implements Membership {
 
   /** Resolves when this program has left the room, or the driver has closed. */
   async run(): Promise<void> {
-    const { database, notifier, deputy } = this.#parts
+    const { database, notifier, renewer } = this.#parts
     const { pauseLimit } = this.#joining.handler
     while (!this.#hasLeft && !database.calls.closing.aborted) {
       const session = this.#session
       const { id } = session
       if (pauseLimit !== undefined)
-        session.shared = deputy.take({ table: 'members', id, ttl: PRESENCE_MS, pauseLimit }, REAL_TIME.clock.now())
+        session.shared = renewer.take({ table: 'members', id, ttl: PRESENCE_MS, pauseLimit }, REAL_TIME.clock.now())
       const stop = this.#renew(session)
       await notifier.during(topicOf('peer', `${id}`), (wakeup) => this.#keep(session, wakeup))
       stop()

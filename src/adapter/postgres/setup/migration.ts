@@ -150,7 +150,7 @@ export async function prepareSchema(
     if (!isCurrent(present)) {
       if (present?.codec) checkCodec(schema, codec, present.codec)
       if (!mayChange) throw unprepared(schema, present)
-      const text = `SET LOCAL statement_timeout = 0; ${upgradeOf(VERSIONS, { schema, codec, patienceMs: LOCKING_MS })}`
+      const text = `SET LOCAL statement_timeout = 0; ${upgradeOf(VERSIONS, { schema, codec, timeoutMs: LOCKING_MS })}`
       await checkWritable(database, signal, false)
       await database.run({ text, isWrite: false, answerMs: Number.POSITIVE_INFINITY }, [], signal)
       present = await versionOf(database, signal)

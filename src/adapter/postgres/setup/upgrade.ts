@@ -49,14 +49,14 @@ interface Upgrade {
   readonly schema: string
   readonly codec: string
   /** How long the statement tries to lock the tables. */
-  readonly patienceMs: Millis
+  readonly timeoutMs: Millis
 }
 
 /**
  * One statement, so that it changes everything or nothing, and holds no lock while a program is slow. It restores the
  * settings, because it may be part of the transaction of a migration tool.
  */
-export function upgradeOf(versions: readonly string[], { schema, codec, patienceMs }: Upgrade): string {
+export function upgradeOf(versions: readonly string[], { schema, codec, timeoutMs }: Upgrade): string {
   const changes = versions.map((change, at) => `IF present <= ${at} THEN EXECUTE $change$${change}$change$; END IF;`)
   const locked = versions.map((change, at) => {
     const tables = new Set(Array.from(change.matchAll(LOCKING), ([, table, indexed]) => table ?? indexed))
@@ -81,7 +81,7 @@ IF NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = '${schema}') THEN CREATE
 IF EXISTS (SELECT FROM pg_tables WHERE schemaname = '${schema}' AND tablename = 'about') THEN
   SELECT version INTO present FROM @.about;
 END IF;
-deadline := clock_timestamp() + interval '${patienceMs} ms';
+deadline := clock_timestamp() + interval '${timeoutMs} ms';
 needed := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = '"${schema}"'::regnamespace AND relkind = 'r' AND present > 0
   AND (${locked.join('\n    OR ')}) ORDER BY oid);
 ${LOCK_ALL}

@@ -20,7 +20,7 @@ import { fullError, lostError, unsentError, Wire } from './wire.ts'
  * How long signals wait for a program that this one has not seen yet: a reference to an actor may arrive before the
  * news that the actor's program has joined.
  */
-const PATIENCE_MS: Millis = 2000
+const CLOSE_AFTER_MS: Millis = 2000
 
 /** Stands for an actor that has ended, and whose type this program no longer knows. */
 const FORGOTTEN = { type: 'an actor' }
@@ -48,7 +48,7 @@ export class Connection implements Carrier {
   /** Forgets the numbers of processes to which nothing refers any more. */
   readonly #unused: FinalizationRegistry<number>
   /** Closes the connection if the program does not join in time. */
-  #patience: Timer | undefined
+  #closeTimer: Timer | undefined
   #mayWait: boolean
 
   constructor(program: string, ports: ConnectionPorts, absence: 'noconnection' | 'noproc' = 'noconnection') {
@@ -70,16 +70,16 @@ export class Connection implements Carrier {
 
   /** Called when the other program has joined. Sends the signals that wait for it. */
   open(peer: Peer): void {
-    this.#patience?.cancel()
-    this.#patience = undefined
+    this.#closeTimer?.cancel()
+    this.#closeTimer = undefined
     this.#mayWait = false
     this.wire.open(peer)
   }
 
   /** Called when the other program has left. */
   close(reason: ExitReason = this.absence): void {
-    this.#patience?.cancel()
-    this.#patience = undefined
+    this.#closeTimer?.cancel()
+    this.#closeTimer = undefined
     this.#mayWait = false
     this.wire.lost(reason)
     this.links.lost(reason)
@@ -245,7 +245,7 @@ export class Connection implements Carrier {
   }
 
   #tidy(): void {
-    if (!this.wire.isOpen && this.#patience === undefined && this.#processes.size === 0) this.#ports.unused(this)
+    if (!this.wire.isOpen && this.#closeTimer === undefined && this.#processes.size === 0) this.#ports.unused(this)
   }
 
   #value(reader: ByteReader): unknown {
@@ -255,7 +255,7 @@ export class Connection implements Carrier {
   canSend(): boolean {
     if (this.wire.isOpen) return true
     if (!this.#mayWait) return false
-    this.#patience ??= atDeadline(this.world, this.world.clock.now() + PATIENCE_MS, () => this.close())
+    this.#closeTimer ??= atDeadline(this.world, this.world.clock.now() + CLOSE_AFTER_MS, () => this.close())
     return true
   }
 }

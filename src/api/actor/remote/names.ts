@@ -21,7 +21,7 @@ const TTL_MS: Millis = 5000
  * How long to wait for a name whose holder has ended, before looking at the holder again. The time doubles with each
  * attempt, because a slow cluster may need longer to answer.
  */
-const PATIENCE: Pauses = { firstMs: 1000, longestMs: Number.POSITIVE_INFINITY }
+const TIMEOUTS: Pauses = { firstMs: 1000, longestMs: Number.POSITIVE_INFINITY }
 const PREFIX = 'troupe/actor/'
 
 export class GlobalNames {
@@ -82,7 +82,7 @@ export class GlobalNames {
   async #acquire(name: string, actor: ActorRef, signal: AbortSignal): Promise<Lock> {
     for (let attempt = 0; ; attempt++) {
       try {
-        const wait = attempt === 0 ? { wait: false } : { timeout: pauseLength(PATIENCE, attempt - 1) }
+        const wait = attempt === 0 ? { wait: false } : { timeout: pauseLength(TIMEOUTS, attempt - 1) }
         return await acquireLock(this.#parts, name, { ...wait, ttl: TTL_MS, value: actor, signal }, true)
       } catch (error) {
         if (!isTroupeError(error, 'LOCKED', 'TIMEOUT')) throw error

@@ -14,7 +14,7 @@ import type { ActorPeers } from './peers.ts'
 import type { Questions } from './signal.ts'
 
 /** How long to wait for the answer of a program. After that, the program counts as silent. */
-const PATIENCE_MS: Millis = 2000
+const TIMEOUT_MS: Millis = 2000
 
 export class ActorSurvey {
   readonly #program: Program
@@ -64,7 +64,7 @@ export class ActorSurvey {
     checkCall(what, options, CALL_OPTIONS)
     const world = this.#program
     await within(this.#programs.join(), `\`${what}\``, endOfCall(world, options), world)
-    const timeout = Math.min(PATIENCE_MS, options.timeout ?? PATIENCE_MS)
+    const timeout = Math.min(TIMEOUT_MS, options.timeout ?? TIMEOUT_MS)
     const asked = this.#programs.all.map(async ({ id }) => {
       const answer = this.#programs.ask(id, question, timeout)
       return answer.then(

@@ -125,8 +125,8 @@ export class MapCache {
       const lease = this.#leases.get(found.receipt.shard)
       if (lease === undefined || begun.tick > lease.since) return found
       const left = begun.askedAt + (options.timeout ?? DEFAULT_TIMEOUT_MS) - this.#ports.clock.now()
-      const patience = Math.min(left / 2, OPENING_MS)
-      return (await waitAtMost(this.#ports, patience, this.#fillUnder(lease, miss), options.signal)) ?? found
+      const timeout = Math.min(left / 2, OPENING_MS)
+      return (await waitAtMost(this.#ports, timeout, this.#fillUnder(lease, miss), options.signal)) ?? found
     } finally {
       this.#loads--
       this.#reportUnused()

@@ -12,7 +12,7 @@ import type { Fence, Hold, Locks } from '../../../contract/contract.ts'
 /** How long the lock stays after its last use, at least. It is also its ttl. */
 const IDLE_MS: Millis = 10_000
 /** A computation goes on without the lock if that takes longer. */
-const PATIENCE_MS: Millis = 500
+const LOCK_TIMEOUT_MS: Millis = 500
 
 interface ClaimantPorts extends TimePorts {
   readonly driver: { readonly name: string; readonly locks: Locks }
@@ -44,13 +44,13 @@ export class Claimant {
 
   /** Whether the program with this lock has certainly lost it. */
   async hasEnded({ name, token }: Fence): Promise<boolean> {
-    return !(await this.#ports.driver.locks.verify(name, token, { timeout: PATIENCE_MS }).catch(() => true))
+    return !(await this.#ports.driver.locks.verify(name, token, { timeout: LOCK_TIMEOUT_MS }).catch(() => true))
   }
 
   async #acquire(): Promise<Hold | undefined> {
     const { driver, random, codec } = this.#ports
     const mutex = { permits: 1, of: 1, lockDelay: 0, wait: false, value: codec.encode(null) }
-    const options = { ...mutex, ttl: IDLE_MS, isTied: true, timeout: PATIENCE_MS }
+    const options = { ...mutex, ttl: IDLE_MS, isTied: true, timeout: LOCK_TIMEOUT_MS }
     const hold = await driver.locks.acquire(`troupe/remember/${randomId(random)}`, options).catch(() => undefined)
     const stop = repeat(this.#ports, IDLE_MS, async () => {
       if (!this.#isUsed || hold?.lost.aborted !== false) {

@@ -22,9 +22,9 @@ import { mapOfKind } from './map-kind.ts'
 export const HASH_PLACEMENT = '+hash'
 const SHARDINGS = [HASH_PLACEMENT, HASH_RANGE_PLACEMENT, RANGE_PLACEMENT, DIRECTORY_PLACEMENT]
 /** How long to wait for each shard's nearest replica. A call on one key does not need the other shards. */
-const PATIENCE_MS: Millis = 2000
+const SHARD_TIMEOUT_MS: Millis = 2000
 /** How long to wait for the list of maps and for the catalogue, before a call goes on without them. */
-const LIST_PATIENCE_MS: Millis = 5000
+const LIST_TIMEOUT_MS: Millis = 5000
 
 export interface MapLister extends MapOpener {
   readonly cluster: { maps(options: CallOptions): Promise<readonly MapIdentity[]> }
@@ -60,7 +60,7 @@ export async function mapsMeant(lister: MapLister, given: GivenMap, options: Cal
   const named = { maps: [plain], needsFullName: false }
   if (placement !== undefined || plain.kind !== 'strong' || (await hasKeys(lister, plain, options))) return named
   try {
-    const maps = await namesakesMeant(lister, given, impatient(options, LIST_PATIENCE_MS))
+    const maps = await namesakesMeant(lister, given, withTimeout(options, LIST_TIMEOUT_MS))
     return maps.length === 0 ? named : { maps, needsFullName: given.isCleared === true }
   } catch (error) {
     if (!isTroupeError(error)) throw error
@@ -99,8 +99,8 @@ export async function withLifetime(
 ): Promise<KnownMap> {
   if (map.kind === 'paxos') return map
   try {
-    const patience = map.kind === 'eventual' ? PATIENCE_MS : LIST_PATIENCE_MS
-    const known = await definedMaps(opener, map.name, needsTtl ? options : impatient(options, patience))
+    const timeout = map.kind === 'eventual' ? SHARD_TIMEOUT_MS : LIST_TIMEOUT_MS
+    const known = await definedMaps(opener, map.name, needsTtl ? options : withTimeout(options, timeout))
     return known.find((one) => isSameMap(one, map)) ?? map
   } catch (error) {
     if (!needsTtl && isTroupeError(error, 'NO_QUORUM', 'TIMEOUT', 'DATA_DAMAGED')) return map
@@ -111,8 +111,8 @@ export async function withLifetime(
   }
 }
 
-function impatient(options: CallOptions, patience: Millis): CallOptions {
-  return { ...options, timeout: Math.min(patience, options.timeout ?? patience) }
+function withTimeout(options: CallOptions, timeout: Millis): CallOptions {
+  return { ...options, timeout: Math.min(timeout, options.timeout ?? timeout) }
 }
 
 function definedMaps(opener: MapOpener, name: string, options: CallOptions): Promise<readonly KnownMap[]> {
@@ -125,7 +125,7 @@ async function mapsOf(opener: MapOpener, key: string, options: ReadOptions): Pro
 
 /** Asks the nearest replicas, which need no majority. False can also mean that they have not answered. */
 async function hasKeys(opener: MapOpener, map: MapIdentity, options: CallOptions): Promise<boolean> {
-  const first = { ...impatient(options, PATIENCE_MS), limit: 1, read: 'local', onMissing: (): void => {} }
+  const first = { ...withTimeout(options, SHARD_TIMEOUT_MS), limit: 1, read: 'local', onMissing: (): void => {} }
   try {
     for await (const _ of mapOfKind(opener, map).scan(first)) return true
   } catch (error) {

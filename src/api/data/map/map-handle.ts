@@ -537,7 +537,7 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
         )
       // Without a schema, Input and Value are one type, which only the definition's signature knows.
       const use = (valid: unknown): Changed<Value> => ({ value: valid as Value, bytes: this.#encode(key, valid) })
-      return await this.#patiently(this.#checked(key, value, use), end)
+      return await this.#inTime(this.#checked(key, value, use), end)
     } finally {
       timer?.cancel()
     }
@@ -595,10 +595,10 @@ export class MapHandle<Value, Input> implements TroupeMap<Value, Input> {
   #read(key: string, bytes: Uint8Array, end: CallEnd): Value | Promise<Value> {
     const value = this.#codec.decode(bytes)
     if (this.#schema === undefined) return value as Value
-    return this.#patiently(validate(this.#schema, value, `the stored value of '${key}'`), end)
+    return this.#inTime(validate(this.#schema, value, `the stored value of '${key}'`), end)
   }
 
-  #patiently<Valid>(valid: Valid | Promise<Valid>, end: CallEnd): Valid | Promise<Valid> {
+  #inTime<Valid>(valid: Valid | Promise<Valid>, end: CallEnd): Valid | Promise<Valid> {
     if (!(valid instanceof Promise)) return valid
     const what = `the schema of '${this.name}'`
     const ended = within(valid, what, end, this.#parts)

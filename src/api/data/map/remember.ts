@@ -21,7 +21,7 @@ const CLAIMS = 'troupe/remember'
 const CLAIM_MS: Millis = 5000
 const RENEWAL_MS: Millis = CLAIM_MS / 4
 /** A computation that takes longer may hang. Once its first caller has left, it no longer holds up the next one. */
-const PATIENCE_MS: Millis = 60_000
+const HUNG_AFTER_MS: Millis = 60_000
 /** For so long, such a computation still renews its guard, so that it can store its result. */
 const LONGEST_MS: Millis = 600_000
 /** How long a computation may block the event loop, at least, until its result is not stored. */
@@ -231,7 +231,7 @@ class Computation {
     const stop = repeat(this.#ports, RENEWAL_MS, async () => {
       held = held?.then(renew)
       await Promise.allSettled([held, guardOf(this.#ports, this.#call), this.#ports.claimant?.lock()])
-      if (exceeds(PATIENCE_MS)) {
+      if (exceeds(HUNG_AFTER_MS)) {
         overdue()
         releaseClaim()
       }

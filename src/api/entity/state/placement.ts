@@ -9,7 +9,7 @@ import { placeOf } from '../../data/name.ts'
 import type { EntityDefinition } from '../definition/entity.ts'
 
 /** How long the first new entity of a definition waits for shards that it does not need otherwise. */
-const PATIENCE_MS: Millis = 1000
+const TIMEOUT_MS: Millis = 1000
 const ALL_KEYS = { from: '', until: '' }
 
 export class PlacementCheck {
@@ -50,7 +50,7 @@ export class PlacementCheck {
     const { map } = this.#definition
     const plain = shortName(map)
     if (await this.#hasKeys(map)) return [map]
-    const listed = await this.#maps.list?.({ timeout: PATIENCE_MS, enough: 1 }).catch((error: unknown) => {
+    const listed = await this.#maps.list?.({ timeout: TIMEOUT_MS, enough: 1 }).catch((error: unknown) => {
       if (!isTroupeError(error) || error.code === 'CLOSED') throw error
     })
     if (listed !== undefined) return listed.map(({ name }) => name).filter((name) => shortName(name) === plain)
@@ -60,7 +60,7 @@ export class PlacementCheck {
 
   /** Asks the nearest replicas, which need no majority. */
   async #hasKeys(map: string): Promise<boolean> {
-    const first = { read: 'local', timeout: PATIENCE_MS, reverse: false, limit: 1, onMissing: (): void => {} } as const
+    const first = { read: 'local', timeout: TIMEOUT_MS, reverse: false, limit: 1, onMissing: (): void => {} } as const
     try {
       for await (const _ of this.#maps.scan(map, ALL_KEYS, first)) return true
     } catch (error) {

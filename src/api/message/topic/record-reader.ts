@@ -12,7 +12,7 @@ import type { MessageParts } from '../parts.ts'
 import type { TopicRecord, TopicSubscribeOptions } from '../topic.ts'
 
 /** How long a schema that throws is tried again, since it may depend on a service that is out of reach. */
-const PATIENCE_MS: Millis = 30_000
+const SCHEMA_RETRY_MS: Millis = 30_000
 const PAUSES: Pauses = { firstMs: 100, longestMs: 5000 }
 /** The least time between two warnings about skipped records. */
 const WARNING_MS: Millis = 10_000
@@ -124,7 +124,7 @@ export class RecordReader<Value> {
   async #retry(record: ReadRecord, failure: unknown): Promise<Read<Value>> {
     const { clock, ending, random } = this.#parts
     const { signal } = this.#options
-    const until = clock.now() + PATIENCE_MS
+    const until = clock.now() + SCHEMA_RETRY_MS
     let error = failure
     const backoff = new Backoff(PAUSES, random)
     for (;;) {

@@ -19,7 +19,7 @@ import { postpone, settleReliably } from '../settlement.ts'
  * How long a message that does not fit the schema goes back to the queue before it becomes a dead letter. Meanwhile a
  * process with a newer schema can take it.
  */
-const PATIENCE_MS: Millis = 30_000
+const SCHEMA_RETRY_MS: Millis = 30_000
 /** A message that fails the schema comes again after half the time since its first failure, within these bounds. */
 const SHORTEST_PAUSE_MS: Millis = 200
 const LONGEST_PAUSE_MS: Millis = 2000
@@ -95,7 +95,7 @@ export class MessageReader<Value, Input> {
     const since = known?.attempt === delivered.attempt ? known.since : now
     const record = this.#rejected === undefined ? encodeFailure(error) : asReported(encodeFailure(error))
     const pause = Math.min(LONGEST_PAUSE_MS, Math.max(SHORTEST_PAUSE_MS, (now - since) / 2))
-    if (now - since < PATIENCE_MS && (await postpone(this.#parts, delivered, pause, record))) {
+    if (now - since < SCHEMA_RETRY_MS && (await postpone(this.#parts, delivered, pause, record))) {
       this.#remember(delivered, since)
       return
     }

@@ -97,13 +97,13 @@ export class Marks {
     const { other = this.#mark.other, ...changed } = change
     const note = JSON.stringify({ ...this.note, sums: undefined, ...changed, run: this.#run })
     const next = { state, step: Math.max(this.#mark.step, this.#floor) + 1, other: other.slice(0, 64), note }
-    await migrationOf(this.#side).mark(this.#subjects, next, this.#patient)
+    await migrationOf(this.#side).mark(this.#subjects, next, this.#longCall)
     this.#mark = next
   }
 
   /** Sets the present mark again, because a run that died may have given it to only some shards. */
   async repeat(): Promise<void> {
-    if (this.#mark.step > 0) await migrationOf(this.#side).mark(this.#subjects, this.#mark, this.#patient)
+    if (this.#mark.step > 0) await migrationOf(this.#side).mark(this.#subjects, this.#mark, this.#longCall)
   }
 
   /** Rejects with `FENCED` if another run has taken over, or moves the whole engine. Resolves with the present marks. */
@@ -136,15 +136,15 @@ export class Marks {
     const { queueAdmin } = this.#side.driver
     await this.set('open', change)
     if (paused === undefined) return
-    const queues = (await queueAdmin.queues(this.#patient)).map(({ name }) => name)
+    const queues = (await queueAdmin.queues(this.#longCall)).map(({ name }) => name)
     const resumed = queues.filter((name) => this.#covers(name) && !paused.includes(name))
-    await allEnded(resumed.map((name) => this.#pause(name, false, this.#patient)))
+    await allEnded(resumed.map((name) => this.#pause(name, false, this.#longCall)))
     await this.set('open', { paused: undefined })
   }
 
   /** Reopens the data after a failure of this run, unless another run has taken over or the data has moved. */
   async retreat(): Promise<void> {
-    const present = await Marks.read(this.#side, this.#subjects, { ...this.#ports, call: this.#patient })
+    const present = await Marks.read(this.#side, this.#subjects, { ...this.#ports, call: this.#longCall })
     if (present.note.run === this.#run && present.mark.state !== 'moved') await present.reopen()
   }
 
@@ -155,7 +155,7 @@ export class Marks {
   }
 
   /** An interruption must not end a change of marks, which would leave the programs barred. */
-  get #patient(): CallOptions {
+  get #longCall(): CallOptions {
     const { signal: _signal, ...call } = this.#ports.call
     return call
   }

@@ -29,7 +29,7 @@ import { type Posted, PostedCommands } from './posted.ts'
  * How long a command waits for the owner of its run, and how long it then tries without one. Both times double, because
  * in a slow cluster no short try succeeds.
  */
-const PATIENCE: Pauses = { firstMs: 2000, longestMs: 32_000 }
+const TIMEOUTS: Pauses = { firstMs: 2000, longestMs: 32_000 }
 /** How long a wait for the end of a run stays with the owner before it reads the run itself. */
 const WAIT_MS: Millis = 30_000
 /** The pause between such reads while no program executes the workflow. */
@@ -139,8 +139,8 @@ export class Commander {
     signal?.throwIfAborted()
     this.#parts.closed.throwIfAborted()
     for (let round = 0; ; round++) {
-      const patience = pauseLength(PATIENCE, Math.floor(round / 2))
-      const call = { timeout: Math.max(1, Math.min(patience, deadline - clock.now())), ...(signal && { signal }) }
+      const waitMs = pauseLength(TIMEOUTS, Math.floor(round / 2))
+      const call = { timeout: Math.max(1, Math.min(waitMs, deadline - clock.now())), ...(signal && { signal }) }
       const isDirect = !isForOwner && (round % 2 === 1 || this.programs === 0)
       try {
         return await (isDirect ? this.#write(id, command, call) : this.tellOwner(id, command, call))

@@ -17,19 +17,19 @@ export async function* readStream(
   options: Pick<CallOptions, 'signal'>,
 ): AsyncGenerator<RunStreamEntry> {
   const { store } = commander
-  const patiently = <Result>(read: () => Promise<Result>): Promise<Result> =>
+  const retrying = <Result>(read: () => Promise<Result>): Promise<Result> =>
     read().catch(async (error: unknown) => {
       if (!isTransient(error)) throw error
       await pause(store.parts, AGAIN_MS, options.signal)
-      return patiently(read)
+      return retrying(read)
     })
   for (let [offset, page] = [from, 0]; ; await commander.awaitEntry(id, offset, options)) {
-    const head = await patiently(() => commander.headOf(id, options))
+    const head = await retrying(() => commander.headOf(id, options))
     if (head === undefined) throw notFound(store.nameOf(id))
     const { stream } = head
     if (stream !== undefined && offset < stream.length) {
       const read = (number: number): Promise<HistoryRecord[]> =>
-        patiently(() => store.readPage(id, stream, number, options))
+        retrying(() => store.readPage(id, stream, number, options))
       if (offset === from && from > 0) page = await pageWith(offset, stream.pages, read)
       for (; page <= stream.pages; page++)
         yield* (await read(page))

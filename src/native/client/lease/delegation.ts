@@ -1,11 +1,11 @@
-/** Carries out a delegation, in the deputy's thread and over its own connections. */
+/** Carries out a delegation, in the renewer's thread and over its own connections. */
 
 import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { encodeLease } from '../../format/command/lease.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { anyNodeVerb, requestVerb } from '../route/body.ts'
-import type { Delegation, Renewals, Renewed } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
+import type { Delegation, Renewals, Renewed } from '../route/renewer.ts'
 import type { Router } from '../route/router.ts'
 
 /** Extends a lease. The answer lists the lease if it does not exist any more. */
@@ -23,7 +23,7 @@ export function runDelegation(router: Router, { renewed, ttl, pauseLimit }: Dele
   const { clock, scheduler } = router
   const renew = async (now: number): Promise<void> => {
     const exists = await router.submit(renewalOf(renewed), { timeout: ttl })
-    if (exists) renewals.deputyAt = Math.max(renewals.deputyAt, now)
+    if (exists) renewals.renewerSentAt = Math.max(renewals.renewerSentAt, now)
   }
   const look = (): void => {
     if (renewals.isEnded || router.isClosed) return

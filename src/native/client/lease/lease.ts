@@ -111,7 +111,7 @@ export class NativeLeases implements LeaseFacet {
     const call = callOf(options)
     await this.#router.whenReady(call)
     const { permits, of, wait, value, lockDelay, ttl, pauseLimit } = options
-    if (pauseLimit !== undefined) await this.#router.options.deputy?.ready()
+    if (pauseLimit !== undefined) await this.#router.options.renewer?.ready()
     const { clock } = this.#router
     const begun = clock.now()
     const { lease, granted } = SessionLease.begin(this.#router, this.#shardOf(name), known.ttlFor(ttl), call)

@@ -8,8 +8,8 @@ import { encodeGrant, encodeLease, encodeTie, LEASE_COMMAND } from '../../format
 import { STRICT_LEVEL } from '../../format/command/level.ts'
 import { OPERATION } from '../../format/wire/request.ts'
 import { commandVerb, type Done } from '../route/body.ts'
-import type { Renewals } from '../route/deputy.ts'
 import { Operation, type Verb } from '../route/operation.ts'
+import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream } from '../stream/shard-stream.ts'
 import { KEEP_ALIVE } from './delegation.ts'
@@ -35,7 +35,7 @@ export class SessionLease implements Subscriber {
   readonly ttl: Millis
   readonly #router: Router
   readonly #controller = new AbortController()
-  /** When the last answered keep-alive was sent, by this thread or by the deputy. */
+  /** When the last answered keep-alive was sent, by this thread or by the renewer. */
   #renewedAt: Millis
   #renewals: Renewals | undefined
   #timer: Timer | undefined
@@ -98,10 +98,10 @@ export class SessionLease implements Subscriber {
     return { lease, granted }
   }
 
-  /** Lets the deputy renew the lease while the event loop is blocked, for at most `pauseLimit`. */
+  /** Lets the renewer extend the lease while the event loop is blocked, for at most `pauseLimit`. */
   delegate(pauseLimit: Millis): void {
     const delegation = { renewed: { shard: this.shard, lease: this.id }, ttl: this.ttl, pauseLimit }
-    this.#renewals = this.#router.options.deputy?.take(delegation, this.#renewedAt)
+    this.#renewals = this.#router.options.renewer?.take(delegation, this.#renewedAt)
   }
 
   /** Lets the lease end when this program's connection closes. Each keep-alive tries again until the cluster can do that. */
@@ -189,7 +189,7 @@ export class SessionLease implements Subscriber {
 
   #hasRunOut(now: Millis): boolean {
     if (now < this.#validUntil) return false
-    this.#renewedAt = Math.max(this.#renewedAt, this.#renewals?.deputyAt ?? this.#renewedAt)
+    this.#renewedAt = Math.max(this.#renewedAt, this.#renewals?.renewerSentAt ?? this.#renewedAt)
     return now >= this.#validUntil
   }
 

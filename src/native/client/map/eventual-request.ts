@@ -21,7 +21,7 @@ const NO_DOTS: readonly Dot[] = Object.freeze([])
  * again with twice the time.
  */
 const FRESH: Pauses = { firstMs: 500, longestMs: Number.POSITIVE_INFINITY }
-/** How long after the first write of a wave others may join it. They have that much less time. */
+/** How long after the first write of a pipeline others may join it. They have that much less time. */
 const JOIN_MS: Millis = 100
 
 /** The times that the nodes have told a program. */
@@ -59,7 +59,7 @@ export class NodeTimes {
 
 export class WriteRequest implements LazyRequest {
   /**
-   * The writes of a wave have the same limit. So after a late write, all later ones are late too, and keep their order.
+   * The writes of a pipeline have the same limit. So after a late write, all later ones are late too, and keep their order.
    */
   until: Stamp = 0
   #sentAt: Millis = 0

@@ -119,7 +119,7 @@ export async function markMap(
     await markIn(parts.map(({ shard }) => shard))
     await Promise.all(parts.map((part) => checkOwner(router, part, options)))
   })
-  // Only the hash shards know the leases of the keys, once the range shards have done their errands.
+  // Only the hash shards know the leases of the keys, once the range shards have done their follow-ups.
   if (mark.state === 'frozen') await markIn(router.shards)
 }
 

@@ -76,7 +76,7 @@ export class RegisterWrite implements LazyRequest {
   readonly #call: WriteCall
   readonly #deadline: Millis
   readonly #known: KnownRounds
-  /** The writes of a wave have the same rounds. So after a late write, all later ones are late too. */
+  /** The writes of a pipeline have the same rounds. So after a late write, all later ones are late too. */
   #rounds: Rounds | undefined
   #repeats = 0
 
@@ -98,7 +98,7 @@ export class RegisterWrite implements LazyRequest {
   follow(earlier: LazyRequest | undefined): boolean {
     if (!(earlier instanceof RegisterWrite)) return false
     const rounds = earlier.#rounds
-    // A wave without rounds ends when the level has risen.
+    // A pipeline without rounds ends when the level has risen.
     if (rounds === undefined ? this.#known.next(0) !== undefined : !this.#known.hasRoom(rounds)) return false
     this.#rounds = rounds
     return true

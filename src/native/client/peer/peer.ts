@@ -21,7 +21,7 @@ export class NativePeer implements Peer {
   /** The number by which the node knows the peer; undefined while there is no route. */
   route: number | undefined
   /** Ends the session if no new route comes in time. */
-  patience: Timer | undefined
+  dropTimer: Timer | undefined
   /** The peer's last greeting in this session. Programs before version 0.3.0 send none. */
   greeting: Greeting | undefined
   readonly #session: number
@@ -67,8 +67,8 @@ export class NativePeer implements Peer {
    * @param home see {@link Greeting.home}
    */
   connect(route: number, home: string): void {
-    this.patience?.cancel()
-    this.patience = undefined
+    this.dropTimer?.cancel()
+    this.dropTimer = undefined
     this.route = route
     this.#confirm({ session: this.#session, other: this.greeting?.session ?? 0, from: this.#confirmed, home })
     const reader = new ByteReader(this.#unconfirmed.bytes, 0, this.#unconfirmed.length)

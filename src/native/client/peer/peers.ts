@@ -19,7 +19,7 @@ import {
   writeHead,
 } from '../../format/wire/program.ts'
 import { NO_SHARD, OPERATION } from '../../format/wire/request.ts'
-import type { Renewals } from '../route/deputy.ts'
+import type { Renewals } from '../route/renewer.ts'
 import type { Router, Subscriber } from '../route/router.ts'
 import { ShardStream, type StreamHandler } from '../stream/shard-stream.ts'
 import { NativePeer } from './peer.ts'
@@ -89,7 +89,7 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
     const { pauseLimit } = joining.handler
     if (pauseLimit !== undefined) {
       const delegation = { renewed: { program: this.id }, ttl: SILENCE_MS, pauseLimit }
-      this.#renewals = router.options.deputy?.take(delegation, router.clock.now())
+      this.#renewals = router.options.renewer?.take(delegation, router.clock.now())
     }
     router.subscribers.add(this)
     this.#stream.begin()
@@ -172,13 +172,13 @@ class NativeMembership implements Membership, StreamHandler, Subscriber {
   #await(peer: NativePeer): void {
     this.#routes.delete(peer.route ?? 0)
     peer.route = undefined
-    peer.patience = atDeadline(this.#router, this.#router.clock.now() + SILENCE_MS, () => this.#drop(peer))
+    peer.dropTimer = atDeadline(this.#router, this.#router.clock.now() + SILENCE_MS, () => this.#drop(peer))
   }
 
   #drop(peer: NativePeer): void {
     if (peer.hasLeft) return
     peer.hasLeft = true
-    peer.patience?.cancel()
+    peer.dropTimer?.cancel()
     this.#routes.delete(peer.route ?? 0)
     this.#peers.delete(peer.id)
     if (!this.#isOver) this.#joining.handler.left(peer)

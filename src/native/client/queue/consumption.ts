@@ -88,7 +88,7 @@ export class Consumption implements FeedSource<Delivered> {
   /** Whether credit is distributed again at the end of the turn of the event loop. */
   #isSharing = false
   /** Runs while a node has not confirmed a grant of credit, or asks for credit although it seems to have some. */
-  #patience: Timer | undefined
+  #arrivalTimer: Timer | undefined
   #isEnded = false
   /** Shards that have revoked leases, and whose leaders wait for a sign that this consumer is alive. */
   readonly #unanswered = new Set<ShardConsumer>()
@@ -114,7 +114,7 @@ export class Consumption implements FeedSource<Delivered> {
     this.#isEnded = true
     this.#options.draining?.removeEventListener('abort', this.#drain)
     this.#deadlines.stop()
-    this.#patience?.cancel()
+    this.#arrivalTimer?.cancel()
     return new Promise((resolve) => {
       const { clock, scheduler } = this.#parts.router
       let left = this.#shards.length
@@ -375,8 +375,8 @@ export class Consumption implements FeedSource<Delivered> {
   #askAgain(): void {
     if (this.#isEnded || this.#isDraining) return
     const { clock, scheduler } = this.#parts.router
-    this.#patience ??= scheduler.at(clock.now() + ON_ITS_WAY_MS, () => {
-      this.#patience = undefined
+    this.#arrivalTimer ??= scheduler.at(clock.now() + ON_ITS_WAY_MS, () => {
+      this.#arrivalTimer = undefined
       this.#shareWithin()
       this.#share()
     })

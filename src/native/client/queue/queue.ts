@@ -300,7 +300,7 @@ export class NativeQueues implements Queues, QueueAdmin, Messages, FlowFacet {
   }
 
   async delete(queue: string, options: CallOptions): Promise<number> {
-    const consumers = await this.#consumers({ queue, isPatient: true }, options)
+    const consumers = await this.#consumers({ queue, awaitsConsumers: true }, options)
     const schedules = await this.schedules.count(queue, options)
     checkUnused(`queue '${queue}'`, { consumers: consumers.length, schedules })
     const shards = await this.#router.whenReady(options)

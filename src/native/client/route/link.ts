@@ -100,7 +100,7 @@ export interface LinkPorts extends TimePorts {
   /** All open links, this one included. Another link takes over the operations of a silent one. */
   others(): readonly Link[]
   /** For how many checks a ping may stay without an answer. */
-  patience(): number
+  pingChecks(): number
 }
 
 /** Sends the requests of one turn of the event loop at the end of the turn, or earlier if they fill a frame. */
@@ -360,7 +360,7 @@ export class Link implements Carrier {
     this.#isAsked = true
     this.#isHeard = false
     // A check that is already planned may come too soon for the answer, so one more is allowed.
-    this.#checksLeft = this.#ports.patience() + (this.#check === undefined ? 0 : 1)
+    this.#checksLeft = this.#ports.pingChecks() + (this.#check === undefined ? 0 : 1)
     this.#seal(this.#open(this.#nextId(), OPERATION.ping, NO_SHARD))
     this.#checkLater()
   }

@@ -14,7 +14,7 @@ const DIAL_PAUSES: Pauses = { firstMs: 20, longestMs: 500 }
 /** How long a replaced link is remembered. Another silence in this time means that the network may only be slow. */
 const REMEMBERED_MS: Millis = 300_000
 /** For how many checks of a link a ping may stay without an answer, at most. That is 16 seconds. */
-const MOST_PATIENCE = 32
+const MOST_PING_CHECKS = 32
 
 /** Opens a channel to the engine at an address; rejects when nobody answers there. */
 export type Connect = (address: string) => Promise<Channel>
@@ -27,10 +27,10 @@ interface Dial {
   /** Whether another connection is being opened, because the link is silent. */
   isRenewing: boolean
   /** When a silent link was last replaced, and for how many checks the new link waits for a ping's answer. */
-  renewal: { readonly at: Millis; readonly patience: number } | undefined
+  renewal: { readonly at: Millis; readonly pingChecks: number } | undefined
 }
 
-export interface LinksPorts extends Omit<LinkPorts, 'others' | 'patience'> {
+export interface LinksPorts extends Omit<LinkPorts, 'others' | 'pingChecks'> {
   readonly random: Random
   readonly connect: Connect
   readonly seeds: readonly string[]
@@ -144,8 +144,8 @@ export class Links {
           channel.close()
           return
         }
-        const patience = Math.min(MOST_PATIENCE, 2 * this.#recentPatience(dial)) || 1
-        dial.renewal = { at: this.#ports.clock.now(), patience }
+        const pingChecks = Math.min(MOST_PING_CHECKS, 2 * this.#recentPingChecks(dial)) || 1
+        dial.renewal = { at: this.#ports.clock.now(), pingChecks }
         this.#connected(address, dial, channel)
         silent.close()
       },
@@ -198,14 +198,14 @@ export class Links {
       return
     }
     dial.pause.reset()
-    const patience = (): number => this.#recentPatience(dial) || 1
-    dial.link = new Link(address, channel, { ...this.#ports, others: () => this.#open, patience })
+    const pingChecks = (): number => this.#recentPingChecks(dial) || 1
+    dial.link = new Link(address, channel, { ...this.#ports, others: () => this.#open, pingChecks })
     this.#open = [...this.#open, dial.link]
   }
 
-  /** The patience that the last renewal has set; 0 if there was none lately. */
-  #recentPatience({ renewal }: Dial): number {
-    return renewal !== undefined && this.#ports.clock.now() < renewal.at + REMEMBERED_MS ? renewal.patience : 0
+  /** The limit that the last renewal has set; 0 if there was none lately. */
+  #recentPingChecks({ renewal }: Dial): number {
+    return renewal !== undefined && this.#ports.clock.now() < renewal.at + REMEMBERED_MS ? renewal.pingChecks : 0
   }
 
   #pause(address: string, dial: Dial): void {

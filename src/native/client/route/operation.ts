@@ -130,9 +130,9 @@ export interface LazyRequest {
   /** About how many bytes the request has. */
   readonly length: number
   encode(writer: ByteWriter): void
-  /** Called before the request is sent as the first of a wave; see decision 59. */
+  /** Called before the request is sent as the first of a pipeline; see decision 59. */
   lead(): void
-  /** Joins the wave of an earlier request. Returns false if it is too late for that. */
+  /** Joins the pipeline of an earlier request. Returns false if it is too late for that. */
   follow(earlier: LazyRequest | undefined): boolean
 }
 

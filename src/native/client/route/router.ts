@@ -15,12 +15,12 @@ import type { Reply } from '../../format/wire/request.ts'
 import { isOtherCluster, type ShardOwner, type Topology } from '../../format/wire/topology.ts'
 import { Bodies, type Encode } from './body.ts'
 import type { Bundler } from './bundle.ts'
-import type { Deputy } from './deputy.ts'
 import { closedError, closeError, replacedCluster, unknownOutcome } from './failure.ts'
 import type { Link, LinkHandler } from './link.ts'
 import { type Connect, Links } from './links.ts'
 import { inOrder, Operation, READY, type Verb } from './operation.ts'
 import { OperationMeters } from './operation-meters.ts'
+import type { Renewer } from './renewer.ts'
 import { SendQueue } from './send-queue.ts'
 import { Sessions } from './sessions.ts'
 import type { BundleVerb } from './shard-bundles.ts'
@@ -45,7 +45,7 @@ export interface RouterOptions extends TimePorts {
   /** Aborts with the reason if the engine ends by itself. Calls then reject with this reason. */
   readonly failed?: AbortSignal | undefined
   /** Renews the locks and memberships that have a `pauseLimit`. The driver closes it. */
-  readonly deputy?: Deputy | undefined
+  readonly renewer?: Renewer | undefined
   /** Prints warnings, such as one about changed rules of a queue. */
   readonly warn?: ((message: string) => void) | undefined
   /** Counts the calls of the application. */

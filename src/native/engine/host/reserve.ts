@@ -20,9 +20,9 @@ const ZEROS: Uint8Array = new Uint8Array(64 * 1024)
 /** The part of the base that only a sweep or a start may take. Otherwise nothing could free a log that has the rest. */
 const SWEEP_PART = 3 / 16
 /** The part of the base that each kind of file must leave to the kinds that a node needs more. */
-const LEFT_BY: Readonly<Record<FileKind, number>> = { pieces: SWEEP_PART, snapshots: 1 / 16, log: 1 / 128, charter: 0 }
+const LEFT_BY: Readonly<Record<FileKind, number>> = { pieces: SWEEP_PART, snapshots: 1 / 16, log: 1 / 128, manifest: 0 }
 
-type FileKind = 'pieces' | 'snapshots' | 'log' | 'charter'
+type FileKind = 'pieces' | 'snapshots' | 'log' | 'manifest'
 
 interface Part {
   readonly name: string

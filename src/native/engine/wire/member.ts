@@ -1,4 +1,4 @@
-/** Encodes the members of a cluster: in introductions, in the charter, and in the data of the meta group. */
+/** Encodes the members of a cluster: in introductions, in the manifest, and in the data of the meta group. */
 
 import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../base/identity.ts'

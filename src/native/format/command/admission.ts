@@ -30,7 +30,7 @@ const ENGINES: ReadonlySet<number> = new Set([
   LEASE_COMMAND.leaseExpire,
   LEASE_COMMAND.leaseRemaining,
   LEASE_COMMAND.tie,
-  BINDING_COMMAND.errandsDone,
+  BINDING_COMMAND.followUpsDone,
   SCHEDULE_COMMAND.schedulePlan,
   INTENT_COMMAND.finish,
   INTENT_COMMAND.giveUp,

@@ -297,7 +297,7 @@ export interface ConsumersRequest {
   /** The name of the queue; `''` for all queues: each consumer then comes with its `queue`. */
   readonly queue: string
   /** Whether a new leader waits with its answer until the consumers of the previous leader had time to reconnect. */
-  readonly isPatient?: boolean
+  readonly awaitsConsumers?: boolean
   /** Asks for a page of the messages that consumers hold; the answer is a JSON array of {@link HeldFacts}. */
   readonly held?: HeldPage
 }
@@ -318,13 +318,13 @@ export interface HeldFacts {
 
 export function writeConsumersRequest(writer: ByteWriter, request: ConsumersRequest): void {
   writer.text(request.queue)
-  writer.u8(request.held !== undefined ? ASKS_HELD : request.isPatient === true ? ASKS_PATIENTLY : 0)
+  writer.u8(request.held !== undefined ? ASKS_HELD : request.awaitsConsumers === true ? AWAITS_CONSUMERS : 0)
   if (request.held === undefined) return
   writer.u53(request.held.after)
   writer.u32(request.held.limit)
 }
 
-const ASKS_PATIENTLY = 1
+const AWAITS_CONSUMERS = 1
 const ASKS_HELD = 2
 
 /**
@@ -335,7 +335,7 @@ export function readConsumersRequest(reader: ByteReader): ConsumersRequest {
   const queue = reader.text()
   const how = reader.remaining === 0 ? 0 : reader.u8()
   if (how === ASKS_HELD) return { queue, held: { after: reader.u53(), limit: reader.u32() } }
-  return { queue, isPatient: how === ASKS_PATIENTLY }
+  return { queue, awaitsConsumers: how === AWAITS_CONSUMERS }
 }
 
 /** Whether the bytes of a request with this operation are a machine command. */

@@ -166,8 +166,8 @@ export const OPERATION = {
    * beside the asked node (u8). It has one empty event.
    */
   presence: 40,
-  /** Tells the other replicas what a leader knew when it stepped down; see `native/format/wire/bequest.ts`. */
-  bequest: 41,
+  /** Tells the other replicas what a leader knew when it stepped down; see `native/format/wire/handover-note.ts`. */
+  handoverNote: 41,
   /** Tells a leader that the program of these intents and reservations has ended: their ids (u53 each). */
   orphans: 45,
 } as const

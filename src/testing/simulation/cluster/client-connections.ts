@@ -5,7 +5,7 @@ import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { runDelegation } from '../../../native/client/lease/delegation.ts'
-import type { Delegation, Deputy, Renewals } from '../../../native/client/route/deputy.ts'
+import type { Delegation, Renewals, Renewer } from '../../../native/client/route/renewer.ts'
 import { Router, type RouterOptions } from '../../../native/client/route/router.ts'
 import type { Channel } from '../../../native/format/wire/channel.ts'
 import { connectChannels, type SimulatedChannel } from '../world/client-channel.ts'
@@ -71,8 +71,8 @@ export class ClientConnections {
   }
 }
 
-/** The deputy of a simulated program: another thread of its computer, which starts when it is first needed. */
-export class SimulatedDeputy implements Deputy {
+/** The renewer of a simulated program: another thread of its computer, which starts when it is first needed. */
+export class SimulatedRenewer implements Renewer {
   readonly #computer: Computer
   readonly #wayOf: (thread: Computer) => RouterOptions
   #router: Router | undefined
@@ -87,7 +87,12 @@ export class SimulatedDeputy implements Deputy {
   }
 
   take(delegation: Delegation, sentAt: Millis): Renewals {
-    const renewals = { sentAt, answeredAt: this.#computer.now(), deputyAt: Number.NEGATIVE_INFINITY, isEnded: false }
+    const renewals = {
+      sentAt,
+      answeredAt: this.#computer.now(),
+      renewerSentAt: Number.NEGATIVE_INFINITY,
+      isEnded: false,
+    }
     runDelegation(this.#started(), delegation, renewals)
     return renewals
   }
@@ -97,7 +102,7 @@ export class SimulatedDeputy implements Deputy {
   }
 
   #started(): Router {
-    this.#router ??= new Router(this.#wayOf(this.#computer.startThread('deputy')))
+    this.#router ??= new Router(this.#wayOf(this.#computer.startThread('renewer')))
     return this.#router
   }
 }

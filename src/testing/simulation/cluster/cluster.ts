@@ -28,7 +28,7 @@ import { SimulatedNetwork } from '../world/network.ts'
 import type { Scenario } from '../world/scenario.ts'
 import type { OpenStorage, Storage } from '../world/storage.ts'
 import { Trace } from '../world/trace.ts'
-import { ClientConnections, SimulatedDeputy } from './client-connections.ts'
+import { ClientConnections, SimulatedRenewer } from './client-connections.ts'
 import { askMembers, changeVoters, isKnownTo, replaceMember } from './operator.ts'
 import { Roster } from './roster.ts'
 import { addressOf, directoryOf, EAGER_BALANCE, recoverSite, resourcesOf, type Site, settingsOf } from './site.ts'
@@ -169,7 +169,7 @@ export class SimulatedCluster implements Victim {
     })
     return nativeDriver({
       ...wayOf(computer),
-      deputy: new SimulatedDeputy(computer, wayOf),
+      renewer: new SimulatedRenewer(computer, wayOf),
       sizes,
       notes,
       ...(this.meters && { meters: this.meters }),

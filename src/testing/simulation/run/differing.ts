@@ -421,25 +421,25 @@ class Side {
 
 /** Records the contents of all maps, queues and topics, all schedules and all locks. */
 async function contentsOf(actor: Actor, tell: (what: string, found: unknown) => void): Promise<void> {
-  const { troupe, patience } = actor
+  const { troupe, timeLimit } = actor
   const { maps, queues, topics } = EVERYTHING
   const look = async (what: string, read: () => Promise<unknown>): Promise<void> => {
     tell(what, await read().catch((error: unknown) => error))
   }
-  await look('schedules', () => troupe.schedules.list(patience))
-  await look('locks', () => troupe.cluster.locks(patience))
+  await look('schedules', () => troupe.schedules.list(timeLimit))
+  await look('locks', () => troupe.cluster.locks(timeLimit))
   for (const map of maps) await look(map.name, () => actor.all(troupe.map(map).scan()))
   for (const definition of queues) {
     const queue = troupe.queue(definition)
-    await look(queue.name, () => queue.stats(patience))
+    await look(queue.name, () => queue.stats(timeLimit))
     for (const state of ['waiting', 'delayed', 'dead'] as const) {
       await look(`${queue.name}, ${state}`, () => actor.all(queue.peek({ state })))
     }
   }
   for (const definition of topics) {
     const topic = troupe.topic(definition)
-    await look(`${topic.name}, groups`, () => topic.groups(patience))
-    await look(`${topic.name}, partitions`, () => topic.partitions(patience))
+    await look(`${topic.name}, groups`, () => topic.groups(timeLimit))
+    await look(`${topic.name}, partitions`, () => topic.partitions(timeLimit))
   }
 }
 

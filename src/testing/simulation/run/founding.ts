@@ -69,22 +69,22 @@ class FoundingFaults {
     this.#random = random
   }
 
-  /** Starts the nodes in one or two waves, and draws the faults. */
+  /** Starts the nodes in one or two batches, and draws the faults. */
   plan(): void {
     const { queue, nodes } = this.#cluster
     const random = this.#random
     const spreadMs = [1, 300, 3000][random.below(3)] ?? 0
-    const secondWave = random.next() < 0.3 ? 0 : random.next() * (FAULTY_MS / 2)
+    const secondBatch = random.next() < 0.3 ? 0 : random.next() * (FAULTY_MS / 2)
     for (const node of nodes) {
-      queue.at((random.next() < 0.5 ? 0 : secondWave) + random.next() * spreadMs, () => {
+      queue.at((random.next() < 0.5 ? 0 : secondBatch) + random.next() * spreadMs, () => {
         this.#started.add(node)
         this.#cluster.restart(node)
       })
     }
     for (let left = random.below(16); left > 0; left--) {
-      // Half of the faults happen shortly before a wave or during it.
-      const atWave = (random.next() < 0.3 ? 0 : secondWave) + (random.next() - 0.3) * 1000
-      queue.at(Math.max(0, random.next() < 0.5 ? atWave : random.next() * FAULTY_MS), () => this.#inject())
+      // Half of the faults happen shortly before a batch or during it.
+      const atBatch = (random.next() < 0.3 ? 0 : secondBatch) + (random.next() - 0.3) * 1000
+      queue.at(Math.max(0, random.next() < 0.5 ? atBatch : random.next() * FAULTY_MS), () => this.#inject())
     }
   }
 

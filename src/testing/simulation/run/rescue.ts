@@ -152,8 +152,9 @@ async function examine(cluster: SimulatedCluster, node: NodeId): Promise<Told | 
       told = { plan: await planRecovery({ disk, salt: 2 }), givenUp: lost.map(({ shard }) => shard) }
     })
   } catch (error) {
-    const hasNoCharter = isTroupeError(error, 'NOT_FOUND') || (isTroupeError(error) && error.details.file === 'charter')
-    if (!hasNoCharter) throw error
+    const hasNoManifest =
+      isTroupeError(error, 'NOT_FOUND') || (isTroupeError(error) && error.details.file === 'charter')
+    if (!hasNoManifest) throw error
   }
   return told
 }

@@ -6,7 +6,7 @@ import { fixedDelay } from '../../../api/message/retry.ts'
 import type { Book, Transfer } from '../check/bank.ts'
 
 export const ATTEMPTS = 3
-const PATIENT = Object.freeze({ timeout: 120_000 })
+const LONG_TIMEOUT = Object.freeze({ timeout: 120_000 })
 const TIMERS = Object.freeze({ idle: 300, timerAttempts: ATTEMPTS, timerRetry: fixedDelay(200) })
 
 export interface Teller extends Book {
@@ -54,7 +54,7 @@ export const relay: Defined<{ forward: (to: string, name: string, sum: number) =
     ...TIMERS,
     handlers: {
       forward: (self, to: string, name: string, sum: number) =>
-        self.entity(account, to).with(PATIENT).deposit(name, sum),
+        self.entity(account, to).with(LONG_TIMEOUT).deposit(name, sum),
     },
   },
 )
@@ -79,7 +79,7 @@ export const teller: Defined<
   onTimerFailed: async (self, { input }) => {
     const [{ name, sum, to }] = input as readonly [Transfer]
     for (const id of new Set(to))
-      for (let left = await self.entity(account, id).with(PATIENT).close(name); left > 0; left--)
+      for (let left = await self.entity(account, id).with(LONG_TIMEOUT).close(name); left > 0; left--)
         book(self.state, name, -sum)
     self.state.failed.push(name)
   },
@@ -89,8 +89,8 @@ export const teller: Defined<
 async function pay(self: EntitySelf<Teller>, { name, sum, to }: Transfer): Promise<void> {
   for (const _ of to) book(self.state, name, -sum)
   await Promise.all([
-    self.entity(account, to[0]).with(PATIENT).deposit(name, sum),
-    self.entity(relay, name).with(PATIENT).forward(to[1], name, sum),
+    self.entity(account, to[0]).with(LONG_TIMEOUT).deposit(name, sum),
+    self.entity(relay, name).with(LONG_TIMEOUT).forward(to[1], name, sum),
   ])
 }
 

@@ -24,8 +24,8 @@ const BETWEEN_EVENTS_MS: Millis = 10_000
 const LONGEST_WAIT_MS: Millis = 14_000
 const LONGEST_PAUSE_MS: Millis = 12_000
 /** The timeout of calls and drains in seeds without faults, which no slow handler and no pause reaches. */
-const PATIENT_MS: Millis = 120_000
-const IMPATIENT_MS: Millis = 15_000
+const LONG_TIMEOUT_MS: Millis = 120_000
+const SHORT_TIMEOUT_MS: Millis = 15_000
 
 interface Register {
   value: string
@@ -50,7 +50,7 @@ export function deployWorkload({ scenario, random }: WorkloadPorts): Workload {
     history: new History(),
     check: new Undisturbed(),
     working: new Set(),
-    timeout: isCalm ? PATIENT_MS : IMPATIENT_MS,
+    timeout: isCalm ? LONG_TIMEOUT_MS : SHORT_TIMEOUT_MS,
     has: { pauses: random.next() < 0.6, waits: random.next() < 0.7, renames: random.next() < 0.6 },
     deploying: undefined,
     calls: 0,

@@ -46,7 +46,7 @@ const OPTIONS: Readonly<Record<Kind, object>> = {
   flag: { consistency, merge: crdt.flag() },
   set: { consistency, merge: crdt.set() },
 }
-const PATIENT: StandardSchema = {
+const ASYNC_SCHEMA: StandardSchema = {
   '~standard': { version: 1, vendor: 'troupe', validate: (value) => Promise.resolve({ value }) },
 }
 
@@ -93,12 +93,12 @@ export class KindMap {
   readonly #handle: AnyHandle
   readonly #isCrdt: boolean
 
-  /** @param isPatient whether an asynchronous schema checks the values, if the kind can have one */
-  constructor(troupe: Troupe, kind: Kind, name: string, isPatient = false) {
+  /** @param hasAsyncSchema whether an asynchronous schema checks the values, if the kind can have one */
+  constructor(troupe: Troupe, kind: Kind, name: string, hasAsyncSchema = false) {
     const options = OPTIONS[kind]
     this.kind = kind
     this.#isCrdt = 'merge' in options && typeof options.merge === 'object'
-    const schema = isPatient && !this.#isCrdt ? { schema: PATIENT } : {}
+    const schema = hasAsyncSchema && !this.#isCrdt ? { schema: ASYNC_SCHEMA } : {}
     const definition: MapDefinition<unknown> = defineMap(name, { ...options, ...schema } as object)
     this.#handle = troupe.map(definition) as unknown as AnyHandle
   }

@@ -19,7 +19,7 @@ const SHARES = HOLDERS + 2
 /** How long a candidate waits for the office: longer than all other candidates together hold it. */
 const OFFICE_MS: Millis = 60_000
 /** How long a candidate takes to get a place in the queue for the office, in a run without faults. */
-const PATIENT_MS: Millis = 500
+const ENQUEUE_MS: Millis = 500
 /** The mean pause of a program between a release and the next request. */
 const PAUSE_MS: Millis = 100
 
@@ -164,7 +164,7 @@ class Holder {
     const others = [...log.waiting]
     const [candidate, since] = others[random.below(others.length)] ?? ['nobody', now()]
     const { lock, token } = hold.grant
-    if (this.#rules.isQuiet && now() - since > PATIENT_MS) log.events.push({ type: 'handover', lock, token, candidate })
+    if (this.#rules.isQuiet && now() - since > ENQUEUE_MS) log.events.push({ type: 'handover', lock, token, candidate })
     hold.leave()
     await attempt(hold.lock.handover(candidate, { timeout: CALL_MS }))
   }

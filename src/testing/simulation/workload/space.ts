@@ -36,7 +36,7 @@ const ASIDE_ROUNDS = 8
 const ROUND_BURSTS = 9
 const SHRINK_MS: Millis = 60_000
 /** How long a call may go on failing after the faults. */
-const PATIENCE_MS: Millis = 20_000
+const TIMEOUT_MS: Millis = 20_000
 
 /** Gives a scenario small disks with reserves. */
 export function withSmallDisks(scenario: Scenario): Scenario {
@@ -220,10 +220,10 @@ class SpaceRun {
   async #until(
     sleep: ProgramContext['sleep'],
     isSo: () => boolean | Promise<boolean>,
-    patienceMs = PATIENCE_MS,
+    timeoutMs = TIMEOUT_MS,
   ): Promise<boolean> {
     const { queue } = this.#cluster
-    for (const end = queue.now() + patienceMs; !(await isSo()); await sleep(1000)) if (queue.now() > end) return false
+    for (const end = queue.now() + timeoutMs; !(await isSo()); await sleep(1000)) if (queue.now() > end) return false
     return true
   }
 }
@@ -241,12 +241,12 @@ interface Stock {
 
 type Item = readonly [number: number, padding: string]
 
-const PATIENT = { timeout: 10_000 }
+const LONG_TIMEOUT = { timeout: 10_000 }
 const [SMALL, LARGE, HUGE] = [170, 1500, 6000]
 
 interface Keyed {
-  set(key: string, value: Item, options: typeof PATIENT): Promise<unknown>
-  delete(key: string, options: typeof PATIENT): Promise<unknown>
+  set(key: string, value: Item, options: typeof LONG_TIMEOUT): Promise<unknown>
+  delete(key: string, options: typeof LONG_TIMEOUT): Promise<unknown>
   scan(): AsyncIterable<{ readonly key: string }>
 }
 
@@ -262,14 +262,14 @@ function keys(map: Keyed): Stock {
   const read = async (): Promise<readonly number[]> => (await all(map.scan())).map(({ key }) => Number(key))
   return {
     bytes: HUGE,
-    add: (number) => map.set(`${number}`, itemOf(number, HUGE), PATIENT),
+    add: (number) => map.set(`${number}`, itemOf(number, HUGE), LONG_TIMEOUT),
     read,
-    remove: async () => Promise.all((await read()).map((number) => map.delete(`${number}`, PATIENT))),
+    remove: async () => Promise.all((await read()).map((number) => map.delete(`${number}`, LONG_TIMEOUT))),
   }
 }
 
-function cleared(map: Keyed & { clear(options: typeof PATIENT): Promise<unknown> }): Stock {
-  return { ...keys(map), remove: () => map.clear(PATIENT) }
+function cleared(map: Keyed & { clear(options: typeof LONG_TIMEOUT): Promise<unknown> }): Stock {
+  return { ...keys(map), remove: () => map.clear(LONG_TIMEOUT) }
 }
 
 /** @param end how the messages end: by a purge, an acknowledgement, or as dead letters that are purged */
@@ -277,20 +277,20 @@ function messages(troupe: Troupe, bytes: number, end: 'purge' | 'acknowledge' | 
   const queue = troupe.queue(defineQueue<Item>(`${end}-${bytes}`, { order: 'none', maxAttempts: 100 }))
   return {
     bytes,
-    add: (number) => queue.send(itemOf(number, bytes), { headers: { n: `${number}` }, ...PATIENT }),
+    add: (number) => queue.send(itemOf(number, bytes), { headers: { n: `${number}` }, ...LONG_TIMEOUT }),
     read: async () => (await all(queue.peek({ limit: 100_000 }))).map(({ headers }) => Number(headers.n)),
     async remove() {
-      let left = end === 'purge' ? 0 : (await queue.stats(PATIENT)).waiting
+      let left = end === 'purge' ? 0 : (await queue.stats(LONG_TIMEOUT)).waiting
       const settled: Promise<void>[] = []
       for await (const message of left === 0 ? [] : queue.receive({ prefetch: 100 })) {
-        const done = end === 'reject' ? message.reject('unwanted', PATIENT) : message.acknowledge(PATIENT)
+        const done = end === 'reject' ? message.reject('unwanted', LONG_TIMEOUT) : message.acknowledge(LONG_TIMEOUT)
         done.catch(() => undefined)
         settled.push(done)
         if (--left > 0) continue
         await Promise.all(settled)
         break
       }
-      if (end !== 'acknowledge') await queue.purge('all', PATIENT)
+      if (end !== 'acknowledge') await queue.purge('all', LONG_TIMEOUT)
     },
   }
 }
@@ -299,9 +299,9 @@ function records(troupe: Troupe): Stock {
   const topic = troupe.topic(defineTopic<Item>('records', { partitions: 1 }))
   return {
     bytes: HUGE,
-    add: (number) => topic.publish(itemOf(number, HUGE), PATIENT),
+    add: (number) => topic.publish(itemOf(number, HUGE), LONG_TIMEOUT),
     read: async () => (await topic.peek({ partition: 0, limit: 1000 })).map(({ value: [number] }) => number),
-    remove: () => topic.delete(PATIENT),
+    remove: () => topic.delete(LONG_TIMEOUT),
   }
 }
 

@@ -30,13 +30,13 @@ interface Emission extends Order {
   readonly run: string
 }
 
-const patient = { lease: 2000, maxAttempts: 1000 }
+const manyAttempts = { lease: 2000, maxAttempts: 1000 }
 const orders = defineQueue<Order>('orders', { placement: 'shop', lease: 2000, maxAttempts: 30, retry: fixedDelay(100) })
 /** A map that is in the same shard as the order. */
 const ledger = defineMap<Emission>('ledger', { placement: 'shop' })
-const letters = defineQueue<Emission>('letters', { ...patient, placement: 'shop' })
+const letters = defineQueue<Emission>('letters', { ...manyAttempts, placement: 'shop' })
 /** A queue that is in another shard than the order, as a rule, so that messages go through the outbox. */
-const invoices = defineQueue<Emission>('invoices', patient)
+const invoices = defineQueue<Emission>('invoices', manyAttempts)
 const events = defineTopic<Emission>('events', { partitions: 3 })
 const PLACES = ['letters', 'invoices', 'events']
 

@@ -50,7 +50,7 @@ export function watchWorkload({ scenario, random, coverage }: WorkloadPorts): Wo
       ...Array.from({ length: WATCHERS }, (_, at) => watcherOf(`watcher-${at}`, RANGES[at % 2] ?? EVERYTHING, log)),
       // Watch from an old revision only without faults: after a restart from a snapshot, a leader lacks all older
       // changes.
-      ...(scenario.faults.length === 0 ? [patientOf(log)] : []),
+      ...(scenario.faults.length === 0 ? [quietWatcherOf(log)] : []),
     ],
     needsAll: true,
     isDone: () => log.isAudited,
@@ -142,9 +142,9 @@ async function follow(
 }
 
 /** Creates a program that watches a map in which nothing changes, always from the same revision. */
-function patientOf(log: Log): Program {
+function quietWatcherOf(log: Log): Program {
   return {
-    name: 'patient',
+    name: 'quiet',
     isSpared: true,
     async run(_, { driver, random, closing, sleep }) {
       const { revision: from } = await driver.maps.set(QUIET_MAP, 'only', TEXT.encode('once'), {})

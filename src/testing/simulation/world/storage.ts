@@ -1,5 +1,5 @@
 /**
- * Stores the data of a simulated node: log, snapshots, payloads and charter (its first members) are on a virtual disk
+ * Stores the data of a simulated node: log, snapshots, payloads and manifest (its first members) are on a virtual disk
  * that outlives restarts.
  */
 
@@ -7,10 +7,10 @@ import { TroupeError } from '../../../base/error.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Clock, Millis } from '../../../base/time.ts'
-import { acceptLoss, replaceDamagedCharter } from '../../../native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../../native/engine/cluster/node/shared/ports.ts'
+import { acceptLoss, replaceDamagedManifest } from '../../../native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../../native/engine/cluster/node/shared/ports.ts'
 import { ColdFiles } from '../../../native/engine/host/cold/cold-files.ts'
-import { CharterFile, claimDirectory } from '../../../native/engine/host/directory/data-directory.ts'
+import { claimDirectory, ManifestFile } from '../../../native/engine/host/directory/data-directory.ts'
 import { openLog } from '../../../native/engine/host/log/write-ahead-log.ts'
 import type { GroupStart, Loss, LostState, SnapshotStore } from '../../../native/engine/host/log-device.ts'
 import { PieceFiles, type PieceStores } from '../../../native/engine/host/piece-files.ts'
@@ -34,7 +34,7 @@ export interface OpenStorage {
   readonly pieces: PieceStores
   readonly cold: ColdStore
   readonly reserve: Reserve | undefined
-  readonly charter: CharterStore
+  readonly manifest: ManifestStore
 }
 
 const SECTOR = 512
@@ -85,16 +85,16 @@ export class Storage {
     const disk = this.#reopen(computer, step)
     const { segmentBytes, logBytes } = this.#scenario
     const reserve = this.#scenario.diskBytes === undefined ? undefined : new Reserve(disk)
-    const [small, large] = [reserve?.diskFor('charter') ?? disk, reserve?.diskFor('snapshots') ?? disk]
-    const charter = new CharterFile(small)
-    await replaceDamagedCharter(charter, this.#scenario.nodes > 1)
+    const [small, large] = [reserve?.diskFor('manifest') ?? disk, reserve?.diskFor('snapshots') ?? disk]
+    const manifest = new ManifestFile(small)
+    await replaceDamagedManifest(manifest, this.#scenario.nodes > 1)
     const salt = 1 + this.#random.below(2 ** 32)
     const { generation, starts } = await claimDirectory(small, { cluster: CLUSTER, node }, salt)
     const time = { clock: salt % 2 === 0 ? computer : slowReads(), scheduler: computer }
     const cold = new ColdFiles(disk, time)
     const snapshots = new SnapshotFiles(large, cold)
     const check = (groups: Iterable<GroupStart>): readonly LostState[] => snapshots.check(groups)
-    const accept = (loss: Loss): Promise<void> => acceptLoss(charter, loss)
+    const accept = (loss: Loss): Promise<void> => acceptLoss(manifest, loss)
     const log = await openLog({
       disk: reserve?.diskFor('log') ?? disk,
       reserve,
@@ -111,7 +111,7 @@ export class Storage {
     if (reserve !== undefined) this.#keepCrowded(computer)
     if (cold.unusedBytes > 0) this.#coverage.reached('image-loaded')
     const pieces = new PieceFiles(reserve?.diskFor('pieces') ?? disk, log)
-    return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, reserve, charter }
+    return { generation, starts, log: new WatchedLog(log), snapshots, pieces, cold, reserve, manifest }
   }
 
   /** Lets another program fill the disk at once, and take each byte that becomes free, until `repair`. */

@@ -5,7 +5,7 @@ import type { Millis } from '../../../base/time.ts'
 
 export const START_ADDRESS = '127.0.0.1:7400'
 export const DEV_ADDRESSES: readonly string[] = ['127.0.0.1:7401', '127.0.0.1:7402', '127.0.0.1:7403']
-const PATIENCE_MS: Millis = 3000
+const TIMEOUT_MS: Millis = 3000
 
 /**
  * Returns the addresses of `troupe dev` if it runs, or else that of `troupe start`. A client with all of them could change
@@ -18,7 +18,7 @@ export async function localAddresses(): Promise<readonly string[]> {
 
 function listens(address: string): Promise<boolean> {
   const [host, port] = address.split(':')
-  const socket = connect({ host, port: Number(port), timeout: PATIENCE_MS })
+  const socket = connect({ host, port: Number(port), timeout: TIMEOUT_MS })
   return new Promise<boolean>((resolve) => {
     socket.on('error', () => resolve(false))
     // A closed port refuses, so a silent one belongs to a node that hangs.

@@ -10,7 +10,7 @@ import { addressesOf, askOnce } from './client-command.ts'
 /** After so long without output, the command looks for the reason. */
 const SILENCE_MS: Millis = 3000
 /** After so many looks that have found no reason, it says that too. */
-const PATIENT_LOOKS = 3
+const SILENT_LOOKS = 3
 const ASK = { timeout: 1500 } as const
 
 export class WaitNotice {
@@ -115,7 +115,7 @@ export class WaitNotice {
     if (this.#command.awaitsFirst !== undefined && !this.#usesBackups) return this.#command.awaitsFirst
     const { connect, timeout } = this.#command.flags
     // Such a command gets its engines as parameters.
-    if (connect === undefined) return timeout && this.#looks > PATIENT_LOOKS ? noAnswer('an engine') : undefined
+    if (connect === undefined) return timeout && this.#looks > SILENT_LOOKS ? noAnswer('an engine') : undefined
     if (typeof client === 'string') return noAnswer(client)
     const reasonAt = (asked: Client): Promise<string | undefined> => this.#reasonAt(asked).catch(() => undefined)
     if (client?.signal.aborted === false) return reasonAt(client)
@@ -138,7 +138,7 @@ export class WaitNotice {
     if (away.length > 0) return `the cluster, and may need the nodes that are away: start ${away.join(', ')}`
     if (plan !== undefined && plan.moves.length > 0)
       return "the cluster, which is moving data: 'troupe plan' shows how far it is"
-    return this.#looks > PATIENT_LOOKS ? "the cluster, which is healthy: 'troupe top' shows its load" : undefined
+    return this.#looks > SILENT_LOOKS ? "the cluster, which is healthy: 'troupe top' shows its load" : undefined
   }
 }
 

@@ -34,7 +34,7 @@ complete -c troupe -f -a '(__troupe)'`,
 }
 
 /** How long a shell waits for the names in a cluster. */
-const PATIENCE_MS = 3000
+const TIMEOUT_MS = 3000
 
 type Lister = (client: Client) => Promise<readonly (string | { readonly name: string })[]>
 
@@ -127,7 +127,7 @@ async function argumentsOf(
 
 async function namesOf(list: Lister | undefined, line: CommandLine, terminal: Terminal): Promise<readonly string[]> {
   if (list === undefined) return []
-  const late = new Promise<[]>((resolve) => setTimeout(resolve, PATIENCE_MS, []).unref())
+  const late = new Promise<[]>((resolve) => setTimeout(resolve, TIMEOUT_MS, []).unref())
   const found = await Promise.race([askOnce(line, terminal, list), late])
   return found
     .map((each) => (typeof each === 'string' ? each : each.name))

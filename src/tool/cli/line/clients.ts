@@ -43,7 +43,7 @@ export interface NodeClient {
   close(): Promise<void>
 }
 
-const PATIENCE_MS: Millis = 5_000
+const TIMEOUT_MS: Millis = 5_000
 
 export async function openNodeClient(settings: ClientSettings): Promise<NodeClient> {
   const { close, ...parts } = await openClientDriver(settings, false)
@@ -52,7 +52,7 @@ export async function openNodeClient(settings: ClientSettings): Promise<NodeClie
     troupe,
     split: async (cluster, others, duration) => {
       const question = { type: 'split', cluster, others, duration } as const
-      await parts.driver.nodes.ask('', question, { timeout: PATIENCE_MS })
+      await parts.driver.nodes.ask('', question, { timeout: TIMEOUT_MS })
     },
     close: () => troupe.close(),
   }

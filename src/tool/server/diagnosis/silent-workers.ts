@@ -8,7 +8,7 @@ import { queueProblems } from './problems.ts'
 const REVIEW_MS: Millis = 30_000
 /** How long to wait before the queues are counted again, as a multiple of the time that the last count took. */
 const REST = 100
-const PATIENCE_MS: Millis = 5_000
+const TIMEOUT_MS: Millis = 5_000
 const CODE = 'SILENT_CONSUMER'
 
 export interface SilentWorkerPorts extends TimePorts {
@@ -25,7 +25,7 @@ export function watchWorkers(
   return repeat(ports, REVIEW_MS, async (ended) => {
     const began = clock.now()
     // Keep the last finding while the queues cannot be counted. The log reports a lost quorum by itself.
-    const queues = await troupe.cluster.queueStats({ timeout: PATIENCE_MS }).catch(() => undefined)
+    const queues = await troupe.cluster.queueStats({ timeout: TIMEOUT_MS }).catch(() => undefined)
     const found = queues === undefined ? warned : queueProblems(queues).find(({ code }) => code === CODE)?.message
     if (found !== undefined && found !== warned && !ended.aborted) ports.warn(found, CODE)
     warned = found

@@ -17,9 +17,9 @@ export interface HealthPorts {
   services(): Services
 }
 
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 /** How long an answer about readiness waits for details. */
-const READY_PATIENCE_MS: Millis = 500
+const READY_TIMEOUT_MS: Millis = 500
 
 /** Answers a request about the node's health; undefined for other paths. The answers contain no names of datasets. */
 export async function healthAnswer(
@@ -32,7 +32,7 @@ export async function healthAnswer(
   const health = ports.health()
   if (path === '/ready') return health.state === 'ready' ? readyAnswer(ports, signal) : jsonAnswer(health, 503)
   if (health.state === 'starting') return jsonAnswer({ isWritable: false, reasons: [health.reason ?? 'starting'] }, 503)
-  const { isWritable, reasons } = await ports.services().troupe.health({ signal, timeout: PATIENCE_MS })
+  const { isWritable, reasons } = await ports.services().troupe.health({ signal, timeout: TIMEOUT_MS })
   return jsonAnswer({ isWritable, reasons }, isWritable ? 200 : 503)
 }
 
@@ -43,7 +43,7 @@ async function readyAnswer(ports: HealthPorts, signal: AbortSignal): Promise<Htt
     const [{ isReady, reasons }, objection, status] = await Promise.all([
       troupe.health({ signal }),
       ports.objection?.(),
-      troupe.cluster.status({ signal, timeout: READY_PATIENCE_MS }).catch(() => undefined),
+      troupe.cluster.status({ signal, timeout: READY_TIMEOUT_MS }).catch(() => undefined),
     ])
     const reason = isReady ? objection : reasons.join(' ')
     const health: HealthAnswer = reason === undefined ? { state: 'ready' } : { state: 'unavailable', reason }

@@ -15,7 +15,7 @@ import { parseJson } from '../schema/json-value.ts'
 import type { Services } from '../service/services.ts'
 
 /** How long an answer may take. Usual proxies wait for at least 30 s. */
-const PATIENCE_MS: Millis = 10_000
+const TIMEOUT_MS: Millis = 10_000
 /** The most bytes of a request's body. As JSON, a value of 1 MiB takes up to 6 bytes for each of its own. */
 const BODY_LIMIT_BYTES = 6 * 2 ** 20 + 65_536
 
@@ -81,7 +81,7 @@ export interface Asked {
   readonly request: Pick<HttpRequest, 'query' | 'signal' | 'lasting' | 'header' | 'body'>
   readonly grants: readonly Grant[]
   /** How long the answer to this request may take. */
-  readonly patience?: Millis
+  readonly timeout?: Millis
   /** See {@link Call.read}. */
   readonly read: (get: string) => Promise<unknown>
   /** See {@link Call.undo}. */
@@ -103,7 +103,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
     ...rest,
     takesBody: readBody !== undefined,
     run: async (services, asked) => {
-      const { request, grants, patience = PATIENCE_MS } = asked
+      const { request, grants, timeout = TIMEOUT_MS } = asked
       const { signal } = request
       const query = readQuery(facts.query, request.query)
       const body = readBody === undefined ? undefined : readBody(parse(await textOf(request)))
@@ -115,7 +115,7 @@ export function route<Query extends Fields, Answer, Body = undefined>(
         query,
         body: body as Body,
         header: request.header,
-        options: { signal, timeout: patience },
+        options: { signal, timeout },
         lasting: request.lasting,
         read: asked.read,
         may: (right, kind, name) => isGranted(grants, { right, kind, name }),

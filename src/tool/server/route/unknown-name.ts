@@ -16,7 +16,7 @@ import type { Services } from '../service/services.ts'
 import type { Asked, Route } from './route.ts'
 
 /** How long the search for a name may delay an answer. */
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 
 /** Only a route whose answer has room for a warning. */
 type Place = { [Each in keyof Answers]: keyof Warned extends keyof Answers[Each] ? Each : never }[keyof Answers]
@@ -59,7 +59,7 @@ async function warningOf(services: Services, { request, grants }: Asked, kind: K
   const name = request.query.get(kind)
   if (name === null) return {}
   try {
-    const known = await namesOf(services, { kind, name }, { signal: request.signal, timeout: PATIENCE_MS })
+    const known = await namesOf(services, { kind, name }, { signal: request.signal, timeout: TIMEOUT_MS })
     if (known.includes(name.replace(`@${HASH_PLACEMENT}`, ''))) return {}
     const readable = known.filter((each) => isGranted(grants, { right: 'read', kind, name: each }))
     const near = readable.find((each) => each.startsWith(`${name}@`)) ?? nearestName(name, readable)

@@ -18,7 +18,7 @@ import type { ClusterAnswer, Problem } from '../schema/answer/cluster.ts'
 
 /** How often the server asks the nodes about themselves, and counts their queues. */
 const REFRESH_MS: Millis = 3_000
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 /** How old an answer of the nodes may be. Somebody who asks more rarely waits for a new one. */
 const OLDEST_MS: Millis = 6_000
 /**
@@ -45,7 +45,7 @@ export class Overview {
     this.#troupe = troupe
     this.#engine = engine
     this.#clock = clock
-    const options = { timeout: PATIENCE_MS }
+    const options = { timeout: TIMEOUT_MS }
     this.#health = new Latest(clock, () => troupe.health(options))
     this.#reports = new Latest(clock, () => troupe.cluster.nodes(options))
     this.#queues = new Latest(clock, () => troupe.cluster.queueStats(options))

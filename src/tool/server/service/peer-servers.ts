@@ -65,7 +65,7 @@ type Asking = { readonly ask: (self: ActorSelf<Partial<LocalAnswers>>, name: key
 /** The name of the room, and of the group and the actors in it. */
 export const ROOM = 'troupe/http'
 /** How long a server waits for the others: a node that hangs must not delay the answer much. */
-const PATIENCE_MS: Millis = 2_000
+const TIMEOUT_MS: Millis = 2_000
 
 const SERVER = defineActor(ROOM, {
   state: (answers: Partial<LocalAnswers>) => answers,
@@ -164,7 +164,7 @@ export class PeerServers {
 
   /** The HTTP servers of the other nodes, by the names of their nodes. */
   async #members(): Promise<ReadonlyMap<string, ActorRef<Asking>>> {
-    const find = async () => this.#room.actors.group<unknown, Meta>(ROOM).members({ timeout: PATIENCE_MS })
+    const find = async () => this.#room.actors.group<unknown, Meta>(ROOM).members({ timeout: TIMEOUT_MS })
     // On an engine that connects no programs, this server is alone.
     const members = (await find().catch(ignoreUnsupported)) ?? []
     const all = members.map(({ actor, meta }) => [meta.node, actor as unknown as ActorRef<Asking>] as const)
@@ -173,7 +173,7 @@ export class PeerServers {
 }
 
 function callOf(actor: ActorRef<Asking>, name: keyof Questions, input: unknown, wait: Millis = 0): Promise<unknown> {
-  return actor.with({ timeout: wait + PATIENCE_MS }).call.ask(name, input as never)
+  return actor.with({ timeout: wait + TIMEOUT_MS }).call.ask(name, input as never)
 }
 
 function refuse(): never {

@@ -15,7 +15,7 @@ type Story = (stage: Stage) => Promise<void>
 type Deletion = (troupe: Troupe, map: MapDefinition<string>, key: string) => Promise<unknown>
 
 const DAY = 86_400_000
-const PATIENT = { timeout: 60_000 }
+const LONG_TIMEOUT = { timeout: 60_000 }
 
 /** A function for `remember` that ends when the test says so. */
 export function held(value: string) {
@@ -59,12 +59,12 @@ function storingNothingAfter(deletion: Deletion): Story {
   return async ({ one, other, options }) => {
     const prices = defineMap<string>('prices', options)
     const old = held('old')
-    const slow = one.map(prices).remember('t/tea', old.compute, PATIENT)
+    const slow = one.map(prices).remember('t/tea', old.compute, LONG_TIMEOUT)
     await old.begun
     await deletion(other, prices, 't/tea')
     old.end()
     expect([await slow, await other.map(prices).get('t/tea')]).toEqual(['old', undefined])
-    await other.map(prices).remember('t/tea', () => 'new', PATIENT)
+    await other.map(prices).remember('t/tea', () => 'new', LONG_TIMEOUT)
     expect((await one.map(prices).get('t/tea'))?.value).toBe('new')
   }
 }
@@ -81,10 +81,10 @@ export const STORIES: Readonly<Record<string, Story>> = {
     const prices = defineMap<string>('prices', stage.options)
     for (const [at, later] of [stage.one, stage.other].entries()) {
       const [key, old, next] = [`t/${at}`, held('old'), held('new')]
-      const slow = stage.one.map(prices).remember(key, old.compute, PATIENT)
+      const slow = stage.one.map(prices).remember(key, old.compute, LONG_TIMEOUT)
       await old.begun
       await stage.other.map(prices).delete(key)
-      const fresh = later.map(prices).remember(key, next.compute, PATIENT)
+      const fresh = later.map(prices).remember(key, next.compute, LONG_TIMEOUT)
       await next.begun
       old.end()
       await slow
@@ -96,7 +96,7 @@ export const STORIES: Readonly<Record<string, Story>> = {
   async 'calls that change nothing, and those of other keys, leave a computation valid'({ one, other, options }) {
     const prices = defineMap<string>('prices', options)
     const [map, tea] = [other.map(prices), held('tea')]
-    const slow = one.map(prices).remember('t/tea', tea.compute, PATIENT)
+    const slow = one.map(prices).remember('t/tea', tea.compute, LONG_TIMEOUT)
     await tea.begun
     await Promise.all([map.delete('t/milk'), map.set('t/sugar', 'sweet'), map.touch('t/tea', 1000)])
     await expect(map.delete('t/tea', { ifRevision: 5n })).rejects.toMatchObject({ code: 'CONFLICT' })
@@ -107,7 +107,7 @@ export const STORIES: Readonly<Record<string, Story>> = {
   async 'a computed value does not follow a newer one that has expired meanwhile'({ one, other, options, sleep }) {
     const prices = defineMap<string>('prices', options)
     const old = held('old')
-    const slow = one.map(prices).remember('t/tea', old.compute, PATIENT)
+    const slow = one.map(prices).remember('t/tea', old.compute, LONG_TIMEOUT)
     await old.begun
     await other.map(prices).set('t/tea', 'new', { ttl: 1 })
     await sleep(50)
@@ -119,12 +119,14 @@ export const STORIES: Readonly<Record<string, Story>> = {
   async 'a computation outlives its caller, and later callers get its value'({ one, other, options, sleep }) {
     const reports = defineMap<string>('reports', options)
     const [report, leaving] = [held('first'), new AbortController()]
-    const first = one.map(reports).remember('t/sales', report.compute, { signal: leaving.signal, ...PATIENT })
+    const first = one.map(reports).remember('t/sales', report.compute, { signal: leaving.signal, ...LONG_TIMEOUT })
     await report.begun
     leaving.abort(new Error('gone'))
     await expect(first).rejects.toThrow('gone')
     let runs = 0
-    const later = [one, other, one].map((troupe) => troupe.map(reports).remember('t/sales', () => `${++runs}`, PATIENT))
+    const later = [one, other, one].map((troupe) =>
+      troupe.map(reports).remember('t/sales', () => `${++runs}`, LONG_TIMEOUT),
+    )
     await sleep(300)
     report.end()
     expect([await Promise.all(later), runs]).toEqual([['first', 'first', 'first'], 0])
@@ -135,7 +137,7 @@ export const STORIES: Readonly<Record<string, Story>> = {
     const small = Array.from({ length: 50 }, (_, at) => `t/${at + 10}`)
     await map.setMany(small.map((key) => [key, 'x'.repeat(100)]))
     for (const size of [5100, 9900, 500_000]) {
-      expect(await map.remember('t/huge', () => 'x'.repeat(size), PATIENT)).toHaveLength(size)
+      expect(await map.remember('t/huge', () => 'x'.repeat(size), LONG_TIMEOUT)).toHaveLength(size)
       while ((await keysOf(map)).includes('t/huge')) await sleep(20)
       expect((await keysOf(map)).sort()).toEqual(small)
     }

@@ -6,7 +6,7 @@ import type { PeerHandler, Peers } from '../../../../src/contract/contract.ts'
 import { openWorld, replacing } from './world.ts'
 
 const HOUR = 3_600_000
-const PATIENT = { timeout: Number.POSITIVE_INFINITY }
+const LONG_TIMEOUT = { timeout: Number.POSITIVE_INFINITY }
 
 const counter = defineEntity('counter', {
   state: () => ({ n: 0 }),
@@ -39,7 +39,7 @@ async function withCaller() {
     },
   }))
   const caller = world.open()
-  const one = caller.entity(counter, 'one').with(PATIENT)
+  const one = caller.entity(counter, 'one').with(LONG_TIMEOUT)
   const runner = world.open(counter)
   await world.until(one.get())
   return { ...world, line, caller, runner, one }

@@ -4,7 +4,7 @@ import type { EntitySelf } from '../../../../src/api/entity/definition/entity.ts
 import { fixedDelay } from '../../../../src/api/message/retry.ts'
 import { openWorld, replacing } from './world.ts'
 
-const PATIENT = { timeout: 600_000 }
+const LONG_TIMEOUT = { timeout: 600_000 }
 const HOUR = 3_600_000
 
 type Work = (self: EntitySelf<{ runs: number }>, run: number) => Promise<unknown>
@@ -37,7 +37,7 @@ function bank(workOf: (account: Account, sleep: (duration: number) => Promise<vo
     ...world,
     account,
     accounts,
-    teller: world.open().entity(teller, 't').with(PATIENT),
+    teller: world.open().entity(teller, 't').with(LONG_TIMEOUT),
     runs: () => runs,
     booked: (id: string) => world.until(accounts.entity(account, id).booked()),
     /** Takes the locks from the program of the teller, which goes on and gets them again. */
@@ -228,7 +228,7 @@ test('ordinary calls do not make an entity forget the call of a timer that is tr
   )
   await world.until(world.teller.later())
   await world.pass(100)
-  const ann = world.open().entity(world.account, 'ann').with(PATIENT)
+  const ann = world.open().entity(world.account, 'ann').with(LONG_TIMEOUT)
   await world.until(Promise.all(Array.from({ length: 520 }, () => ann.deposit(1))))
   await world.pass(30_000)
   expect([world.runs(), (await world.booked('ann')).length]).toEqual([2, 521])

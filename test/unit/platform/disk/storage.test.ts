@@ -111,7 +111,7 @@ describe('a data directory', () => {
     'a damaged file `%s` without an intact copy is refused, and the error names it',
     async (...files) => {
       const first = await openStorage(settings())
-      await new Promise((done) => first.charter.replace(Uint8Array.of(1, 2, 3), done))
+      await new Promise((done) => first.manifest.replace(Uint8Array.of(1, 2, 3), done))
       await first.close()
       for (const file of files) damage(file)
       const [file] = files
@@ -139,13 +139,13 @@ describe('a data directory', () => {
   })
 })
 
-describe('a charter', () => {
-  test('if a node writes several versions of its charter file at once, the last one is on disk when all writes are confirmed', async () => {
+describe('a manifest', () => {
+  test('if a node writes several versions of its manifest file at once, the last one is on disk when all writes are confirmed', async () => {
     const storage = await openStorage(settings())
     const confirmed: number[] = []
     const writes = Array.from({ length: 20 }, (_, at) => {
       return new Promise<void>((resolve, reject) => {
-        storage.charter.replace(Uint8Array.of(at), (error) => {
+        storage.manifest.replace(Uint8Array.of(at), (error) => {
           confirmed.push(at)
           if (error === undefined) resolve()
           else reject(error)
@@ -156,7 +156,7 @@ describe('a charter', () => {
     expect(confirmed).toEqual(Array.from({ length: 20 }, (_, at) => at))
     await storage.close()
     const again = await openStorage(settings())
-    expect(again.charter.read()).toEqual(Uint8Array.of(19))
+    expect(again.manifest.read()).toEqual(Uint8Array.of(19))
     await again.close()
   })
 })

@@ -43,7 +43,7 @@ export interface GroupPorts extends TimePorts {
   readonly self: NodeId
   readonly liveness: Liveness
   /** Sends a node what the leader of a shard knew when it stepped down. */
-  readonly bequeath: (to: NodeId, shard: number, bequest: Uint8Array) => void
+  readonly sendHandoverNote: (to: NodeId, shard: number, note: Uint8Array) => void
   readonly majority: MajorityClock
   readonly log: LogDevice
   /** Sends a command to the leader of a shard, on whichever node that is. */
@@ -165,7 +165,7 @@ export class Group implements Hosted<RaftMessage, RaftRequest, RaftOutput, RaftW
       isAlone: () => this.isAlone,
       core: this.core,
       level: () => ports.level(),
-      bequeath: (to, bequest) => ports.bequeath(to, shard, bequest),
+      sendHandoverNote: (to, note) => ports.sendHandoverNote(to, shard, note),
       lastHeard: (peer) => ports.liveness.lastHeard(peer),
       writePause: this.#writePause,
       last: () => this.core.last.index,

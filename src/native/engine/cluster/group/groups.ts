@@ -43,7 +43,7 @@ import { changesAfter, EMPTY, reaches } from './recovered-log.ts'
 export type RaftHost = Host<RaftMessage, RaftRequest, RaftOutput, RaftWrite, RaftEvent>
 
 interface Resources extends Pick<GroupPorts, 'clock' | 'scheduler' | 'liveness' | 'majority' | 'log' | 'meters'> {
-  readonly charter: { readonly facts: StoredFacts }
+  readonly manifest: { readonly facts: StoredFacts }
   readonly random: Random
   readonly syncs?: Ranking['syncs']
   readonly snapshots: SnapshotStore
@@ -63,7 +63,7 @@ export interface GroupHandlers extends Omit<GroupPorts, keyof Resources | 'self'
   zones(): Zones
 }
 
-/** The facts in the node's file `charter` on which its replicas depend. */
+/** The facts in the node's manifest on which its replicas depend. */
 interface StoredFacts {
   /** The last known level that the members have agreed on. */
   readonly level: Level
@@ -145,8 +145,8 @@ export class Groups {
     this.#host = host
     this.#resources = resources
     this.#settings = settings
-    this.#level = resources.charter.facts.level
-    this.#mayHavePromised = resources.charter.facts.mayHavePromised
+    this.#level = resources.manifest.facts.level
+    this.#mayHavePromised = resources.manifest.facts.mayHavePromised
     this.#handlers = handlers
     this.#hash = new KeyHash(settings.hashSecret)
     if (resources.memory === undefined || resources.cold === undefined) return
@@ -307,7 +307,7 @@ export class Groups {
   }
 
   /**
-   * Stops a replica that other nodes have taken over. Returns the facts that must be in the file `charter` before
+   * Stops a replica that other nodes have taken over. Returns the facts that must be in the manifest before
    * `renew` deletes it. From now on the replica must confirm nothing, because after a restart it would not vote.
    */
   retire(group: Group): Pick<Foundation, 'left' | 'caughtUp'> {
@@ -375,7 +375,7 @@ export class Groups {
     this.#members = listOf([])
   }
 
-  /** Notes that a replica which was new to its group has caught up. Returns the facts for the charter. */
+  /** Notes that a replica which was new to its group has caught up. Returns the facts for the manifest. */
   arrived(id: GroupId): Pick<Foundation, 'caughtUp'> {
     this.#caughtUp.add(id)
     return { caughtUp: [...this.#caughtUp] }
@@ -522,7 +522,7 @@ export class Groups {
     snapshot?.close()
     const { log, random, liveness, clock } = this.#resources
     const { node, timing, limits, leaseReads = false } = this.#settings
-    const { isOutdated, damaged } = this.#resources.charter.facts
+    const { isOutdated, damaged } = this.#resources.manifest.facts
     const recovered = this.#emptied.get(id) ?? log.recovered.get(id) ?? EMPTY
     const { position: applied, chain } = snapshot?.header ?? NO_SNAPSHOT
     assert(applied.index >= recovered.start.index, 'a log begins where a snapshot ends')

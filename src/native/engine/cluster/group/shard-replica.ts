@@ -56,7 +56,7 @@ export interface ShardPorts extends TimePorts {
   term(): number
   peers(): readonly NodeId[]
   ask(to: NodeId, question: Question): void
-  bequeath(to: NodeId, bequest: Uint8Array): void
+  sendHandoverNote(to: NodeId, note: Uint8Array): void
   /** When a peer was last heard; `-Infinity` if it is not connected. */
   lastHeard(peer: NodeId): Millis
   repaired(from: NodeId): void

@@ -18,7 +18,6 @@ import {
 } from '../../../format/command/command.ts'
 import type { Bar } from '../../../format/command/migration.ts'
 import { encodeRetry, QUEUE_COMMAND } from '../../../format/command/queue.ts'
-import type { Bequest } from '../../../format/wire/bequest.ts'
 import {
   type Claim,
   type ConsumeRequest,
@@ -29,6 +28,7 @@ import {
   RELEASE_ALL,
   readSettleRequest,
 } from '../../../format/wire/delivery.ts'
+import type { HandoverNote } from '../../../format/wire/handover-note.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { QueueView } from '../../machine/table/leader-view.ts'
 import type { Allowance } from '../stream/allowance.ts'
@@ -40,8 +40,8 @@ import { DueTimer, type LeaderPorts, type TimerPorts } from './leader-time.ts'
 
 export interface DeliveryPorts extends LeaderPorts {
   queues(): QueueView
-  /** Returns the bequest of the last leader, if it has arrived. */
-  inherited(): Bequest | undefined
+  /** Returns the handover note of the last leader, if it has arrived. */
+  inherited(): HandoverNote | undefined
   /** Returns the mark by which a migration bars a queue. */
   barOf(queue: string): Bar | undefined
 }
@@ -70,7 +70,7 @@ export class Deliveries {
   /** The time since which this replica leads; undefined before it does. */
   #ledSince: LeaderMicros | undefined
   #ledTerm = 0
-  /** The consumers that had messages of the last leader, and have not returned; undefined without its bequest. */
+  /** The consumers that had messages of the last leader, and have not returned; undefined without its handover note. */
   #awaited: Map<number, ConsumeRequest> | undefined
   #pausedUntil: Millis = 0
   #pauseTimer: Timer | undefined
@@ -219,7 +219,7 @@ export class Deliveries {
   /** Answers with the consumers of a queue, or with the messages that they hold, as JSON text. */
   tellConsumers(source: Source, id: number, request: ConsumersRequest): void {
     const ports = this.#ports
-    if (request.isPatient === true && this.#leads() && ports.clock.now() < this.#claims.returnedAt) {
+    if (request.awaitsConsumers === true && this.#leads() && ports.clock.now() < this.#claims.returnedAt) {
       ports.scheduler.at(this.#claims.returnedAt, () => {
         this.tellConsumers(source, id, request)
         ports.touch()
@@ -244,13 +244,13 @@ export class Deliveries {
   }
 
   /** Lists the consumers that may claim messages from the next leader; undefined if this replica does not know all. */
-  bequest(): Omit<Bequest, 'absent'> | undefined {
+  handoverNote(): Omit<HandoverNote, 'absent'> | undefined {
     if (this.#ledSince === undefined || (this.#claims.areOpen && this.#awaited === undefined)) return undefined
     const holders = holdersOf(this.#leases.all(), this.#ports.clock.now())
     return { term: this.#ledTerm, holders: [...(this.#awaited?.values() ?? []), ...holders] }
   }
 
-  /** Called when a bequest has arrived. It usually comes before the election has ended. */
+  /** Called when a handover note has arrived. It usually comes before the election has ended. */
   inherit(): void {
     if (this.#ledSince === undefined) return
     this.#awaitHolders()

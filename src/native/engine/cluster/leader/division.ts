@@ -37,8 +37,8 @@ import type { ShardSender } from './outbox-relay.ts'
  */
 const FEW_KEYS = 64
 /** How long to wait for an answer before a command is repeated. Slow answers lengthen the wait. */
-const LEAST_PATIENCE_MS: Millis = 1000
-const MOST_PATIENCE_MS: Millis = 16_000
+const LEAST_TIMEOUT_MS: Millis = 1000
+const MOST_TIMEOUT_MS: Millis = 16_000
 /** The pause before a command that has failed is sent again. */
 const AGAIN_MS: Millis = 50
 /** The pause after a copy that did not fit into the target's memory. It doubles each time. */
@@ -102,7 +102,7 @@ export class Division {
   #attempts = 0
   /** The number of the request whose answer is awaited. */
   #request = 0
-  #patienceMs = LEAST_PATIENCE_MS
+  #timeoutMs = LEAST_TIMEOUT_MS
   /** How many copies of this move did not fit into the memory, and when the pause after the last one ends. */
   #rest: { readonly copies: number; readonly until: Millis } | undefined
   #timer: Timer | undefined
@@ -338,10 +338,10 @@ export class Division {
   #ask(ask: (reply: (id: number, status: number, bytes: Uint8Array) => void, id: number) => void, done: Reply): void {
     const { clock } = this.#ports
     const request = ++this.#request
-    const patience = { firstMs: this.#patienceMs, longestMs: MOST_PATIENCE_MS }
+    const backoff = { firstMs: this.#timeoutMs, longestMs: MOST_TIMEOUT_MS }
     const send = (timeouts: number): void => {
       const sentAt = clock.now()
-      this.#later(() => send(timeouts + 1), pauseLength(patience, timeouts))
+      this.#later(() => send(timeouts + 1), pauseLength(backoff, timeouts))
       ask((id, status, bytes) => {
         if (id !== this.#request) return
         const isFull = status === REPLY.refused && lacksMemory(bytes)
@@ -352,7 +352,7 @@ export class Division {
         const [outcome = 0, number = 0] = bytes
         this.#request++
         // On a slow link, each needless repetition would delay the next step further.
-        this.#patienceMs = Math.min(Math.max(2 * (clock.now() - sentAt), LEAST_PATIENCE_MS), MOST_PATIENCE_MS)
+        this.#timeoutMs = Math.min(Math.max(2 * (clock.now() - sentAt), LEAST_TIMEOUT_MS), MOST_TIMEOUT_MS)
         // Continue in a later turn, because the state machine may still be executing the log entry of this reply.
         this.#later(() => (isFull ? this.#backOff() : done(outcome, number)), 0)
       }, request)

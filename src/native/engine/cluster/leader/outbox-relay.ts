@@ -30,7 +30,7 @@ const BATCH = 64
 /** Pause before a failed batch is tried again, with its first command only. It doubles each time. */
 const PAUSES: Pauses = { firstMs: 100, longestMs: 1600 }
 /** How long to wait for the answers to a batch. Then it is sent again. */
-const PATIENCE_MS: Millis = 5000
+const TIMEOUT_MS: Millis = 5000
 /**
  * The pause between two rounds of reports. Whole batches and the lanes of queues and topics do not wait for a round,
  * because they could fill the outbox.
@@ -108,7 +108,7 @@ export class OutboxRelay {
     rest(progress)
     if (pending.length === 0) return
     const batch: Batch = { sequences: pending.map(({ sequence }) => sequence), executed: [], answers: 0 }
-    this.#again(progress, PATIENCE_MS)
+    this.#again(progress, TIMEOUT_MS)
     progress.batch = batch
     const reply: ReplyTarget['reply'] = (at, status, bytes) => {
       if (progress.batch !== batch) return

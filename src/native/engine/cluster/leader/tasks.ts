@@ -4,8 +4,8 @@ import { ByteReader, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
-import { type Bequest, encodeBequest } from '../../../format/wire/bequest.ts'
 import { readConsumeRequest, readConsumersRequest, readExtendRequest } from '../../../format/wire/delivery.ts'
+import { encodeHandoverNote, type HandoverNote } from '../../../format/wire/handover-note.ts'
 import { OPERATION, REPLY, type Request } from '../../../format/wire/request.ts'
 import { readSubscribeRequest } from '../../../format/wire/subscription.ts'
 import type { Machine } from '../../machine/machine.ts'
@@ -14,7 +14,7 @@ import type { Source } from '../stream/source.ts'
 import { Candidates } from './candidates.ts'
 import { Deliveries } from './deliveries.ts'
 import { Division } from './division.ts'
-import { ErrandRunner } from './errands.ts'
+import { FollowUpRunner } from './follow-ups.ts'
 import { IntentKeeper } from './intents.ts'
 import type { LeaderPorts } from './leader-time.ts'
 import { LeaseKeeper } from './leases.ts'
@@ -30,7 +30,7 @@ export interface LeaderTaskPorts extends LeaderPorts {
   level(): Level
   peers(): readonly NodeId[]
   lastHeard(peer: NodeId): Millis
-  bequeath(to: NodeId, bequest: Uint8Array): void
+  sendHandoverNote(to: NodeId, note: Uint8Array): void
 }
 
 /** Pause before a leader proposes what it could not propose during a handover. */
@@ -40,7 +40,7 @@ export class LeaderTasks {
   readonly #ports: LeaderTaskPorts
   readonly deliveries: Deliveries
   readonly leases: LeaseKeeper
-  readonly #errands: ErrandRunner
+  readonly #followUps: FollowUpRunner
   readonly #candidates: Candidates
   readonly #ties: Ties
   readonly #subscriptions: Subscriptions
@@ -50,13 +50,14 @@ export class LeaderTasks {
   readonly intents: IntentKeeper
   /** A timer that runs while a handover of the leadership keeps this replica from proposing. */
   #retry: Timer | undefined
-  /** The newest bequest that this replica has got. */
-  #bequest: Bequest | undefined
+  /** The newest handover note that this replica has got. */
+  #handoverNote: HandoverNote | undefined
 
   constructor(ports: LeaderTaskPorts) {
     this.#ports = ports
     const { machine } = ports
-    const inherited = (): Bequest | undefined => (this.#bequest?.term === ports.term() - 1 ? this.#bequest : undefined)
+    const inherited = (): HandoverNote | undefined =>
+      this.#handoverNote?.term === ports.term() - 1 ? this.#handoverNote : undefined
     this.deliveries = new Deliveries({
       inherited,
       queues: () => machine.view.queues,
@@ -64,7 +65,7 @@ export class LeaderTasks {
       ...ports,
     })
     this.leases = new LeaseKeeper({ leases: () => machine.view.leases, ...ports })
-    this.#errands = new ErrandRunner({ leases: () => machine.view.leases, ...ports })
+    this.#followUps = new FollowUpRunner({ leases: () => machine.view.leases, ...ports })
     this.#candidates = new Candidates({ leases: () => machine.view.leases, ...ports })
     this.#ties = new Ties({ leases: () => machine.view.leases, inherited, ...ports })
     this.#subscriptions = new Subscriptions({
@@ -116,7 +117,7 @@ export class LeaderTasks {
   advance(): void {
     this.deliveries.advance()
     this.leases.advance()
-    this.#errands.advance()
+    this.#followUps.advance()
     this.#candidates.advance()
     this.#ties.advance()
     this.#subscriptions.advance()
@@ -143,25 +144,26 @@ export class LeaderTasks {
     })
   }
 
-  inherit(bequest: Bequest): void {
-    if (bequest.term <= (this.#bequest?.term ?? 0)) return
-    this.#bequest = bequest
+  inherit(note: HandoverNote): void {
+    if (note.term <= (this.#handoverNote?.term ?? 0)) return
+    this.#handoverNote = note
     this.deliveries.inherit()
   }
 
   /** Ends the work of a leader for the rest of its term, and tells the other replicas who still has messages. */
   resign(): void {
-    const bequest = this.#ports.level() >= STRICT_LEVEL ? this.deliveries.bequest() : undefined
+    const note = this.#ports.level() >= STRICT_LEVEL ? this.deliveries.handoverNote() : undefined
     const { absent } = this.#ties
     this.stepDown()
-    if (bequest !== undefined)
-      for (const peer of this.#ports.peers()) this.#ports.bequeath(peer, encodeBequest({ ...bequest, absent }))
+    if (note !== undefined)
+      for (const peer of this.#ports.peers())
+        this.#ports.sendHandoverNote(peer, encodeHandoverNote({ ...note, absent }))
   }
 
   stepDown(): void {
     this.deliveries.stepDown()
     this.leases.stepDown()
-    this.#errands.stepDown()
+    this.#followUps.stepDown()
     this.#candidates.stepDown()
     this.#ties.stepDown()
     this.#subscriptions.stepDown()

@@ -5,14 +5,14 @@ import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { anonymousCommand } from '../../../format/command/command.ts'
 import { encodeLease, encodeTie, LEASE_COMMAND } from '../../../format/command/lease.ts'
-import type { Bequest } from '../../../format/wire/bequest.ts'
+import type { HandoverNote } from '../../../format/wire/handover-note.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Source } from '../stream/source.ts'
 import { CLAIM_MS } from './delivery-leases.ts'
 import type { LeasePorts } from './leases.ts'
 
 export interface TiePorts extends LeasePorts {
-  inherited(): Bequest | undefined
+  inherited(): HandoverNote | undefined
   peers(): readonly NodeId[]
   /** `-Infinity` for a peer that is not connected. */
   lastHeard(peer: NodeId): Millis
@@ -98,12 +98,12 @@ export class Ties {
     this.#await(lease, RETURN_MS)
   }
 
-  #await(lease: number, patience: Millis): void {
+  #await(lease: number, timeout: Millis): void {
     const { clock, scheduler } = this.#ports
     this.#absent.get(lease)?.cancel()
     this.#absent.set(
       lease,
-      scheduler.at(clock.now() + patience, () => this.#expire(lease)),
+      scheduler.at(clock.now() + timeout, () => this.#expire(lease)),
     )
   }
 

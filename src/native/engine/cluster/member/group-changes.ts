@@ -24,7 +24,7 @@ export interface GroupChangesPorts {
   /** Whether a member has been silent for a while. Only the leader of the meta group knows that. */
   readonly isAway: (node: NodeId) => boolean
   readonly requests: MemberRequests
-  readonly charter: { remember(facts: ReturnType<Groups['retire']>, then: () => void): void }
+  readonly manifest: { remember(facts: ReturnType<Groups['retire']>, then: () => void): void }
 }
 
 interface Room {
@@ -64,9 +64,9 @@ export class GroupChanges {
 
   /** Deletes this node's replica of a group that other nodes have taken over. */
   #drop(group: Group): void {
-    const { groups, charter } = this.#ports
+    const { groups, manifest } = this.#ports
     // Note on disk first that the replica is gone: a new one in its place must not vote before it has caught up.
-    charter.remember(groups.retire(group), () => groups.renew(group))
+    manifest.remember(groups.retire(group), () => groups.renew(group))
   }
 
   /** Takes the next step in each group. Returns whether more will follow soon. */

@@ -14,7 +14,7 @@ import type { StopNeed } from './request.ts'
 export interface RoleSettings {
   /** Whether only as many members keep data as the data has copies. Default: all members do. */
   readonly choosesRoles?: boolean | undefined
-  /** How long a member may stay away before the others take over its replicas. Default: see `patienceWith`. */
+  /** How long a member may stay away before the others take over its replicas. Default: see `takeOverDelayOf`. */
   readonly takeOverAfterMs?: Millis | undefined
 }
 
@@ -97,7 +97,7 @@ function overdue(missing: readonly ListedMember[], state: ClusterState, attendan
   const isCrowded = (member: ListedMember): boolean =>
     attendance.choosesRoles === true &&
     missing.length === 1 &&
-    (attendance.crowdedMs?.(member.node as NodeId) ?? 0) >= patienceWith(member, attendance)
+    (attendance.crowdedMs?.(member.node as NodeId) ?? 0) >= takeOverDelayOf(member, attendance)
   const late = missing.filter((member) => isLate(member, attendance) || isCrowded(member))
   if (attendance.choosesRoles || late.length === 0) return late
   const present = list.members.filter(({ node }) => !isAway(node as NodeId))
@@ -112,10 +112,10 @@ function hasShards({ shardMap }: ClusterState, { node }: ListedMember): boolean 
 }
 
 function isLate(member: ListedMember, attendance: Attendance): boolean {
-  return attendance.silentMs(member.node as NodeId) >= patienceWith(member, attendance)
+  return attendance.silentMs(member.node as NodeId) >= takeOverDelayOf(member, attendance)
 }
 
-function patienceWith({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfterMs }: RoleSettings): Millis {
+function takeOverDelayOf({ stoppedIn }: ListedMember, { choosesRoles, takeOverAfterMs }: RoleSettings): Millis {
   return takeOverAfterMs ?? (choosesRoles ? RESTART_MS : stoppedIn === undefined ? Infinity : SHRINK_MS)
 }
 

@@ -25,8 +25,8 @@ import { OwnRequests } from './contact/own-requests.ts'
 import { ReadRounds } from './contact/read-rounds.ts'
 import { Readiness } from './contact/readiness.ts'
 import { Transport } from './contact/transport.ts'
-import { StoredCharter } from './join/charter.ts'
 import { Introductions } from './join/introductions.ts'
+import { StoredManifest } from './join/manifest.ts'
 import { OrderlyStop } from './join/orderly-stop.ts'
 import { NodeRecovery } from './join/recovery.ts'
 import { Survivor } from './join/survivor.ts'
@@ -167,7 +167,7 @@ export class ClusterNode {
       sendToLeader: (shard, command, target, id) => this.#parts.router.sendToLeader(shard, command, target, id),
       rangeShardOf: (map, key) => rangeShardOf(this.#parts.groups.shardMap?.ranges, map, key),
       ask: (to, shard, question) => this.#parts.requests.ask(to, shard, question),
-      bequeath: (to, shard, bytes) => this.#parts.requests.bequeath(to, shard, bytes),
+      sendHandoverNote: (to, shard, bytes) => this.#parts.requests.sendHandoverNote(to, shard, bytes),
       commonLevel: (lost) => this.#parts.introductions.commonLevel(lost),
       zones: () => this.#parts.introductions.zones,
       decided: (shardMap, level, members) => this.#parts.introductions.decided(shardMap, level, members),
@@ -206,7 +206,7 @@ export class ClusterNode {
 function createParts(context: NodeContext, handlers: GroupHandlers) {
   const { ports, settings } = context
   const { level = LEVEL, copies = DEFAULT_COPIES } = settings
-  const charter = new StoredCharter(ports)
+  const manifest = new StoredManifest(ports)
   const transport = new Transport(context)
   const { liveness } = transport
   const majority = new MajorityClock({
@@ -218,16 +218,16 @@ function createParts(context: NodeContext, handlers: GroupHandlers) {
   })
   const groups: Groups = new Groups(
     context.host,
-    { ...ports, charter, liveness, majority },
+    { ...ports, manifest, liveness, majority },
     { ...settings, level },
     handlers,
   )
-  const introductions = new Introductions(context, { charter, transport, groups })
+  const introductions = new Introductions(context, { manifest, transport, groups })
   const readiness = new Readiness(transport)
   const gathering = new Gathering(context, { groups, transport })
   const leaders = new Leaders(groups, { liveness, readiness, gathering }, settings.node)
   const requests = new OwnRequests(context, transport, leaders)
-  const core = { charter, transport, liveness, majority, groups, introductions, readiness, leaders, requests }
+  const core = { manifest, transport, liveness, majority, groups, introductions, readiness, leaders, requests }
 
   const storage = new NodeStorage(context, core)
   const { disk } = storage

@@ -90,7 +90,7 @@ export class ProgramRelay {
     return program.pace.isSingle(this.#ports.time.clock.now())
   }
 
-  /** Handles a sign of life that a program's deputy sends in its place. */
+  /** Handles a sign of life that a program's renewer sends in its place. */
   vouch(source: Source, { id, bytes }: Request): void {
     this.#byId.get(new ByteReader(bytes).text())?.vouch()
     source.reply(id, REPLY.answered, NO_BYTES)

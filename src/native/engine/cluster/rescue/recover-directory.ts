@@ -6,7 +6,7 @@
 import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity.ts'
 import type { FirstNode } from '../../../format/sharding/ranges.ts'
 import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
-import { CharterFile, nameFile } from '../../host/directory/data-directory.ts'
+import { ManifestFile, nameFile } from '../../host/directory/data-directory.ts'
 import { LoggedStore } from '../../host/local-store.ts'
 import type { LogDevice } from '../../host/log-device.ts'
 import { type Disk, toPromise } from '../../host/port.ts'
@@ -16,7 +16,7 @@ import type { Entry } from '../../protocol/raft/message.ts'
 import { listOf, type MemberList } from '../../wire/member.ts'
 import { type RecoveryRecord, recoveryCommands } from '../group/meta.ts'
 import { EMPTY } from '../group/recovered-log.ts'
-import { type Charter, encodeCharter } from '../node/join/charter.ts'
+import { encodeManifest, type Manifest } from '../node/join/manifest.ts'
 import { keepRegisters } from '../paxos/registers.ts'
 import { assignments } from '../recovery/intervals.ts'
 import { entriesOf, LATER, resumingEntries, TERMS_LATER } from '../recovery/resumption.ts'
@@ -32,27 +32,27 @@ export interface RecoveryOrder extends Pick<RecoveryRecord, 'user' | 'host'> {
 
 /**
  * Makes this directory a cluster of one node. The identity changes before the log, so that after a crash in between the
- * node has no majority. The other members stay in the charter until the end, so that the recovery can be repeated.
+ * node has no majority. The other members stay in the manifest until the end, so that the recovery can be repeated.
  * Returns the record that it has written to the log. Throws `DATA_DAMAGED` if the directory is damaged.
  */
 export async function recoverDirectory(directory: IdleDirectory, order: RecoveryOrder): Promise<RecoveryRecord> {
   const { directory: name, now, user, host } = order
   const { disk } = directory
-  const { charter, identity } = readOwner(disk)
+  const { manifest, identity } = readOwner(disk)
   const { log, snapshots } = await openData(directory)
-  const store = (next: Charter): Promise<void> =>
-    toPromise((done) => new CharterFile(disk).replace(encodeCharter(next), done))
+  const store = (next: Manifest): Promise<void> =>
+    toPromise((done) => new ManifestFile(disk).replace(encodeManifest(next), done))
   const copies = copiesOf(disk, { log, snapshots })
-  const { missed } = await auditOf({ log, snapshots }, charter.shardMap)
-  const settled = { ...charter, shardMap: charter.shardMap && withoutLostMoves(charter.shardMap, copies.whole) }
+  const { missed } = await auditOf({ log, snapshots }, manifest.shardMap)
+  const settled = { ...manifest, shardMap: manifest.shardMap && withoutLostMoves(manifest.shardMap, copies.whole) }
   const changed = withoutOthers(settled, identity.node, name)
   const { membership } = changed
-  const members = charter.members.members.map((member) =>
+  const members = manifest.members.members.map((member) =>
     member.node === identity.node ? { ...member, directory: name } : member,
   )
   // A repeated recovery must find the same whole copies, although the directory has another name then.
-  const found = { caughtUp: [...copies.whole], left: (charter.shardMap?.groups ?? []).map(({ group }) => group) }
-  await store({ ...charter, ...found, membership, members: { ...charter.members, members } })
+  const found = { caughtUp: [...copies.whole], left: (manifest.shardMap?.groups ?? []).map(({ group }) => group) }
+  await store({ ...manifest, ...found, membership, members: { ...manifest.members, members } })
   await renameDirectory(disk, name)
   const registers = registersIn({ log, snapshots })
   const acceptors = keepRegisters(new LoggedStore(registers), { node: identity.node, life: directory.salt }, now)
@@ -81,15 +81,19 @@ function renameDirectory(disk: Disk, name: string): Promise<void> {
   return toPromise((done) => nameFile(disk).replace(new TextEncoder().encode(name), done))
 }
 
-/** The charter of the new cluster, whose only member and founder is this node. */
-function withoutOthers(charter: Charter, node: NodeId, directory: string): Charter & { readonly members: MemberList } {
-  const address = charter.members.members.find((member) => member.node === node)?.address ?? ''
+/** The manifest of the new cluster, whose only member and founder is this node. */
+function withoutOthers(
+  manifest: Manifest,
+  node: NodeId,
+  directory: string,
+): Manifest & { readonly members: MemberList } {
+  const address = manifest.members.members.find((member) => member.node === node)?.address ?? ''
   const founders = [{ node, directory, address }]
   return {
-    ...charter,
+    ...manifest,
     membership: { founders, founded: true },
-    shardMap: charter.shardMap && ownedBy(charter.shardMap, { node, directory }),
-    members: { ...listOf(founders), version: charter.members.version + LATER },
+    shardMap: manifest.shardMap && ownedBy(manifest.shardMap, { node, directory }),
+    members: { ...listOf(founders), version: manifest.members.version + LATER },
     incarnations: [],
     isOutdated: false,
     left: [],

@@ -36,9 +36,9 @@ export interface Recovery extends Pick<Audit, 'transactions' | 'unchecked'> {
 
 /** Reads everything in a data directory, and changes nothing. */
 export async function planRecovery(directory: IdleDirectory): Promise<Recovery> {
-  const { charter, identity } = readOwner(directory.disk)
+  const { manifest, identity } = readOwner(directory.disk)
   const { node } = identity
-  const { shardMap, members } = charter
+  const { shardMap, members } = manifest
   const data = await readData(directory)
   const damaged = data.loss?.groups?.map(({ id }) => id)
   const { whole, partial } = copiesOf(directory.disk, data, damaged)

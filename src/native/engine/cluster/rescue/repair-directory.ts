@@ -5,7 +5,7 @@ import { type GroupId, META_GROUP, type NodeId } from '../../../../base/identity
 import { type ShardMap, shardsByGroup } from '../../../format/sharding/shard-map.ts'
 import { fileCorrections } from '../../host/atomic-file.ts'
 import { applyCorrections, type Correction, corrected } from '../../host/correction.ts'
-import { CharterFile, readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
+import { ManifestFile, readIdentity, saltsOf } from '../../host/directory/data-directory.ts'
 import { isLocal } from '../../host/local-log.ts'
 import { logCorrections } from '../../host/log/flipped-bits.ts'
 import { readOnlyLog } from '../../host/log/read-only-log.ts'
@@ -19,7 +19,7 @@ import {
 import type { LogDevice, Loss } from '../../host/log-device.ts'
 import { type Disk, toPromise } from '../../host/port.ts'
 import { SnapshotFiles } from '../../host/snapshot/snapshot-files.ts'
-import { type Charter, decodeCharter, encodeCharter } from '../node/join/charter.ts'
+import { decodeManifest, encodeManifest, type Manifest } from '../node/join/manifest.ts'
 import { salvageGroups, snapshotCorrections } from './salvage-directory.ts'
 
 /** A shard that has lost writes. */
@@ -58,16 +58,16 @@ export interface IdleDirectory {
 export async function examineDirectory(given: IdleDirectory): Promise<ExaminedDirectory> {
   const corrections = await findCorrections(given)
   const directory = { ...given, disk: corrected(given.disk, corrections) }
-  const { charter, identity } = readOwner(directory.disk)
+  const { manifest, identity } = readOwner(directory.disk)
   const inspected = await inspectLog(optionsOf(directory))
   const salvaged = await salvage(directory, inspected, 'list')
   const unsaved = [...inspected.recovered.content.groups.values()].filter(({ id }) => !salvaged.has(id))
   const loss = withLostStates(inspected.recovered, checkSnapshots(directory).check(unsaved))
-  const others = charter.members.members.map(({ node }) => node).filter((node) => node !== identity.node)
-  const found = loss === undefined ? [] : lostWrites(loss, charter.shardMap)
-  const missing = missingWrites(charter).filter(({ shard }) => found.every((other) => other.shard !== shard))
+  const others = manifest.members.members.map(({ node }) => node).filter((node) => node !== identity.node)
+  const found = loss === undefined ? [] : lostWrites(loss, manifest.shardMap)
+  const missing = missingWrites(manifest).filter(({ shard }) => found.every((other) => other.shard !== shard))
   const restorable = corrections.flatMap(({ group = META_GROUP, file, offset }) =>
-    shardsOf(group, charter.shardMap).map((shard) => ({ shard, file, offset, names: [] })),
+    shardsOf(group, manifest.shardMap).map((shard) => ({ shard, file, offset, names: [] })),
   )
   const named = [...[...salvaged.values()].flat(), ...restorable].map((part) => ({ ...part, entries: undefined }))
   return { node: identity.node, cluster: identity.cluster, others, lost: [...found, ...missing, ...named] }
@@ -75,14 +75,14 @@ export async function examineDirectory(given: IdleDirectory): Promise<ExaminedDi
 
 /** Finds the damaged bytes that checksums and parities can restore. Other members are a better source. */
 async function findCorrections(directory: IdleDirectory): Promise<readonly Correction[]> {
-  const ofCharter = fileCorrections(directory.disk, 'charter')
-  const disk = corrected(directory.disk, ofCharter)
-  const { charter, identity } = readOwner(disk)
-  if (charter.shardMap?.groups.every(({ replicas }) => replicas.some((node) => node !== identity.node)))
-    return ofCharter
+  const ofManifest = fileCorrections(directory.disk, 'charter')
+  const disk = corrected(directory.disk, ofManifest)
+  const { manifest, identity } = readOwner(disk)
+  if (manifest.shardMap?.groups.every(({ replicas }) => replicas.some((node) => node !== identity.node)))
+    return ofManifest
   const { loss } = await inspectLog(optionsOf({ ...directory, disk }))
   const ofLog = loss === undefined || loss.groups?.length === 0 ? [] : logCorrections(disk)
-  return [...ofCharter, ...snapshotCorrections(disk), ...ofLog]
+  return [...ofManifest, ...snapshotCorrections(disk), ...ofLog]
 }
 
 /** See `salvageGroups`. A member that lacks entries cannot know whether it is still the only voter of a group. */
@@ -91,10 +91,10 @@ async function salvage(
   inspected: InspectedLog,
   mode: 'list' | 'save',
 ): ReturnType<typeof salvageGroups> {
-  const { charter, identity } = readOwner(disk)
-  const lacksEntries = inspected.loss !== undefined || missingWrites(charter).length > 0
-  if (lacksEntries && charter.members.members.length > 1) return new Map()
-  return salvageGroups({ disk, charter, node: identity.node, log: readOnlyLog(disk, inspected) }, mode)
+  const { manifest, identity } = readOwner(disk)
+  const lacksEntries = inspected.loss !== undefined || missingWrites(manifest).length > 0
+  if (lacksEntries && manifest.members.members.length > 1) return new Map()
+  return salvageGroups({ disk, manifest, node: identity.node, log: readOnlyLog(disk, inspected) }, mode)
 }
 
 /** Reads the log and the snapshots of a directory, and changes nothing. */
@@ -118,13 +118,13 @@ export async function giveUpDamage(directory: IdleDirectory): Promise<void> {
   const { disk } = directory
   await applyCorrections(disk, await findCorrections(directory))
   await salvage(directory, await inspectLog(optionsOf(directory)), 'save')
-  const { charter } = readOwner(disk)
+  const { manifest } = readOwner(disk)
   const { log, snapshots } = await openData(directory, async () => {})
   await toPromise((done) => log.commit(done))
   snapshots.discardDamaged()
   await new Promise<void>((resolve) => log.close(resolve))
-  const whole = encodeCharter({ ...charter, isOutdated: false, damaged: [] })
-  await toPromise((done) => new CharterFile(disk).replace(whole, done))
+  const whole = encodeManifest({ ...manifest, isOutdated: false, damaged: [] })
+  await toPromise((done) => new ManifestFile(disk).replace(whole, done))
 }
 
 /** Opens the log and the snapshots of a directory. */
@@ -140,12 +140,12 @@ export async function openData(
 
 /** Reads whose directory this is. Throws `NOT_FOUND` if it has no data. */
 export function readOwner(disk: Disk): {
-  readonly charter: Charter
+  readonly manifest: Manifest
   readonly identity: NonNullable<ReturnType<typeof readIdentity>>
 } {
   const identity = readIdentity(disk)
-  const stored = new CharterFile(disk).read()
-  if (identity !== undefined && stored !== undefined) return { identity, charter: decodeCharter(stored) }
+  const stored = new ManifestFile(disk).read()
+  if (identity !== undefined && stored !== undefined) return { identity, manifest: decodeManifest(stored) }
   throw new TroupeError('NOT_FOUND', 'the directory has no data of a node. Name the `dataDir` of the stopped node.')
 }
 
@@ -155,7 +155,7 @@ function optionsOf({ disk, salt, isSeized = false }: IdleDirectory, snapshots?: 
 }
 
 /** The writes for which a node waits that was started with damage, or with an older copy of its directory. */
-function missingWrites({ isOutdated, damaged, shardMap }: Charter): readonly LostWrites[] {
+function missingWrites({ isOutdated, damaged, shardMap }: Manifest): readonly LostWrites[] {
   const place = { file: 'charter', offset: 0, entries: undefined }
   if (isOutdated) return [{ shard: 'all', ...place }]
   return damaged.flatMap(({ group }) => shardsOf(group, shardMap).map((shard) => ({ shard, ...place })))

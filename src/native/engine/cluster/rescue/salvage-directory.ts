@@ -14,13 +14,13 @@ import { ORIGIN } from '../../protocol/core.ts'
 import { decodeConfiguration } from '../../protocol/raft/configuration.ts'
 import type { Configuration } from '../../protocol/raft/message.ts'
 import { changesAfter, EMPTY, reaches } from '../group/recovered-log.ts'
-import type { Charter } from '../node/join/charter.ts'
+import type { Manifest } from '../node/join/manifest.ts'
 import { SalvagedGroup, type ShardLoss } from './salvaged-group.ts'
 
 export interface SalvagedDirectory {
   readonly disk: Disk
   readonly node: NodeId
-  readonly charter: Charter
+  readonly manifest: Manifest
   readonly log: LogDevice
 }
 
@@ -49,7 +49,7 @@ export async function salvageGroups(
   directory: SalvagedDirectory,
   mode: 'list' | 'save',
 ): Promise<ReadonlyMap<GroupId, readonly ShardLoss[]>> {
-  const { shardMap, level } = directory.charter
+  const { shardMap, level } = directory.manifest
   const found = new Map<GroupId, readonly ShardLoss[]>()
   for (const [id, shards] of shardMap === undefined ? [] : shardsByGroup(shardMap)) {
     let snapshot: SnapshotFile | undefined
@@ -75,7 +75,7 @@ export async function salvageGroups(
 
 /** Returns the last members of a group, if this node is its only voter, and its log continues its snapshot. */
 function ownConfiguration(
-  { log, node, charter }: SalvagedDirectory,
+  { log, node, manifest }: SalvagedDirectory,
   id: GroupId,
   snapshot: SnapshotFile | undefined,
 ): Configuration | undefined {
@@ -83,7 +83,7 @@ function ownConfiguration(
   const position = snapshot?.header.position ?? ORIGIN
   if (position.index < recovered.start.index) return undefined
   const everybody = {
-    incoming: charter.members.members.map((member) => member.node as NodeId),
+    incoming: manifest.members.members.map((member) => member.node as NodeId),
     outgoing: [],
     learners: [],
   }
@@ -91,7 +91,7 @@ function ownConfiguration(
   const last =
     changes.at(-1)?.configuration ?? (snapshot ? decodeConfiguration(snapshot.header.configuration) : everybody)
   // A new replica that has only early entries may not know the other voters yet.
-  const placed = charter.shardMap?.groups.find(({ group }) => group === id)?.replicas ?? []
+  const placed = manifest.shardMap?.groups.find(({ group }) => group === id)?.replicas ?? []
   const voters = [...last.incoming, ...last.outgoing, ...placed.filter((other) => !last.learners.includes(other))]
   return voters.every((voter) => voter === node) ? last : undefined
 }

@@ -14,7 +14,7 @@ import type { Disk } from '../../host/port.ts'
 import { FRAME_LIMIT_BYTES, readSnapshotHeader, SNAPSHOT_FRAME } from '../../machine/shard/snapshot.ts'
 import type { LogPosition } from '../../protocol/core.ts'
 import { EMPTY, reaches } from '../group/recovered-log.ts'
-import { hasForgotten } from '../node/join/charter.ts'
+import { hasForgotten } from '../node/join/manifest.ts'
 import { type Audit, audit, examine } from '../recovery/audit.ts'
 import type { GroupCopy } from '../recovery/replay.ts'
 import { readOwner } from './repair-directory.ts'
@@ -36,14 +36,14 @@ const READ_BYTES = 64 * 1024
 /**
  * Finds the groups of which a directory has data. Throws `NOT_FOUND` if the node does not even know the shards.
  *
- * @param damaged the groups that have lost entries, beside those that the charter names
+ * @param damaged the groups that have lost entries, beside those that the manifest names
  */
 export function copiesOf(disk: Disk, data: StoredData, damaged: readonly GroupId[] = []): Copies {
-  const { charter, identity } = readOwner(disk)
-  const { shardMap, membership, members, left, caughtUp } = charter
+  const { manifest, identity } = readOwner(disk)
+  const { shardMap, membership, members, left, caughtUp } = manifest
   const [whole, partial] = [new Set<GroupId>(), new Set<GroupId>()]
   if (shardMap === undefined) {
-    const problem = hasForgotten(charter)
+    const problem = hasForgotten(manifest)
       ? 'has lost its file `charter`, which names its shards: restore the file from a copy,'
       : 'has not got any data of its cluster yet:'
     throw new TroupeError('NOT_FOUND', `${identity.node} ${problem} recover from another node, or restore a backup`)
@@ -60,7 +60,7 @@ export function copiesOf(disk: Disk, data: StoredData, damaged: readonly GroupId
     ...founded.filter(({ replicas }) => replicas.includes(identity.node)),
     ...allRanges(shardMap.ranges).filter(({ first }) => first.some(isOwn)),
   ].map(({ group }) => group)
-  const broken = [...damaged, ...charter.damaged.map(({ group }) => group)]
+  const broken = [...damaged, ...manifest.damaged.map(({ group }) => group)]
   for (const { group } of [meta, ...shardMap.groups]) {
     if (lastPositionOf(data, group).index === 0) continue
     const isWhole = (begun.includes(group) && !left.includes(group)) || caughtUp.includes(group)

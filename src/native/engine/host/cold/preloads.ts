@@ -12,7 +12,7 @@ const LONGEST_MS: Millis = 1
 /** Preloads begin once reads have taken this much longer than cheap ones. Twice as much is remembered. */
 const SLOW_MS: Millis = 2
 /** How long the reads of one turn of the event loop may wait for the disk. The node serves nobody meanwhile. */
-const PATIENCE_MS: Millis = 10
+const WAIT_BUDGET_MS: Millis = 10
 /** One of so many reads is not preloaded, and shows whether reads are still slow. */
 const SAMPLE_EVERY = 32
 /** Further reads wait in the node's thread, which slows their senders down. */
@@ -49,7 +49,7 @@ export class Preloads {
   }
 
   get overdueMs(): Millis {
-    return Math.max(0, this.#turnMs - PATIENCE_MS)
+    return Math.max(0, this.#turnMs - WAIT_BUDGET_MS)
   }
 
   /** See `ColdStore.preloadedMs`. */

@@ -111,18 +111,18 @@ function decode(content: Uint8Array): Identity {
   return { cluster, node, generation, starts: Array.from({ length: count }, () => reader.u53()) }
 }
 
-const CHARTER_REMEDY =
+const MANIFEST_REMEDY =
   'No data was changed. Restore the file from a backup. Or remove it and name a running member in `join`: the node ' +
   'gets its content from there.'
 
-/** Writes charters, one at a time. Of the charters that arrive meanwhile, only the newest is written. */
-export class CharterFile {
+/** Writes manifests, one at a time. Of the manifests that arrive meanwhile, only the newest is written. */
+export class ManifestFile {
   readonly #file: DoubledFile
   #isWriting = false
   #waiting: { readonly bytes: Uint8Array; readonly done: Done[]; readonly hasCopy: boolean } | undefined
 
   constructor(disk: Disk) {
-    this.#file = new DoubledFile(disk, { name: 'charter', format: 1, remedy: CHARTER_REMEDY })
+    this.#file = new DoubledFile(disk, { name: 'charter', format: 1, remedy: MANIFEST_REMEDY })
   }
 
   get hasCopy(): boolean {

@@ -39,7 +39,7 @@ interface Lease {
 export class LeaseTable implements Table, LeaseView {
   readonly type: number = TABLE.lease
   version = 0
-  readonly errands: Map<number, Binding> = new Map()
+  readonly followUps: Map<number, Binding> = new Map()
   readonly #services: ShardServices
   readonly #limits: MachineLimits
   readonly #leases: Map<number, Lease> = new Map()
@@ -87,7 +87,7 @@ export class LeaseTable implements Table, LeaseView {
 
   /** Whether a key of this map ends with a lease. */
   hasKeysOf(map: string): boolean {
-    if ([...this.errands.values()].some((errand) => errand.map === map)) return true
+    if ([...this.followUps.values()].some((followUp) => followUp.map === map)) return true
     const prefix = attachedName(map, '')
     return [...this.#attached.keys()].some((name) => name.startsWith(prefix))
   }
@@ -135,7 +135,7 @@ export class LeaseTable implements Table, LeaseView {
     const attached = [...this.#leases.values()].flatMap(({ id, keys }) =>
       [...keys.values()].filter(({ map }) => isRanged(map)).map((key) => ({ ...key, lease: id, home: 0 })),
     )
-    return [...attached, ...this.errands.values()]
+    return [...attached, ...this.followUps.values()]
   }
 
   has(lease: number): boolean {
@@ -163,7 +163,7 @@ export class LeaseTable implements Table, LeaseView {
     else if (kind === LEASE_COMMAND.attach) this.#attach(task)
     else if (kind === BINDING_COMMAND.bind) this.#bind(task)
     else if (kind === BINDING_COMMAND.unbind) this.#unbind(task)
-    else if (kind === BINDING_COMMAND.errandsDone) this.#removeErrands(task)
+    else if (kind === BINDING_COMMAND.followUpsDone) this.#removeFollowUps(task)
     else if (kind === BINDING_COMMAND.leased) settle(task.outcome, STATUS.unsupported, 0)
     else this.apply(task)
   }
@@ -235,7 +235,7 @@ export class LeaseTable implements Table, LeaseView {
       },
       tied: (id) => void this.tied.add(this.#known(id).id),
       attached: (lease, key) => void (isKept(key.map) && this.#attachTo(this.#known(lease), key)),
-      errand: (number, errand) => void (isKept(errand.map) && this.errands.set(number, errand)),
+      followUp: (number, followUp) => void (isKept(followUp.map) && this.followUps.set(number, followUp)),
       lock: (lock) => this.#loadLock({ ...lock, shutUntil: lock.shutUntil && lock.shutUntil + age }),
       claim: (name, claim, held) => this.#loadClaim(name, claim, held),
       fence: (name, token, touched) => this.#fences.load(name, token, touched + age),
@@ -304,7 +304,7 @@ export class LeaseTable implements Table, LeaseView {
     }
     for (const [name, { map, key, revision }] of lease.keys) {
       this.#attached.delete(name)
-      if (isRanged(map)) this.#addErrand({ map, key, revision, lease: 0, home: 0 }, time)
+      if (isRanged(map)) this.#addFollowUp({ map, key, revision, lease: 0, home: 0 }, time)
       else this.#services.deleteKey(map, key, revision, time)
     }
     this.#services.leaseEnded(id, time)
@@ -423,12 +423,12 @@ export class LeaseTable implements Table, LeaseView {
 
   #checkLeased({ reader, outcome }: Task): void {
     if (readBinding(reader).lease === 0) throw malformed('the id of a lease must be positive')
-    if (this.errands.size >= this.#limits.attachedKeys) settle(outcome, STATUS.full, 0)
+    if (this.followUps.size >= this.#limits.attachedKeys) settle(outcome, STATUS.full, 0)
   }
 
   /** The outcome is still that of the `set` before this part. */
   #applyLeased({ reader, outcome, time }: Task): void {
-    this.#addErrand({ ...readBinding(reader), revision: outcome.revision }, time)
+    this.#addFollowUp({ ...readBinding(reader), revision: outcome.revision }, time)
   }
 
   #bind({ reader, end, outcome, time }: Task): Outcome {
@@ -438,12 +438,12 @@ export class LeaseTable implements Table, LeaseView {
     const name = attachedName(map, key)
     const owner = this.#leases.get(lease)
     const bound = this.#attached.get(name)?.keys.get(name)
-    const used = this.#attached.size + this.errands.size - (bound === undefined ? 0 : 1)
+    const used = this.#attached.size + this.followUps.size - (bound === undefined ? 0 : 1)
     if (revision === 0 && owner === undefined) return settle(outcome, STATUS.fenced, 0)
     // Keys that have passed the check are written already, so they get more room.
     if (used >= this.#limits.attachedKeys * (revision === 0 ? 1 : 2)) return settle(outcome, STATUS.full, 0)
     if (revision <= (bound?.revision ?? 0)) return settle(outcome, STATUS.ok, 0)
-    if (owner === undefined) this.#addErrand({ map, key, revision, lease: 0, home: 0 }, time)
+    if (owner === undefined) this.#addFollowUp({ map, key, revision, lease: 0, home: 0 }, time)
     else this.#attachTo(owner, { map, key, revision })
     return settle(outcome, STATUS.ok, 0)
   }
@@ -456,13 +456,13 @@ export class LeaseTable implements Table, LeaseView {
     settle(outcome, STATUS.ok, 0)
   }
 
-  /** An errand's number is a revision of this shard, so no number comes twice. */
-  #addErrand(errand: Binding, time: LeaderMicros): void {
-    this.errands.set(this.#services.revise(time), errand)
+  /** A follow-up's number is a revision of this shard, so no number comes twice. */
+  #addFollowUp(followUp: Binding, time: LeaderMicros): void {
+    this.followUps.set(this.#services.revise(time), followUp)
   }
 
-  #removeErrands({ reader, end, outcome }: Task): void {
-    while (reader.at + 8 <= end) this.errands.delete(reader.u53())
+  #removeFollowUps({ reader, end, outcome }: Task): void {
+    while (reader.at + 8 <= end) this.followUps.delete(reader.u53())
     settle(outcome, STATUS.ok, 0)
   }
 
@@ -573,7 +573,7 @@ export class LeaseTable implements Table, LeaseView {
   #state(): LeaseState {
     return {
       leases: [...this.#leases.values()],
-      errands: this.errands,
+      followUps: this.followUps,
       tied: this.tied,
       locks: this.#locks.values(),
       fences: this.#fences.all,

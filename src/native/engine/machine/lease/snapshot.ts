@@ -25,7 +25,7 @@ const RECORD = {
   fence: 6,
   forgotten: 7,
   remaining: 8,
-  errand: 9,
+  followUp: 9,
   tied: 10,
 } as const
 
@@ -43,7 +43,7 @@ export interface LeaseState {
     readonly leftMs: number
     readonly keys: ReadonlyMap<string, AttachedKey>
   }[]
-  readonly errands: ReadonlyMap<number, Binding>
+  readonly followUps: ReadonlyMap<number, Binding>
   readonly tied: Iterable<number>
   readonly locks: Iterable<Lock>
   readonly fences: Iterable<readonly [string, { readonly token: number; readonly touched: LeaderMicros }]>
@@ -55,7 +55,7 @@ export interface LeaseSink {
   remaining(id: number, leftMs: number): void
   tied(id: number): void
   attached(lease: number, key: AttachedKey): void
-  errand(number: number, errand: Binding): void
+  followUp(number: number, followUp: Binding): void
   lock(lock: Pick<Lock, 'name' | 'of' | 'shutUntil' | 'revision'>): void
   claim(lock: string, claim: Claim, held: boolean): void
   fence(name: string, token: number, touched: LeaderMicros): void
@@ -66,7 +66,7 @@ export function encodeLeases(state: LeaseState): readonly Uint8Array[] {
   const sections: Uint8Array[] = []
   const isCorrected = state.forgotten.token > 0 || state.leases.some(({ ttlMs, leftMs }) => leftMs < ttlMs)
   const writer = new ByteWriter()
-  for (const encode of [...records(state), ...errandRecords(state), ...tieRecords(state)]) {
+  for (const encode of [...records(state), ...followUpRecords(state), ...tieRecords(state)]) {
     if (writer.length > FULL_BYTES) sections.push(writer.copy())
     if (writer.length === 0) writer.u8(isCorrected ? CORRECTED_VERSION : VERSION)
     encode(writer)
@@ -118,12 +118,12 @@ function* records({ leases, locks, fences, forgotten }: LeaseState): Generator<(
   }
 }
 
-function* errandRecords({ errands }: LeaseState): Generator<(writer: ByteWriter) => void> {
-  for (const [number, errand] of errands) {
+function* followUpRecords({ followUps }: LeaseState): Generator<(writer: ByteWriter) => void> {
+  for (const [number, followUp] of followUps) {
     yield (writer) => {
-      writer.u8(RECORD.errand)
+      writer.u8(RECORD.followUp)
       writer.u53(number)
-      writeBinding(writer, errand)
+      writeBinding(writer, followUp)
     }
   }
 }
@@ -172,7 +172,7 @@ export function readLeases(reader: ByteReader, sink: LeaseSink): void {
     else if (record === RECORD.fence) sink.fence(reader.text(KEY_LIMIT_BYTES), reader.u53(), reader.u53())
     else if (record === RECORD.forgotten) sink.forgotten(reader.u53(), reader.u53())
     else if (record === RECORD.tied) sink.tied(reader.u53())
-    else if (record === RECORD.errand) sink.errand(reader.u53(), readBinding(reader))
+    else if (record === RECORD.followUp) sink.followUp(reader.u53(), readBinding(reader))
     else throw malformed(`the part of a snapshot with leases has a record of the unknown kind ${record}`)
   }
 }

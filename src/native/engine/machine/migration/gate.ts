@@ -41,7 +41,7 @@ const UNBARRED: ReadonlySet<number> = new Set([
   LEASE_COMMAND.tie,
   BINDING_COMMAND.bind,
   BINDING_COMMAND.unbind,
-  BINDING_COMMAND.errandsDone,
+  BINDING_COMMAND.followUpsDone,
   QUEUE_COMMAND.release,
   QUEUE_COMMAND.discard,
   TOPIC_COMMAND.leave,

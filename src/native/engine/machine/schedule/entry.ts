@@ -19,7 +19,7 @@ import {
 import { type Correction, GROSS_MICROS, moved } from '../table/calendar.ts'
 
 /**
- * The value of `patience` after the restoration of a backup: all due times are from before, and have fired in the old
+ * The value of `grace` after the restoration of a backup: all due times are from before, and have fired in the old
  * cluster.
  */
 export const OF_THE_PAST: LeaderMicros = -1
@@ -182,10 +182,10 @@ export class Schedule {
   }
 
   /** Lets a cron wait for the leader if all its planned times have passed: later ones may have passed too. */
-  fallBehind(time: LeaderMicros, patience: LeaderMicros): boolean {
+  fallBehind(time: LeaderMicros, grace: LeaderMicros): boolean {
     const { rule, missed } = this.#definition
-    // A wait would lose the shorter patience of a restoration or a pause, where it decides which times fire.
-    const isDecided = patience === OF_THE_PAST || (patience === PUNCTUAL_MICROS && missed === 'skip')
+    // A wait would lose the shorter grace period of a restoration or a pause, where it decides which times fire.
+    const isDecided = grace === OF_THE_PAST || (grace === PUNCTUAL_MICROS && missed === 'skip')
     if (rule !== 'cron' || this.#planState === 'exhausted') return false
     this.#planState = this.#through <= time && !isDecided ? 'behind' : 'open'
     return this.isBehind
@@ -216,15 +216,15 @@ export class Schedule {
   /**
    * Removes the times that are due, and returns those that fire.
    *
-   * @param patience with `missed: 'skip'`, no time fires if the latest one passed longer ago than this; or
+   * @param grace with `missed: 'skip'`, no time fires if the latest one passed longer ago than this; or
    * {@link OF_THE_PAST}
    */
-  takeDue(time: LeaderMicros, patience: LeaderMicros): readonly LeaderMicros[] {
+  takeDue(time: LeaderMicros, grace: LeaderMicros): readonly LeaderMicros[] {
     const { count, latest } = this.#definition.rule === 'cron' ? this.#takePlanned(time) : this.#takeNext(time)
     const last = latest.at(-1) ?? time
-    const isLate = time - last > patience
+    const isLate = time - last > grace
     const { missed } = this.#definition
-    const mostMissed = missed === 'all' && patience !== OF_THE_PAST ? PLAN_LIMIT : missed === 'skip' ? 0 : 1
+    const mostMissed = missed === 'all' && grace !== OF_THE_PAST ? PLAN_LIMIT : missed === 'skip' ? 0 : 1
     const most = Math.max(mostMissed, isLate ? 0 : 1)
     const firing = latest.slice(Math.max(0, latest.length - most))
     this.miss(count - firing.length, latest.slice(0, latest.length - firing.length))

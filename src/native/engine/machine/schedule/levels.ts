@@ -4,13 +4,13 @@
  */
 
 import { KEY_LIMIT_BYTES } from '../../../../base/limit.ts'
-import { PATIENCE_MICROS, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
+import { GRACE_MICROS, PUNCTUAL_MICROS } from '../../../../contract/model/rules.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { CORRECTED_LEVEL, type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 
 export interface ScheduleBehaviour {
   /** How late a time may fire before it counts as missed. */
-  readonly patience: LeaderMicros
+  readonly grace: LeaderMicros
   /** The id of a firing is a deduplication id, whose length is limited too. */
   readonly idLimitBytes: number
   /** Whether ended schedules stay for a while, can be paused, and do not count towards the limit of schedules. */
@@ -25,7 +25,7 @@ export interface ScheduleBehaviour {
 const FIRING_TIME_BYTES = 17
 
 const VERSION_0_1: ScheduleBehaviour = {
-  patience: PUNCTUAL_MICROS,
+  grace: PUNCTUAL_MICROS,
   idLimitBytes: KEY_LIMIT_BYTES,
   keepsEnded: false,
   tracksPassedTimes: false,
@@ -33,7 +33,7 @@ const VERSION_0_1: ScheduleBehaviour = {
 }
 
 const VERSION_0_2: ScheduleBehaviour = {
-  patience: PATIENCE_MICROS,
+  grace: GRACE_MICROS,
   idLimitBytes: KEY_LIMIT_BYTES - FIRING_TIME_BYTES,
   keepsEnded: true,
   tracksPassedTimes: true,

@@ -114,7 +114,7 @@ export class ScheduleTable implements Table, ScheduleView {
 
   advance(time: LeaderMicros, level: Level = FIRST_LEVEL): void {
     this.#level = level
-    this.#fireAll(this.#takeDue(time), time, this.#behaviour.patience)
+    this.#fireAll(this.#takeDue(time), time, this.#behaviour.grace)
   }
 
   /**
@@ -171,11 +171,11 @@ export class ScheduleTable implements Table, ScheduleView {
   }
 
   /** Sends the due messages in the order of their times, then of queues and ids. */
-  #fireAll(due: Schedule[], time: LeaderMicros, patience: LeaderMicros): void {
+  #fireAll(due: Schedule[], time: LeaderMicros, grace: LeaderMicros): void {
     const firings: Firing[] = []
     for (const schedule of due) {
-      if (this.#behaviour.catchesUp && schedule.fallBehind(time, patience)) continue
-      for (const at of schedule.takeDue(time, patience)) firings.push({ time: at, schedule })
+      if (this.#behaviour.catchesUp && schedule.fallBehind(time, grace)) continue
+      for (const at of schedule.takeDue(time, grace)) firings.push({ time: at, schedule })
     }
     firings.sort((a, b) => a.time - b.time || compareKeys(a.schedule.key, b.schedule.key))
     for (const firing of firings) this.#fire(firing, time)

@@ -185,7 +185,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
    */
   admission(kind: number, reader: ByteReader, end: number): number {
     if (OF_SESSIONS.has(kind) && this.version > 0) return STATUS.ok
-    if (kind === BINDING_COMMAND.errandsDone) return STATUS.ok
+    if (kind === BINDING_COMMAND.followUpsDone) return STATUS.ok
     const start = reader.at
     let status: number = this.#isOpen ? STATUS.ok : STATUS.moved
     const check = (part: number, partEnd: number): void => {

@@ -106,7 +106,7 @@ export interface LeaseView {
   /** Whether the lease holds a lock, or waits for one. */
   hasClaims(lease: number): boolean
   /** The commands that other shards must still execute, by their numbers: see `BINDING_COMMAND`. */
-  readonly errands: ReadonlyMap<number, Binding>
+  readonly followUps: ReadonlyMap<number, Binding>
   /** Lists the keys of range shards that have a lease, or whose lease has ended, as far as this shard knows them. */
   bindings(): readonly Binding[]
   readonly hasWaiters: boolean

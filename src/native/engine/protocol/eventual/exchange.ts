@@ -28,7 +28,7 @@ const COMPARE_EVERY_MS: Millis = 3000
 /** How much longer the replica with the higher name waits, so that only one of two begins. */
 const SECOND_DELAY_MS: Millis = 1000
 /** How long a comparison waits for the next message. Then the message counts as lost, and the comparison ends. */
-const PATIENCE_MS: Millis = 10_000
+const TIMEOUT_MS: Millis = 10_000
 /** The length at which a list of items, or a message with changes, is sent and another one begun. */
 const MESSAGE_BYTES = 256 * 1024
 /** The most bytes of values in a single change, unless it has only one value. */
@@ -201,9 +201,9 @@ export class Exchange {
   review(now: Millis, isAwaited = false): void {
     this.#hints.review(now)
     for (const [name, peer] of this.#peers) {
-      if (peer.handoff !== undefined && now - peer.handoff.heardAt > PATIENCE_MS) this.#endHandoff(peer)
+      if (peer.handoff !== undefined && now - peer.handoff.heardAt > TIMEOUT_MS) this.#endHandoff(peer)
       if (peer.handoff?.listed === 0) this.#listHints(name, peer.handoff, now)
-      if (peer.own !== undefined && now - peer.own.heardAt > PATIENCE_MS) peer.own = undefined
+      if (peer.own !== undefined && now - peer.own.heardAt > TIMEOUT_MS) peer.own = undefined
       const isDue = peer.handoff === undefined && peer.own === undefined && now >= peer.dueAt
       if (isDue && (this.#replica.seen.size > 0 || isAwaited)) this.#begin(name, peer, now)
     }

@@ -8,7 +8,7 @@ import type { Millis } from '../../../../base/time.ts'
 import type { KeySpan } from './acceptor.ts'
 import { isQuorum } from './acceptors.ts'
 import type { PaxosMessage } from './message.ts'
-import { PATIENCE, type ProposerPorts, sendToAcceptors } from './request.ts'
+import { type ProposerPorts, sendToAcceptors, TIMEOUTS } from './request.ts'
 
 export interface KeyPage {
   readonly keys: readonly string[]
@@ -85,7 +85,7 @@ export class Listings {
       if (request.deadline <= now) {
         this.#listings.delete(id)
         request.done('no-quorum')
-      } else if (now - sentAt >= PATIENCE.firstMs) {
+      } else if (now - sentAt >= TIMEOUTS.firstMs) {
         sendToAcceptors(
           this.#ports,
           message,

@@ -9,7 +9,7 @@ import type { Millis } from '../../../../base/time.ts'
 import type { StoredRegister } from './acceptor.ts'
 import { allAcceptors, isQuorum } from './acceptors.ts'
 import type { PaxosMessage } from './message.ts'
-import { PATIENCE, type ProposerPorts, type RegisterRequest, sendToAcceptors } from './request.ts'
+import { type ProposerPorts, type RegisterRequest, sendToAcceptors, TIMEOUTS } from './request.ts'
 import { absentState, decodeState, isSameBallot, NO_BALLOT, resultOf } from './state.ts'
 
 type Found = Extract<PaxosMessage, { type: 'found' }>
@@ -113,7 +113,7 @@ export class RegisterReads {
       if (isOverdue(read.request)) {
         this.#reads.delete(read.message.id)
         read.request.done('no-quorum')
-      } else if (now - read.sentAt >= pauseLength(PATIENCE, read.repetitions) && !read.isRetrying) {
+      } else if (now - read.sentAt >= pauseLength(TIMEOUTS, read.repetitions) && !read.isRetrying) {
         const answered = read.answers.map(({ life }) => life)
         sendToAcceptors(this.#ports, read.message, answered)
         read.sentAt = now

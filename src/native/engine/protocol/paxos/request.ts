@@ -41,7 +41,7 @@ export interface ProposerPorts {
 /** How often stuck requests are reviewed. */
 export const REVIEW_MS: Millis = 100
 /** How long to wait for answers before a message is sent again. The wait doubles with each repetition. */
-export const PATIENCE: Pauses = { firstMs: 250, longestMs: 2000 }
+export const TIMEOUTS: Pauses = { firstMs: 250, longestMs: 2000 }
 
 /** Sends a message to all acceptors except those that have answered. */
 export function sendToAcceptors(ports: ProposerPorts, message: PaxosMessage, answered: readonly number[] = []): void {

@@ -16,7 +16,7 @@ import type { Millis } from '../../../../base/time.ts'
 import { CHANGES_PER_ROUND, type Result } from '../../../format/wire/register.ts'
 import { isQuorum } from './acceptors.ts'
 import type { PaxosMessage } from './message.ts'
-import { PATIENCE, type ProposerPorts, type RegisterRequest, sendToAcceptors } from './request.ts'
+import { type ProposerPorts, type RegisterRequest, sendToAcceptors, TIMEOUTS } from './request.ts'
 import {
   absentState,
   applyChange,
@@ -117,7 +117,7 @@ export class RegisterWrites {
       for (const request of work.take(({ deadline }) => deadline <= now))
         request.done(work.mayHaveHappened(request) ? 'unknown' : 'no-quorum')
       if (work.waiting.length === 0) this.#rest(work)
-      else if (work.message !== undefined && now - work.sentAt >= pauseLength(PATIENCE, work.repetitions)) {
+      else if (work.message !== undefined && now - work.sentAt >= pauseLength(TIMEOUTS, work.repetitions)) {
         sendToAcceptors(this.#ports, work.message, work.phase === 'prepare' ? work.promises.lives : work.accepted)
         work.sentAt = now
         work.repetitions++

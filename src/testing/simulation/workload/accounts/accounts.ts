@@ -108,7 +108,7 @@ function portsOf(troupe: Troupe, { name, random, now }: ProgramContext, { events
 }
 
 /** Creates a teller whose calls wait as long as a key may be blocked. */
-function patientOf(troupe: Troupe, context: ProgramContext, log: Log): Teller {
+function waitingTellerOf(troupe: Troupe, context: ProgramContext, log: Log): Teller {
   const name = `${context.name}@${log.events.length}`
   return new Teller({ ...portsOf(troupe, context, log), name, timeout: BLOCKED_MS })
 }
@@ -120,7 +120,7 @@ async function probe(troupe: Troupe, context: ProgramContext, log: Log): Promise
   const book = Math.floor(now() / BOOK_MS)
   const isCalm = book > 0 && log.scenario.faults.every((fault) => fault === 'kill' || fault === 'stall')
   const [teller, account, note] = [
-    patientOf(troupe, context, log),
+    waitingTellerOf(troupe, context, log),
     pick(random, accountsOf(book)),
     pick(random, notesOf(book)),
   ]
@@ -135,7 +135,7 @@ async function audit(troupe: Troupe, context: ProgramContext, log: Log): Promise
   const books = Array.from({ length: Math.floor(now() / BOOK_MS) + 1 }, (_, book) => book)
   while (!(await isServed(troupe))) await sleep(200)
   await untilEmpty(context, () => troupe.queue(ORDERS).stats({ timeout: CALL_MS }))
-  const teller = patientOf(troupe, context, log)
+  const teller = waitingTellerOf(troupe, context, log)
   const places = books.flatMap((book) => [...accountsOf(book), ...notesOf(book)])
   const written = await Promise.all(places.map((place) => teller.update(place)))
   for (const { name } of places.filter((_, at) => !written[at]))

@@ -179,7 +179,7 @@ export class Actor {
   }
 
   /** Returns the options of a call that waits for an answer. */
-  get patience(): CallOptions {
+  get timeLimit(): CallOptions {
     return { timeout: CALL_MS }
   }
 

@@ -47,4 +47,4 @@ export const TTL_MS: readonly [Millis, ...Millis[]] = [1125, 3125, 13_125]
 export const UNIT_MS: Millis = 3035
 export const CALL_MS: Millis = 2240
 /** How long a call waits for something that may never come, such as a message. */
-export const PATIENCE_MS: Millis = 990
+export const TIMEOUT_MS: Millis = 990

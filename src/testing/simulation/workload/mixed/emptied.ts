@@ -96,7 +96,7 @@ const QUEUE = defineQueue<string>(NAME)
 const TOPIC = defineTopic<string>(NAME)
 /** A value so large that it is sent in several pieces. */
 const LARGE: string = 'x'.repeat(500)
-const PATIENCE = { timeout: 5000 }
+const LONG_TIMEOUT = { timeout: 5000 }
 /** How long calls may be refused: by then the leases of killed programs have expired. */
 const ROOM_MS: Millis = 120_000
 const PAUSE_MS: Millis = 1000
@@ -104,17 +104,17 @@ const YEAR_MS: Millis = 31_536_000_000
 
 const CALLS: Readonly<Record<string, (troupe: Troupe, context: ProgramContext) => Promise<unknown>>> = {
   async 'set and delete a key'(troupe) {
-    await troupe.map(MAP).set(NAME, LARGE, PATIENCE)
-    await troupe.map(MAP).delete(NAME, PATIENCE)
+    await troupe.map(MAP).set(NAME, LARGE, LONG_TIMEOUT)
+    await troupe.map(MAP).delete(NAME, LONG_TIMEOUT)
   },
   async 'hold a lock'(troupe) {
-    const lock = await troupe.lock(NAME, PATIENCE)
-    await lock.release(PATIENCE)
+    const lock = await troupe.lock(NAME, LONG_TIMEOUT)
+    await lock.release(LONG_TIMEOUT)
   },
   async 'attach a key to a lease'(troupe) {
-    const lease = await troupe.lease({ ttl: 5000, ...PATIENCE })
-    await lease.set(MAP, NAME, NAME, PATIENCE)
-    await lease.end(PATIENCE)
+    const lease = await troupe.lease({ ttl: 5000, ...LONG_TIMEOUT })
+    await lease.set(MAP, NAME, NAME, LONG_TIMEOUT)
+    await lease.end(LONG_TIMEOUT)
   },
   async 'have a message with an id worked off, which emits, publishes and leaves a result'(troupe) {
     const worker = troupe.queue(QUEUE).work((message, { emit, publish, result }) => {
@@ -124,21 +124,21 @@ const CALLS: Readonly<Record<string, (troupe: Troupe, context: ProgramContext) =
       result(NAME)
     })
     try {
-      await troupe.queue(QUEUE).request(LARGE, { ...PATIENCE, deduplicate: { id: NAME, window: 1000 } })
+      await troupe.queue(QUEUE).request(LARGE, { ...LONG_TIMEOUT, deduplicate: { id: NAME, window: 1000 } })
     } finally {
       await worker.close()
     }
   },
   async 'have a schedule'(troupe) {
-    await troupe.schedule(QUEUE, NAME, { every: YEAR_MS }, { value: NAME, ...PATIENCE })
-    await troupe.schedules.remove(QUEUE, NAME, PATIENCE)
+    await troupe.schedule(QUEUE, NAME, { every: YEAR_MS }, { value: NAME, ...LONG_TIMEOUT })
+    await troupe.schedules.remove(QUEUE, NAME, LONG_TIMEOUT)
   },
   async 'read a topic in a group'(troupe, { sleep }) {
-    await troupe.topic(TOPIC).publish(NAME, PATIENCE)
+    await troupe.topic(TOPIC).publish(NAME, LONG_TIMEOUT)
     const over = new AbortController()
-    void sleep(PATIENCE.timeout).then(() => over.abort(new Error('nothing was read')))
+    void sleep(LONG_TIMEOUT.timeout).then(() => over.abort(new Error('nothing was read')))
     const batches = troupe.topic(TOPIC).subscribe({ group: NAME, from: 'earliest', signal: over.signal })
-    for await (const batch of batches) return batch.commit(PATIENCE)
+    for await (const batch of batches) return batch.commit(LONG_TIMEOUT)
     throw new Error('the subscription ended')
   },
 }

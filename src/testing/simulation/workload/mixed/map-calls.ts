@@ -61,7 +61,7 @@ export const MAP_CALLS: CallsOf<TroupeMap<unknown>> = {
     if (isPlainObject(content)) Object.assign(content, { late: true })
     const written = await writing
     actor.remember(actor.memories.revisions, written.revision)
-    const reading = actor.troupe.map(plain(definition)).get(key, actor.patience)
+    const reading = actor.troupe.map(plain(definition)).get(key, actor.timeLimit)
     const found = await reading.catch(() => undefined)
     const stored = show(found?.value, Number.POSITIVE_INFINITY)
     if (found?.revision === written.revision && stored !== given) actor.broken(`${given} is stored as ${stored}`)
@@ -88,7 +88,7 @@ export const MAP_CALLS: CallsOf<TroupeMap<unknown>> = {
     const value = contentOf(actor)
     return actor.call(map(actor), 'remember', keyOf(actor), () => value, actor.options(REMEMBER))
   },
-  clear: (actor) => actor.call(map(actor), 'clear', actor.patience),
+  clear: (actor) => actor.call(map(actor), 'clear', actor.timeLimit),
   update: (actor) => {
     const value = contentOf(actor)
     const change = (old: unknown): unknown => (typeof old === 'number' ? old + 1 : value)

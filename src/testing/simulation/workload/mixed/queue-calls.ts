@@ -16,7 +16,7 @@ import { hashText } from '../../../../base/binary/hash.ts'
 import { SeededRandom } from '../../../../base/random.ts'
 import type { Sent } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
-import { chooseNamed, PATIENCE_MS, WORK_MS } from './choice.ts'
+import { chooseNamed, TIMEOUT_MS, WORK_MS } from './choice.ts'
 import { EXPIRY } from './map-calls.ts'
 import { CHILD, EMITTED, FLOW, PUBLISH, SEND, timeOf } from './message-options.ts'
 import { show } from './show.ts'
@@ -106,7 +106,7 @@ export const QUEUE_CALLS: CallsOf<Omit<TroupeQueue<unknown>, 'onDeadLetter' | 'h
     return sent(actor, queue, await actor.call(queue, 'sendFlow', contentOf(actor), name, actor.options(FLOW)))
   },
   request: (actor) => actor.call(queueOf(actor), 'request', contentOf(actor), actor.options(SEND)),
-  result: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'result', id, actor.patience)),
+  result: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'result', id, actor.timeLimit)),
   work: (actor) => {
     const signal = actor.life()
     const queue = queueOf(actor)
@@ -138,13 +138,13 @@ export const QUEUE_CALLS: CallsOf<Omit<TroupeQueue<unknown>, 'onDeadLetter' | 'h
     actor.workers.push(worker)
   },
   receive: async (actor) => {
-    const patience = new AbortController()
+    const giveUp = new AbortController()
     let isReceived = false
-    void actor.sleep(PATIENCE_MS).then(() => isReceived || patience.abort())
+    void actor.sleep(TIMEOUT_MS).then(() => isReceived || giveUp.abort())
     const queue = queueOf(actor)
-    if (!actor.consumers.begin(queue.name, () => isReceived || patience.signal.aborted)) return 'no turn'
+    if (!actor.consumers.begin(queue.name, () => isReceived || giveUp.signal.aborted)) return 'no turn'
     try {
-      const messages = actor.call(queue, 'receive', { ...actor.some(RECEIVE), signal: patience.signal })
+      const messages = actor.call(queue, 'receive', { ...actor.some(RECEIVE), signal: giveUp.signal })
       for await (const message of messages) {
         const { key, value, attempt, headers } = message
         actor.note('received', { key, value, attempt, headers })
@@ -155,23 +155,23 @@ export const QUEUE_CALLS: CallsOf<Omit<TroupeQueue<unknown>, 'onDeadLetter' | 'h
       }
       return 'ended'
     } catch (error) {
-      if (patience.signal.aborted) return 'nothing'
+      if (giveUp.signal.aborted) return 'nothing'
       throw error
     }
   },
-  stats: (actor) => actor.call(queueOf(actor), 'stats', actor.patience),
+  stats: (actor) => actor.call(queueOf(actor), 'stats', actor.timeLimit),
   peek: (actor) => actor.all(actor.call(queueOf(actor), 'peek', actor.options(PEEK))),
-  inspect: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'inspect', id, actor.patience)),
+  inspect: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'inspect', id, actor.timeLimit)),
   move: (actor) =>
-    onMessage(actor, (queue, id) => actor.call(queue, 'move', id, { at: timeOf(actor) }, actor.patience)),
-  remove: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'remove', id, actor.patience)),
-  pause: (actor) => actor.call(queueOf(actor), 'pause', actor.patience),
-  resume: (actor) => actor.call(queueOf(actor), 'resume', actor.patience),
+    onMessage(actor, (queue, id) => actor.call(queue, 'move', id, { at: timeOf(actor) }, actor.timeLimit)),
+  remove: (actor) => onMessage(actor, (queue, id) => actor.call(queue, 'remove', id, actor.timeLimit)),
+  pause: (actor) => actor.call(queueOf(actor), 'pause', actor.timeLimit),
+  resume: (actor) => actor.call(queueOf(actor), 'resume', actor.timeLimit),
   purge: (actor) => {
     const what = actor.pick('waiting', 'dead', 'all')
-    return actor.call(queueOf(actor), 'purge', what, what === 'dead' ? actor.options(DEAD_LETTERS) : actor.patience)
+    return actor.call(queueOf(actor), 'purge', what, what === 'dead' ? actor.options(DEAD_LETTERS) : actor.timeLimit)
   },
-  delete: (actor) => actor.call(queueOf(actor), 'delete', actor.patience),
+  delete: (actor) => actor.call(queueOf(actor), 'delete', actor.timeLimit),
   deadLetters: (actor) => {
     const { limit } = PEEK
     return actor.all(actor.call(queueOf(actor), 'deadLetters', actor.options({ limit })))
@@ -179,13 +179,13 @@ export const QUEUE_CALLS: CallsOf<Omit<TroupeQueue<unknown>, 'onDeadLetter' | 'h
   redrive: (actor) => {
     const ids = actor.memories.messages.slice(-3).map(({ id }) => id)
     const isChosen = actor.random.below(4) === 0
-    return actor.call(queueOf(actor), 'redrive', isChosen ? { ...actor.patience, ids } : actor.options(REDRIVE))
+    return actor.call(queueOf(actor), 'redrive', isChosen ? { ...actor.timeLimit, ids } : actor.options(REDRIVE))
   },
 }
 
 /** Sends duplicates of one key, with other messages of the key between them. */
 async function sendBurst(actor: Actor, queue: TroupeQueue<unknown>): Promise<Sent[]> {
-  const plain = { ...actor.patience, key: keyOf(actor) }
+  const plain = { ...actor.timeLimit, key: keyOf(actor) }
   const deduplicate = { id: 'burst', mode: actor.pick('drop', 'replace', 'debounce', 'requeue') } as const
   const all: Sent[] = []
   for (const options of [{ ...plain, deduplicate }, plain, { ...plain, deduplicate }, plain]) {

@@ -36,19 +36,19 @@ export const TOPIC_CALLS: CallsOf<TroupeTopic<unknown>> = {
   peek: (actor) =>
     actor.call(topicOf(actor), 'peek', { ...actor.options(PEEK), partition: actor.mostly([0, 1], [-1, 2]) }),
   table: async (actor) => {
-    const table = await actor.call(topicOf(actor), 'table', actor.patience)
+    const table = await actor.call(topicOf(actor), 'table', actor.timeLimit)
     const { size } = table
     const ann = table.get('ann')
     const entries = [...table.entries()].sort(([a], [b]) => (a < b ? -1 : 1))
     await table.close()
     return { size, ann, entries }
   },
-  groups: (actor) => actor.call(topicOf(actor), 'groups', actor.patience),
-  partitions: (actor) => actor.call(topicOf(actor), 'partitions', actor.patience),
-  reset: (actor) => actor.call(topicOf(actor), 'reset', groupOf(actor), positionOf(actor), actor.patience),
+  groups: (actor) => actor.call(topicOf(actor), 'groups', actor.timeLimit),
+  partitions: (actor) => actor.call(topicOf(actor), 'partitions', actor.timeLimit),
+  reset: (actor) => actor.call(topicOf(actor), 'reset', groupOf(actor), positionOf(actor), actor.timeLimit),
   deleteGroup: (actor) =>
-    actor.call(topicOf(actor), 'deleteGroup', groupOf(actor), { ...actor.patience, force: actor.pick(true, false) }),
-  delete: (actor) => actor.call(topicOf(actor), 'delete', actor.patience),
+    actor.call(topicOf(actor), 'deleteGroup', groupOf(actor), { ...actor.timeLimit, force: actor.pick(true, false) }),
+  delete: (actor) => actor.call(topicOf(actor), 'delete', actor.timeLimit),
 }
 
 /** Records each record separately, because drivers may form different batches. */

@@ -13,7 +13,7 @@ import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../../base/error.ts'
 import type { Fence } from '../../../../contract/contract.ts'
 import type { Actor, CallsOf, OptionsOf } from './actor.ts'
-import { chooseNamed, choosePosition, PATIENCE_MS, UNIT_MS } from './choice.ts'
+import { chooseNamed, choosePosition, TIMEOUT_MS, UNIT_MS } from './choice.ts'
 import { EXPIRY, fenceOf, MAP_CALLS } from './map-calls.ts'
 import { timeOf } from './message-options.ts'
 import { QUEUE_CALLS } from './queue-calls.ts'
@@ -52,33 +52,33 @@ const TAKE: OptionsOf<TakeOptions> = { cost: countOf }
 
 /** Generators for the calls on a lock that is held. */
 const LOCK_CALLS: CallsOf<Lock> = {
-  release: (actor) => held(actor, actor.locks, (lock) => actor.call(lock, 'release', actor.patience)),
+  release: (actor) => held(actor, actor.locks, (lock) => actor.call(lock, 'release', actor.timeLimit)),
 }
 const OFFICE_CALLS: Omit<CallsOf<Office>, keyof CallsOf<Lock>> = {
-  resign: (actor) => held(actor, actor.offices, (office) => actor.call(office, 'resign', actor.patience)),
+  resign: (actor) => held(actor, actor.offices, (office) => actor.call(office, 'resign', actor.timeLimit)),
   handover: (actor) =>
-    held(actor, actor.offices, (office) => actor.call(office, 'handover', actor.pick('n1', 'n2'), actor.patience)),
+    held(actor, actor.offices, (office) => actor.call(office, 'handover', actor.pick('n1', 'n2'), actor.timeLimit)),
 }
 const LEASE_CALLS: CallsOf<Lease> = {
   set: (actor) => {
     const lease = actor.recent(actor.leases)
     if (lease === undefined) return undefined
-    return actor.call(lease, 'set', mapOf(actor), keyOf(actor), contentOf(actor), actor.patience)
+    return actor.call(lease, 'set', mapOf(actor), keyOf(actor), contentOf(actor), actor.timeLimit)
   },
-  end: (actor) => held(actor, actor.leases, (lease) => actor.call(lease, 'end', actor.patience)),
+  end: (actor) => held(actor, actor.leases, (lease) => actor.call(lease, 'end', actor.timeLimit)),
 }
 const WORKER_CALLS: CallsOf<Worker> = {
-  drain: (actor) => held(actor, actor.workers, (worker) => actor.call(worker, 'drain', { timeout: PATIENCE_MS })),
+  drain: (actor) => held(actor, actor.workers, (worker) => actor.call(worker, 'drain', { timeout: TIMEOUT_MS })),
   close: (actor) => held(actor, actor.workers, (worker) => actor.call(worker, 'close')),
 }
 const LATCH_CALLS: CallsOf<Latch> = {
-  countDown: (actor) => actor.call(latch(actor), 'countDown', actor.patience),
-  wait: (actor) => actor.call(latch(actor), 'wait', actor.patience),
+  countDown: (actor) => actor.call(latch(actor), 'countDown', actor.timeLimit),
+  wait: (actor) => actor.call(latch(actor), 'wait', actor.timeLimit),
 }
 const BARRIER_CALLS: CallsOf<Barrier> = {
   arrive: (actor) => {
     const barrier = actor.call(actor.troupe, 'barrier', nameFor(actor), actor.mostly([1, 2], [0]))
-    return actor.call(barrier, 'arrive', actor.patience)
+    return actor.call(barrier, 'arrive', actor.timeLimit)
   },
 }
 const RATE_CALLS: CallsOf<RateLimiter> = {
@@ -87,7 +87,7 @@ const RATE_CALLS: CallsOf<RateLimiter> = {
     const take = (): Promise<unknown> => actor.call(handle, 'take', keyOf(actor), actor.options(TAKE))
     return [await take(), await take(), await take()]
   },
-  reset: (actor) => actor.call(limiter(actor), 'reset', keyOf(actor), actor.patience),
+  reset: (actor) => actor.call(limiter(actor), 'reset', keyOf(actor), actor.timeLimit),
 }
 
 const all =
@@ -138,29 +138,29 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCa
       return found
     }
     const placement = actor.mostly([first.name.split('@')[1] ?? first.name], ['', 'elsewhere'])
-    return actor.call(actor.troupe, 'transaction', placement, key, use, actor.patience)
+    return actor.call(actor.troupe, 'transaction', placement, key, use, actor.timeLimit)
   },
-  maps: (actor) => actor.call(actor.troupe.cluster, 'maps', actor.patience),
-  queueStats: (actor) => actor.call(actor.troupe.cluster, 'queueStats', actor.patience),
+  maps: (actor) => actor.call(actor.troupe.cluster, 'maps', actor.timeLimit),
+  queueStats: (actor) => actor.call(actor.troupe.cluster, 'queueStats', actor.timeLimit),
   trace: (actor) => actor.call(actor.troupe, 'trace', 'some work', () => one(actor, QUEUE_CALLS)),
-  queues: (actor) => actor.call(actor.troupe.cluster, 'queues', actor.patience),
-  topics: (actor) => actor.call(actor.troupe.cluster, 'topics', actor.patience),
+  queues: (actor) => actor.call(actor.troupe.cluster, 'queues', actor.timeLimit),
+  topics: (actor) => actor.call(actor.troupe.cluster, 'topics', actor.timeLimit),
   schedule: (actor) => {
     const options = { ...actor.options(SCHEDULE), value: contentOf(actor) }
     return actor.call(actor.troupe, 'schedule', queueFor(actor), scheduleId(actor), ruleOf(actor), options)
   },
   unschedule: (actor) =>
-    actor.call(actor.troupe.schedules, 'remove', queueFor(actor), scheduleId(actor), actor.patience),
+    actor.call(actor.troupe.schedules, 'remove', queueFor(actor), scheduleId(actor), actor.timeLimit),
   pauseSchedule: (actor) =>
-    actor.call(actor.troupe.schedules, 'pause', queueFor(actor), scheduleId(actor), actor.patience),
+    actor.call(actor.troupe.schedules, 'pause', queueFor(actor), scheduleId(actor), actor.timeLimit),
   resumeSchedule: (actor) =>
-    actor.call(actor.troupe.schedules, 'resume', queueFor(actor), scheduleId(actor), actor.patience),
+    actor.call(actor.troupe.schedules, 'resume', queueFor(actor), scheduleId(actor), actor.timeLimit),
   nextFirings: (actor) =>
     actor.call(actor.troupe.schedules, 'nextFirings', queueFor(actor), scheduleId(actor), {
-      ...actor.patience,
+      ...actor.timeLimit,
       count: 3,
     }),
-  schedules: (actor) => actor.call(actor.troupe.schedules, 'list', actor.patience),
+  schedules: (actor) => actor.call(actor.troupe.schedules, 'list', actor.timeLimit),
   lock: async (actor) =>
     hold(actor, await actor.call(actor.troupe, 'lock', nameFor(actor), actor.options(SHARED_LOCK))),
   withLock: (actor) => {
@@ -187,31 +187,31 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCa
   },
   verify: (actor) => {
     const sequencer = actor.mostly([actor.recent(actor.locks)?.sequencer ?? '1.first'], ['', 'first'])
-    return actor.call(actor.troupe, 'verify', actor.pick<Fence | string>(fenceOf(actor), sequencer), actor.patience)
+    return actor.call(actor.troupe, 'verify', actor.pick<Fence | string>(fenceOf(actor), sequencer), actor.timeLimit)
   },
-  locks: (actor) => actor.call(actor.troupe.cluster, 'locks', actor.patience),
+  locks: (actor) => actor.call(actor.troupe.cluster, 'locks', actor.timeLimit),
   lease: async (actor) => {
-    const lease = await actor.call(actor.troupe, 'lease', { ...actor.patience, ttl: ttl(actor) })
+    const lease = await actor.call(actor.troupe, 'lease', { ...actor.timeLimit, ttl: ttl(actor) })
     actor.leases.push(lease)
   },
   latch: all(LATCH_CALLS),
   barrier: all(BARRIER_CALLS),
   once: (actor) => {
     const value = contentOf(actor)
-    return actor.call(actor.troupe, 'once', nameFor(actor), () => value, actor.patience)
+    return actor.call(actor.troupe, 'once', nameFor(actor), () => value, actor.timeLimit)
   },
   // Leave the answer out of the record, because drivers describe themselves differently.
   status: async (actor) => {
-    await actor.call(actor.troupe.cluster, 'status', actor.patience)
+    await actor.call(actor.troupe.cluster, 'status', actor.timeLimit)
   },
   health: async (actor) => {
-    await actor.call(actor.troupe, 'health', actor.patience)
+    await actor.call(actor.troupe, 'health', actor.timeLimit)
   },
   metrics: async (actor) => {
-    await actor.call(actor.troupe, 'metrics', actor.patience)
+    await actor.call(actor.troupe, 'metrics', actor.timeLimit)
   },
   nodes: async (actor) => {
-    const asking = actor.call(actor.troupe.cluster, 'nodes', { ...actor.patience, sampleMs: actor.pick(0, 100) })
+    const asking = actor.call(actor.troupe.cluster, 'nodes', { ...actor.timeLimit, sampleMs: actor.pick(0, 100) })
     await asking.catch((error: unknown) => {
       // Ignore the error UNSUPPORTED, because the memory driver has no nodes.
       if (!isTroupeError(error, 'UNSUPPORTED')) throw error
@@ -219,7 +219,7 @@ const TROUPE_CALLS: CallsOf<Omit<Troupe, OtherCalls | Exclude<keyof DeprecatedCa
   },
   outcome: async (actor) => {
     // Ignore errors of the memory driver, which knows no operations and no ids.
-    await actor.call(actor.troupe, 'outcome', actor.pick('', 'x', '0.0.0'), actor.patience).catch(() => undefined)
+    await actor.call(actor.troupe, 'outcome', actor.pick('', 'x', '0.0.0'), actor.timeLimit).catch(() => undefined)
   },
   // Do not drain or close the driver, because the simulation does that.
   drain: () => undefined,

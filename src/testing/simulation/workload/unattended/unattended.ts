@@ -18,7 +18,7 @@ import { audit, JOBS, Replica, type Request } from './replica.ts'
 
 const MOST_REPLICAS = 7
 /** How long the platform waits for anything. */
-const PATIENCE_MS: Millis = 80_000
+const TIMEOUT_MS: Millis = 80_000
 const DAY_MS: Millis = 86_400_000
 
 /** Lets three nodes begin on a sound network. The workload causes all faults itself, and needs time for them. */
@@ -170,8 +170,8 @@ class Platform {
 
   async #until(obstacle: () => string | undefined): Promise<void> {
     const { now, sleep } = this.#context
-    for (const end = now() + PATIENCE_MS; obstacle() !== undefined; await sleep(200))
-      if (now() > end) throw new Violation(`after ${PATIENCE_MS / 1000} s, ${obstacle()}`)
+    for (const end = now() + TIMEOUT_MS; obstacle() !== undefined; await sleep(200))
+      if (now() > end) throw new Violation(`after ${TIMEOUT_MS / 1000} s, ${obstacle()}`)
   }
 
   get #choosesRoles(): boolean {

@@ -33,7 +33,7 @@ export interface Order {
   readonly workMs: Millis
   readonly sleepMs: Millis
   /** How long the order waits for the signal `confirmed`. */
-  readonly patienceMs: Millis
+  readonly timeoutMs: Millis
   /** For each child, whether it fails. */
   readonly parcels: readonly boolean[]
   /** Whether the code throws after its last step. */
@@ -77,7 +77,7 @@ export function releaseOf(
       run.sleep(sleepMs).then(() => 'post'),
     ])
     await step(`label ${winner} ${run.now() - EPOCH} ${run.uuid().slice(0, 4)}`)
-    await run.signal('confirmed', { timeout: order.patienceMs })
+    await run.signal('confirmed', { timeout: order.timeoutMs })
     await Promise.all(order.parcels.map((isLost) => run.child(parcel, { account, workMs, sleepMs, isLost })))
     await step('invoice')
     if (order.isRefused) throw new Error(`${PLANNED} the customer refuses the order`)

@@ -17,7 +17,7 @@ import { ATTEMPTS, type Order, type OrderWorkflow, releaseOf, tally } from './de
 const HOSTS = 3
 /** The longest pause of a program between two orders, and between two signals for a tally. */
 const PAUSE_MS: Millis = 3500
-const ERRAND_PAUSE_MS: Millis = 500
+const ACTION_PAUSE_MS: Millis = 500
 const CALL = { timeout: 3000 } as const
 /** The errors of a call for a run that has not begun yet, or has ended. */
 const REFUSALS = ['NOT_FOUND', 'CONFLICT']
@@ -26,14 +26,14 @@ const DRAIN_MS: Millis = 5000
 const MOST_ORDERS = 40
 
 /** A call that any program makes when its time has come. */
-interface Errand {
+interface Action {
   readonly id: string
   readonly type: 'confirmed' | 'hurry' | 'cancel' | 'kill' | 'result'
   readonly due: Millis
 }
 
 /** The share of the orders that get each call, and the longest time from their start to that call. */
-const ERRANDS: readonly (readonly [Errand['type'], number, Millis])[] = [
+const ACTIONS: readonly (readonly [Action['type'], number, Millis])[] = [
   ['confirmed', 0.85, 2000],
   ['hurry', 0.4, 1500],
   ['cancel', 0.2, 4000],
@@ -55,11 +55,11 @@ export function workflowsWorkload({ scenario, random }: WorkloadPorts): Workload
     working: new Set(),
     isAudited: false,
   }
-  const errands: Errand[] = []
+  const actions: Action[] = []
   const deployAt = (): Millis => random.next() * scenario.virtualSeconds * 1000
-  const hosts = Array.from({ length: HOSTS }, (_, at) => program(`host-${at}`, { log, errands }, deployAt()))
+  const hosts = Array.from({ length: HOSTS }, (_, at) => program(`host-${at}`, { log, actions }, deployAt()))
   return {
-    programs: [auditorOf(log), ...hosts, program('desk', { log, errands }, undefined)],
+    programs: [auditorOf(log), ...hosts, program('desk', { log, actions }, undefined)],
     // All nodes must be healed: programs whose nodes cannot reach each other cannot reach each other's runs.
     needsAll: true,
     isDone: () => log.isAudited,
@@ -70,7 +70,7 @@ export function workflowsWorkload({ scenario, random }: WorkloadPorts): Workload
 
 interface Shared {
   readonly log: Log
-  readonly errands: Errand[]
+  readonly actions: Action[]
 }
 
 /** @param deployAt when the program gets version 2; undefined if it executes no workflow */
@@ -94,7 +94,7 @@ function program(name: string, shared: Shared, deployAt: Millis | undefined): Pr
         await Promise.all([
           repeat(() => clerk.place(), PAUSE_MS),
           repeat(() => clerk.add(first), PAUSE_MS),
-          repeat(() => clerk.runErrands(), ERRAND_PAUSE_MS),
+          repeat(() => clerk.runActions(), ACTION_PAUSE_MS),
         ])
         if (version === versionOf()) break
         await (random.next() < 0.7 ? troupe.drain({ timeout: DRAIN_MS }) : troupe.close())
@@ -107,14 +107,14 @@ function program(name: string, shared: Shared, deployAt: Millis | undefined): Pr
 /** Makes the calls of one release of a program. */
 class Clerk {
   readonly #log: Log
-  readonly #errands: Errand[]
+  readonly #actions: Action[]
   readonly #context: ProgramContext
   readonly #troupe: Troupe
   readonly #order: OrderWorkflow
 
-  constructor({ log, errands }: Shared, context: ProgramContext, troupe: Troupe, order: OrderWorkflow) {
+  constructor({ log, actions }: Shared, context: ProgramContext, troupe: Troupe, order: OrderWorkflow) {
     this.#log = log
-    this.#errands = errands
+    this.#actions = actions
     this.#context = context
     this.#troupe = troupe
     this.#order = order
@@ -129,10 +129,10 @@ class Clerk {
     )
   }
 
-  async runErrands(): Promise<void> {
-    const due = this.#errands.filter((errand) => errand.due <= this.#context.now())
-    for (const errand of due) this.#errands.splice(this.#errands.indexOf(errand), 1)
-    await Promise.all(due.map((errand) => this.#run(errand)))
+  async runActions(): Promise<void> {
+    const due = this.#actions.filter((action) => action.due <= this.#context.now())
+    for (const action of due) this.#actions.splice(this.#actions.indexOf(action), 1)
+    await Promise.all(due.map((action) => this.#run(action)))
   }
 
   async place(): Promise<void> {
@@ -147,11 +147,11 @@ class Clerk {
       await this.#note({ id, type: 'start' }, this.#troupe.queue(this.#order.queue).send(order, { key: id, ...CALL }))
     else if (way < 0.6) await this.#note({ id, type: 'start' }, workflow.start(order, { id, ...CALL }))
     else await this.#note({ id, type: 'confirmed' }, workflow.startAndSignal(id, order, 'confirmed', undefined, CALL))
-    for (const [type, share, within] of ERRANDS)
-      if (random.next() < share) this.#errands.push({ id, type, due: now() + random.next() * within })
+    for (const [type, share, within] of ACTIONS)
+      if (random.next() < share) this.#actions.push({ id, type, due: now() + random.next() * within })
   }
 
-  async #run({ id, type }: Errand): Promise<void> {
+  async #run({ id, type }: Action): Promise<void> {
     const run = this.#troupe.workflow(this.#order.name).run(id)
     const typed = this.#troupe.workflow(this.#order).run(id)
     if (type === 'result') void this.#noteEnd(id, run.result())
@@ -189,7 +189,7 @@ function drawOrder(random: SeededRandom): Order {
     declines: random.next() < 0.6 ? 0 : 1 + random.below(ATTEMPTS),
     workMs: random.next() < 0.5 ? 1 : random.below(300),
     sleepMs: random.below(1000),
-    patienceMs: random.below(6000),
+    timeoutMs: random.below(6000),
     parcels: Array.from({ length: random.below(4) }, () => random.next() < 0.1),
     isRefused: random.next() < 0.15,
     isRefundBroken: random.next() < 0.1,

@@ -13,7 +13,7 @@ export interface Side {
   readonly accepts: Acceptance
 }
 
-const PATIENCE_MS = 1_500
+const TIMEOUT_MS = 1_500
 
 /** Returns the side of the node that gave the status, and those of nodes that it does not reach but this program does. */
 export async function sidesOf(
@@ -41,12 +41,12 @@ async function askAlone(
   const asked = async (): Promise<ClusterStatus | undefined> => {
     const client = await terminal.connectNode(address, options)
     try {
-      return await client.troupe.cluster.status({ timeout: PATIENCE_MS })
+      return await client.troupe.cluster.status({ timeout: TIMEOUT_MS })
     } finally {
       await client.close()
     }
   }
-  return Promise.race([asked().catch(() => undefined), sleep(PATIENCE_MS, undefined)])
+  return Promise.race([asked().catch(() => undefined), sleep(TIMEOUT_MS, undefined)])
 }
 
 /** A table of what each side accepts; `''` if nodes of an earlier version do not tell. */

@@ -20,8 +20,8 @@ import { signedToken } from './token-command.ts'
 const NODES = ['n1', 'n2', 'n3']
 const FIRST_CONSOLE_PORT = 7480
 const RESTART_AFTER_MS = 1_000
-const DRAIN_PATIENCE_MS = 30_000
-const LEADERS_PATIENCE_MS = 30_000
+const DRAIN_TIMEOUT_MS = 30_000
+const LEADERS_TIMEOUT_MS = 30_000
 const POLL_MS = 50
 
 export const DEV_COMMAND: Command = {
@@ -78,7 +78,7 @@ async function dev(line: CommandLine, terminal: Terminal): Promise<Result> {
   } finally {
     over.abort()
     // Stop the nodes one after the other, because nodes that stop together would hand their shards to each other.
-    for (const node of nodes) await node.stop(DRAIN_PATIENCE_MS)
+    for (const node of nodes) await node.stop(DRAIN_TIMEOUT_MS)
   }
   return {}
 }
@@ -111,7 +111,7 @@ async function waitForLeaders(
   fits: (leader: string) => boolean,
   stop: AbortSignal,
 ): Promise<ClusterStatus | undefined> {
-  const end = performance.now() + LEADERS_PATIENCE_MS
+  const end = performance.now() + LEADERS_TIMEOUT_MS
   while (performance.now() < end && !stop.aborted) {
     const status = await client.cluster.status({ timeout: 1_000 }).catch(() => undefined)
     const isLed = status?.groups.every(({ leader }) => leader !== undefined && fits(leader))

@@ -73,14 +73,14 @@ export class NodeProcess {
     return Promise.race([ready, this.#ended])
   }
 
-  /** Asks the node to drain, and kills it after `patienceMs`. */
-  async stop(patienceMs: number): Promise<void> {
+  /** Asks the node to drain, and kills it after `timeoutMs`. */
+  async stop(timeoutMs: number): Promise<void> {
     const child = this.#child
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
     // On Windows, every signal kills. A node that has started also drains when its channel closes.
     if (process.platform === 'win32' && this.#hasStarted && child.connected) child.disconnect()
     else child.kill('SIGTERM')
-    const killTimer = setTimeout(() => child.kill('SIGKILL'), patienceMs)
+    const killTimer = setTimeout(() => child.kill('SIGKILL'), timeoutMs)
     await this.#ended
     clearTimeout(killTimer)
   }

@@ -20,7 +20,7 @@ const SAMPLE_MS = 1_000
 /**
  * How long `troupe doctor` waits for a part of the cluster, so that parts that do not answer delay the others little.
  */
-const PATIENCE_MS = 3_000
+const TIMEOUT_MS = 3_000
 const UNCHECKED_RUNS = `troupe: the runs of workflows were not checked: try 'troupe workflows'`
 const RECENT_MS = 60_000
 /** Nodes read their cold data and compare their states once a day, so a report of damage is shown that long. */
@@ -44,7 +44,7 @@ executes. It shows the age of the last automatic backup, and why backups fail. E
   ],
   run: onCluster(async (client, line, terminal) => {
     const dial = (address: string): Promise<Client> => terminal.connect([address], clientOptions(line, terminal))
-    const timeout = line.milliseconds('timeout') ?? PATIENCE_MS
+    const timeout = line.milliseconds('timeout') ?? TIMEOUT_MS
     const runs = findRuns(client, line, terminal, timeout).catch(() => undefined)
     const observation = { ...(await observe(client, dial, timeout)), runs: await runs }
     const problems = diagnose(observation)

@@ -13,7 +13,7 @@ import type { Result } from '../../line/result.ts'
 import { type Layout, loadLayout } from '../../terminal/layout.ts'
 import { elapsed, size } from '../../terminal/text.ts'
 
-const PATIENCE_MS = 2_000
+const TIMEOUT_MS = 2_000
 /** How long the nodes count the calls of each key. */
 const SAMPLE_MS = 100
 const SHOWN_SHARDS = 8
@@ -70,7 +70,7 @@ interface Look {
 }
 
 async function look(client: Client): Promise<Look> {
-  const call = { timeout: PATIENCE_MS }
+  const call = { timeout: TIMEOUT_MS }
   const [status, nodes, queues] = await Promise.all([
     client.cluster.status(call).catch(() => undefined),
     client.cluster.nodes({ ...call, sampleMs: SAMPLE_MS }).catch(() => []),

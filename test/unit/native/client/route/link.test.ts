@@ -33,7 +33,7 @@ async function framesOf(bursts: readonly number[], isInProcess = true, asked: As
   const onFrame = (handler: typeof receive): void => {
     receive = handler
   }
-  const ports = { clock: time, scheduler: time, isInProcess, handler: HANDLER, others: () => [], patience: () => 1 }
+  const ports = { clock: time, scheduler: time, isInProcess, handler: HANDLER, others: () => [], pingChecks: () => 1 }
   const link = new Link('n1', { send, onFrame, onClose: IGNORED, close: IGNORED }, ports)
   for (const calls of bursts) {
     const replies = new ByteWriter()

@@ -11,7 +11,7 @@ import { ClusterNode } from '../../../../../src/native/engine/cluster/node/node.
 import type { MemoryBudget } from '../../../../../src/native/engine/cluster/node/shared/memory-budget.ts'
 import type {
   AnswerQuestion,
-  CharterStore,
+  ManifestStore,
   NodeEvent,
 } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import type { NodeSettings } from '../../../../../src/native/engine/cluster/node/shared/settings.ts'
@@ -49,7 +49,7 @@ interface ClusterOptions {
   readonly memory?: MemoryBudget
   /** The store for the data that leaves the memory of a node. */
   readonly cold?: ColdStore
-  readonly charter?: (node: string) => CharterStore
+  readonly manifest?: (node: string) => ManifestStore
   /** The entries that the log of each node had before the node started. */
   readonly recovered?: MemoryLog['recovered']
   /** Answers the questions to a node. */
@@ -72,7 +72,7 @@ interface StartOptions {
   readonly directory?: string | undefined
 }
 
-const NO_CHARTER: CharterStore = { read: () => undefined, replace: (_, done) => done(undefined) }
+const NO_MANIFEST: ManifestStore = { read: () => undefined, replace: (_, done) => done(undefined) }
 
 interface Place {
   readonly computer: Computer
@@ -118,7 +118,7 @@ export class TestCluster {
       snapshots = () => NO_SNAPSHOTS,
       compaction = DEFAULT_COMPACTION,
       memory,
-      charter,
+      manifest,
       groups,
       answer,
       network = (_, simulated) => simulated,
@@ -135,7 +135,7 @@ export class TestCluster {
         pieces: new MemoryPieceStores(),
         ...(memory === undefined ? {} : { memory }),
         cold: this.#options.cold,
-        charter: charter?.(name) ?? NO_CHARTER,
+        manifest: manifest?.(name) ?? NO_MANIFEST,
         ...(answer === undefined ? {} : { answer: answer(name) }),
         fatal: (error) => this.failures.push(error),
         observe: (event) => void this.events.push(event),

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { required } from '../../../../../src/base/assert.ts'
 import type { GroupId } from '../../../../../src/base/identity.ts'
-import { type DamagedReplica, decodeCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
+import { type DamagedReplica, decodeManifest } from '../../../../../src/native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { TestCluster } from './cluster.ts'
 
 const GROUP = 1 as GroupId
@@ -10,14 +10,14 @@ const GROUP = 1 as GroupId
 /** Starts three nodes. Returns the leader of one group, and what all nodes have noted about damaged replicas. */
 async function begin() {
   const noted: DamagedReplica[] = []
-  const charter = (): CharterStore => ({
+  const manifest = (): ManifestStore => ({
     read: () => undefined,
     replace: (bytes, done) => {
-      noted.push(...decodeCharter(bytes).damaged)
+      noted.push(...decodeManifest(bytes).damaged)
       done(undefined)
     },
   })
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { charter })
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { manifest })
   await cluster.run(5000)
   const at = cluster.nodes.findIndex(({ groups }) => groups.get(GROUP)?.isLeader)
   const node = required(cluster.nodes[at], 'a leader')

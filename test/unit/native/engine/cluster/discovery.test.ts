@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { TroupeError } from '../../../../../src/base/error.ts'
-import { replaceDamagedCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
+import { replaceDamagedManifest } from '../../../../../src/native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import type { Network } from '../../../../../src/native/engine/host/port.ts'
 import { NameWatch } from '../../../../../src/platform/network/name-watch.ts'
 import { TestCluster } from './cluster.ts'
@@ -74,8 +74,8 @@ test.each([undefined, 3])(
   },
 )
 
-/** A file `charter` that outlives its node. */
-function charterFile(): CharterStore {
+/** A manifest that outlives its node. */
+function manifestFile(): ManifestStore {
   let stored: Uint8Array | undefined
   return {
     read: () => stored,
@@ -90,18 +90,18 @@ const reasonsIn = ({ events }: TestCluster) =>
   events.flatMap((event) => (event.type === 'unfounded' ? event.reason : []))
 
 test('nodes that have met a cluster found none after a restart either, and say why', async () => {
-  const files = new Map(['n1', 'n2', 'n3', 'n4'].map((node) => [node, charterFile()]))
-  const charter = (node: string) => files.get(node) as CharterStore
-  const first = new TestCluster(NAMES, 1, { charter })
+  const files = new Map(['n1', 'n2', 'n3', 'n4'].map((node) => [node, manifestFile()]))
+  const manifest = (node: string) => files.get(node) as ManifestStore
+  const first = new TestCluster(NAMES, 1, { manifest })
   await first.run(3000)
   // The others refuse a member whose directory was emptied.
   for (const node of NAMES.slice(1)) first.crash(node)
-  files.set('n2', charterFile())
+  files.set('n2', manifestFile())
   first.join('n2', 'n1', 'a new directory', 3)
   await first.run(1000)
 
-  files.set('n3', charterFile())
-  const second = new TestCluster(['n2', 'n3', 'n4'], 1, { charter })
+  files.set('n3', manifestFile())
+  const second = new TestCluster(['n2', 'n3', 'n4'], 1, { manifest })
   await second.run(20_000)
   expect(second.nodes.filter(({ isFounded }) => isFounded)).toEqual([])
   expect(reasonsIn(second)).toEqual([
@@ -116,13 +116,13 @@ test('a node whose fellow founders do not start names the nodes that it has met'
   expect(reasonsIn(cluster)[0]).toContain('a new one needs 3 nodes, and only n1, n2 have met')
 })
 
-test('a node without data takes part in the founding, although its file `charter` was damaged', async () => {
-  const file = charterFile()
+test('a node without data takes part in the founding, although its manifest was damaged', async () => {
+  const file = manifestFile()
   const read = () => {
     throw new TroupeError('DATA_DAMAGED', 'the file is damaged')
   }
-  expect(await replaceDamagedCharter({ ...file, read }, true)).toBeDefined()
-  const cluster = new TestCluster(NAMES, 1, { charter: (node) => (node === 'n1' ? file : charterFile()) })
+  expect(await replaceDamagedManifest({ ...file, read }, true)).toBeDefined()
+  const cluster = new TestCluster(NAMES, 1, { manifest: (node) => (node === 'n1' ? file : manifestFile()) })
   await cluster.run(3000)
   expect(cluster.nodes.map(({ isFounded }) => isFounded)).toEqual([true, true, true])
 })

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import type { GroupId, NodeId } from '../../../../../src/base/identity.ts'
 import type { MemberRequest } from '../../../../../src/native/engine/cluster/member/request.ts'
-import { encodeCharter, NO_CHARTER } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
+import { encodeManifest, NO_MANIFEST } from '../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { listOf } from '../../../../../src/native/engine/wire/member.ts'
 import { CORRECTED_LEVEL } from '../../../../../src/native/format/command/level.ts'
@@ -242,15 +242,15 @@ describe('members', () => {
     const founders = self ? [self] : []
     const first = createShardMap({ shards: 4 }, ['n1' as NodeId])
     const groups = first.groups.map(({ group }) => ({ group, replicas: ['n2' as NodeId], leader: 'n2' as NodeId }))
-    const charter = encodeCharter({
-      ...NO_CHARTER,
+    const manifest = encodeManifest({
+      ...NO_MANIFEST,
       level: CORRECTED_LEVEL,
       membership: { founders, founded: true },
       members: { ...listOf(heir ? [...founders, heir] : []), version: 1 },
       shardMap: { ...first, epoch: 2, groups },
     })
-    const store = { read: () => charter, replace: (_: unknown, done: (error: undefined) => void) => done(undefined) }
-    const cluster = new TestCluster(['n1'], 4, { charter: () => store })
+    const store = { read: () => manifest, replace: (_: unknown, done: (error: undefined) => void) => done(undefined) }
+    const cluster = new TestCluster(['n1'], 4, { manifest: () => store })
     await cluster.run(1000)
     expect(new Set(votersOf(cluster).keys())).toEqual(new Set([0, 1, 2, 3, 4]))
   })
@@ -262,8 +262,8 @@ describe('members', () => {
       address: `${node}:7400`,
     }))
     const founders = founder ? [founder] : []
-    const charter = encodeCharter({
-      ...NO_CHARTER,
+    const manifest = encodeManifest({
+      ...NO_MANIFEST,
       level: CORRECTED_LEVEL,
       membership: { founders, founded: true },
       members: { ...listOf(self ? [...founders, self] : []), version: 1 },
@@ -277,7 +277,7 @@ describe('members', () => {
       configurations: [],
     }
     const cluster = new TestCluster(['n2'], 4, {
-      charter: () => ({ read: () => charter, replace: (_, done) => done(undefined) }),
+      manifest: () => ({ read: () => manifest, replace: (_, done) => done(undefined) }),
       recovered: new Map([[3 as GroupId, unfinished]]),
       snapshots: () => new MemorySnapshots(),
     })

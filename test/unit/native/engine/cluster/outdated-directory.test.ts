@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { NodeId } from '../../../../../src/base/identity.ts'
-import { decodeCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
+import { decodeManifest } from '../../../../../src/native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
 import { FRAME } from '../../../../../src/native/format/wire/request.ts'
 import { TestCluster } from './cluster.ts'
@@ -33,14 +33,14 @@ test('a node keeps its vote if a peer that has accepted its directory claims lat
 test('a node that learns that its directory is an older copy sends nothing until this fact is stored on its disk', async () => {
   let isNoted = false
   let note: (() => void) | undefined
-  const charter = (node: string): CharterStore => ({
+  const manifest = (node: string): ManifestStore => ({
     read: () => undefined,
     replace: (bytes, done) => {
-      if (node === ACCUSED && !isNoted && decodeCharter(bytes).isOutdated) note = () => done(undefined)
+      if (node === ACCUSED && !isNoted && decodeManifest(bytes).isOutdated) note = () => done(undefined)
       else done(undefined)
     },
   })
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { charter })
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 1, { manifest })
   await cluster.run(3000)
   const said: unknown[] = []
   let isAccused = false

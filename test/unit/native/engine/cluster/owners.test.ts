@@ -127,18 +127,18 @@ test('a leader that was frozen for 30 s while its shards moved away accepts no w
   cluster.computers[3]?.pause()
   cluster.network.paused(frozen)
   // These calls wait at the frozen node. By its old data, it would accept the writes.
-  const patient = { timeout: 120_000 }
+  const longTimeout = { timeout: 120_000 }
   const stale = KEYS.map((key, at) =>
     near
-      .set(key, 'stale', { ...patient, ifRevision: old[at]?.revision ?? 0n })
+      .set(key, 'stale', { ...longTimeout, ifRevision: old[at]?.revision ?? 0n })
       .catch((error: unknown) => isTroupeError(error) && error.code),
   )
-  const added = KEYS.map((key) => near.set(`added-${key}`, 'added', patient))
+  const added = KEYS.map((key) => near.set(`added-${key}`, 'added', longTimeout))
   await within(
     29_000,
-    KEYS.map((key) => far.set(key, 'new', patient)),
+    KEYS.map((key) => far.set(key, 'new', longTimeout)),
   )
-  const reads = KEYS.map((key) => near.get(key, patient))
+  const reads = KEYS.map((key) => near.get(key, longTimeout))
   await cluster.run(1000)
   expect(shards().flatMap(({ replicas }) => replicas)).not.toContain(frozen)
 

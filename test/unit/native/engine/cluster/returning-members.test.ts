@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../../../../src/base/binary/bytes.ts'
 import type { NodeId } from '../../../../../src/base/identity.ts'
 import type { MemberRequest } from '../../../../../src/native/engine/cluster/member/request.ts'
-import { type Charter, decodeCharter } from '../../../../../src/native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
+import { decodeManifest, type Manifest } from '../../../../../src/native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { MemorySnapshots } from '../../../../../src/native/engine/host/snapshot/memory-snapshots.ts'
 import { readIntroduction, writeIntroduction } from '../../../../../src/native/engine/wire/introduction.ts'
 import { FRAME } from '../../../../../src/native/format/wire/request.ts'
@@ -18,15 +18,15 @@ function ask(cluster: TestCluster, request: MemberRequest): void {
   leader?.changeMembers(request)
 }
 
-/** Delays some charters until `release`. `written` gets the last charter of each node. */
-function slowDisks(isSlow: (node: string, charter: Charter) => boolean, written = new Map<string, Charter>()) {
+/** Delays some manifests until `release`. `written` gets the last manifest of each node. */
+function slowDisks(isSlow: (node: string, manifest: Manifest) => boolean, written = new Map<string, Manifest>()) {
   const held: (() => void)[] = []
   let isOver = false
-  const charter = (node: string): CharterStore => ({
+  const manifest = (node: string): ManifestStore => ({
     read: () => undefined,
     replace: (bytes, done) => {
-      written.set(node, decodeCharter(bytes))
-      if (!isOver && isSlow(node, decodeCharter(bytes))) held.push(() => done(undefined))
+      written.set(node, decodeManifest(bytes))
+      if (!isOver && isSlow(node, decodeManifest(bytes))) held.push(() => done(undefined))
       else done(undefined)
     },
   })
@@ -34,7 +34,7 @@ function slowDisks(isSlow: (node: string, charter: Charter) => boolean, written 
     isOver = true
     for (const done of held.splice(0)) done()
   }
-  return { charter, held, release }
+  return { manifest, held, release }
 }
 
 /** Cuts a node off, or connects it again. */
@@ -83,8 +83,8 @@ test.each([
 
 test('a node that was replaced while it ran does not join again', async () => {
   let isSlow = false
-  const { charter } = slowDisks(() => isSlow)
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { snapshots, charter })
+  const { manifest } = slowDisks(() => isSlow)
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { snapshots, manifest })
   await cluster.run(3000)
   cluster.join('n4', 'n1')
   await cluster.run(15_000)
@@ -98,9 +98,9 @@ test('a node that was replaced while it ran does not join again', async () => {
 test('a node that gets a replica back before it has deleted it would still vote after a restart', {
   tags: 'long',
 }, async () => {
-  const written = new Map<string, Charter>()
-  const { charter, held, release } = slowDisks((node, { left }) => node !== 'n4' && left.length > 0, written)
-  const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { snapshots, charter })
+  const written = new Map<string, Manifest>()
+  const { manifest, held, release } = slowDisks((node, { left }) => node !== 'n4' && left.length > 0, written)
+  const cluster = new TestCluster(['n1', 'n2', 'n3'], 4, { snapshots, manifest })
   await cluster.run(3000)
   cluster.join('n4', 'n1')
   await cluster.run(15_000)

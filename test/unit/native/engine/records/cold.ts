@@ -14,13 +14,13 @@ export class MemoryCold implements ColdStore {
   isSlow = false
   isFull = false
   /** How many more reads the store makes before it is overdue. */
-  patience = Number.POSITIVE_INFINITY
+  readsLeft = Number.POSITIVE_INFINITY
   #last = 0
   /** How many holders each block has beside the first. */
   readonly #others = new Map<BlockId, number>()
 
   get overdueMs(): number {
-    return Math.max(0, -this.patience)
+    return Math.max(0, -this.readsLeft)
   }
 
   put(bytes: Uint8Array): BlockId | undefined {
@@ -32,7 +32,7 @@ export class MemoryCold implements ColdStore {
   get(block: BlockId, slot: number, { slotBytes }: BlockShape, into?: Uint8Array): Uint8Array {
     const bytes = this.blocks.get(block)
     if (bytes === undefined) throw new Error(`there is no block ${block}`)
-    this.patience--
+    this.readsLeft--
     const target = into !== undefined && slotBytes <= into.length ? into : new Uint8Array(slotBytes)
     target.set(bytes.subarray(slot * slotBytes, (slot + 1) * slotBytes))
     return target

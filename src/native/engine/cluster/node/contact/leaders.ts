@@ -192,7 +192,7 @@ export class Leaders {
   /** Hands over each leadership that another node can take. Calls `done` after that, or after `timeoutMs`. */
   drain(
     context: NodeContext,
-    requests: { readonly isBequeathing: boolean },
+    requests: { readonly hasUnreadNotes: boolean },
     timeoutMs: Millis,
     done: () => void,
   ): void {
@@ -202,7 +202,7 @@ export class Leaders {
     const settleMs = Math.min(SETTLE_MS, timeoutMs / 2)
     const step = (): void => {
       const now = clock.now()
-      if (context.isStopped || now >= deadline || !(this.handOver(now, settleMs) || requests.isBequeathing)) done()
+      if (context.isStopped || now >= deadline || !(this.handOver(now, settleMs) || requests.hasUnreadNotes)) done()
       else scheduler.at(now + DRAIN_STEP_MS, step)
     }
     step()

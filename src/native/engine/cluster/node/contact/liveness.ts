@@ -18,7 +18,7 @@ const SILENCE_MS: Millis = 3 * NODE_HEARTBEAT_MS
 /** The time within which a live peer sends something, however busy its machine is. */
 const ANSWER_MS: Millis = 2000
 /** After how long without a sign of a peer this node no longer waits for the peer's answers. */
-const PATIENCE_MS: Millis = 1000
+const PEER_TIMEOUT_MS: Millis = 1000
 /** A node that uses leases asks its peers for their time once in this many heartbeats. */
 const BEATS_PER_READING = 2
 /** A node without leases asks less often, because it measures only the round trip. */
@@ -197,7 +197,7 @@ export class NodeLiveness implements Liveness {
   #review(node: NodeId, peer: Peer, silentMs: Millis): void {
     const { isLost, isSteady, hasSpoken } = peer
     peer.hasSpoken = false
-    peer.isLost = silentMs > PATIENCE_MS
+    peer.isLost = silentMs > PEER_TIMEOUT_MS
     peer.isSteady = silentMs <= SILENCE_MS
     if (peer.isLost) this.#contacts.complain(node)
     else if (!hasSpoken) this.#contacts.beat(node)

@@ -29,8 +29,8 @@ export class OwnRequests {
   readonly #context: NodeContext
   readonly #waiters = new Map<number, Waiter>()
   #lastId = 0
-  #unreadBequests = 0
-  #bequeathedAt: Millis = 0
+  #unreadNotes = 0
+  #noteSentAt: Millis = 0
 
   constructor(context: NodeContext, transport: Transport, leaders: Leaders) {
     this.#context = context
@@ -55,16 +55,16 @@ export class OwnRequests {
     this.send(node, { operation: OPERATION.localQuery, shard, bytes: writer.take() }, target, id)
   }
 
-  /** Sends a bequest once. If it is lost, the next leader waits as after a crash. */
-  bequeath(node: NodeId, shard: number, bytes: Uint8Array): void {
-    this.#unreadBequests++
-    this.#bequeathedAt = this.#context.ports.clock.now()
-    this.send(node, { operation: OPERATION.bequest, shard, bytes }, { reply: () => void this.#unreadBequests-- })
+  /** Sends a handover note once. If it is lost, the next leader waits as after a crash. */
+  sendHandoverNote(node: NodeId, shard: number, bytes: Uint8Array): void {
+    this.#unreadNotes++
+    this.#noteSentAt = this.#context.ports.clock.now()
+    this.send(node, { operation: OPERATION.handoverNote, shard, bytes }, { reply: () => void this.#unreadNotes-- })
   }
 
-  /** Whether a stop could still cost a bequest: a peer that writes to a closed connection loses its unread data. */
-  get isBequeathing(): boolean {
-    return this.#unreadBequests > 0 && this.#context.ports.clock.now() < this.#bequeathedAt + CLAIM_MS
+  /** Whether a stop could still cost a handover note: a peer that writes to a closed connection loses its unread data. */
+  get hasUnreadNotes(): boolean {
+    return this.#unreadNotes > 0 && this.#context.ports.clock.now() < this.#noteSentAt + CLAIM_MS
   }
 
   /** Sends a request that any node answers at once. */

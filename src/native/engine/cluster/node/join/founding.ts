@@ -62,7 +62,7 @@ export interface Expectation {
  * agree in the order of their names, so that competing lists cannot block each other. The losers join the winners.
  *
  * A member is identified by its name and its data directory. A node that returns with an empty directory is another
- * member, and cannot vote in the old one's place. A node that has lost only its charter (the file with the members)
+ * member, and cannot vote in the old one's place. A node that has lost only its manifest (the file with the members)
  * does not found a cluster again: it waits until a founder tells it the members.
  *
  * Invariant: two founded nodes that share a founder have equal lists.
@@ -71,7 +71,7 @@ export class Founding {
   readonly #self: Member
   readonly #settings: Expectation
   readonly #met = new Map<string, Introduction>()
-  readonly #hasLostCharter: boolean
+  readonly #hasLostManifest: boolean
   #membership: Membership
   #hasMetCluster: boolean
   /** The present members. The meta group changes them after the cluster is founded. */
@@ -81,7 +81,7 @@ export class Founding {
     this.#self = self
     this.#settings = settings
     this.#hasMetCluster = settings.hasMetCluster === true
-    this.#hasLostCharter = stored === 'forgotten'
+    this.#hasLostManifest = stored === 'forgotten'
     this.#membership = stored === 'forgotten' ? NOTHING_AGREED : stored
     this.members = members ?? listOf(this.#membership.founders)
   }
@@ -171,7 +171,7 @@ export class Founding {
       const missing = founders.filter(({ node }) => node !== this.#self.node && !this.#hasAgreed(node, founders))
       return `it has agreed to found one with ${namesOf(founders)}, and waits for ${namesOf(missing)}: start them with their data directories. If one is gone for good, empty the directories of all these nodes`
     }
-    if (this.#hasLostCharter)
+    if (this.#hasLostManifest)
       return 'it has data, but has lost its file `charter`, and waits for a member: start one, or restore the file from a copy'
     const joins = 'a member must answer at an address in `join`, and most members must run'
     if (this.#hasMetCluster)
@@ -197,7 +197,7 @@ export class Founding {
     const attested = [...this.#met.values()].find((other) => other.founded)
     if (attested !== undefined) return this.#agreeTo(attested.founders, true, attested.members)
     const isUnsure = (this.#witness ?? this.#pioneer) !== undefined || (this.#settings.unanswered?.().length ?? 0) > 0
-    const chosen = this.#hasLostCharter || this.#expected === 0 || isUnsure ? undefined : this.#choose()
+    const chosen = this.#hasLostManifest || this.#expected === 0 || isUnsure ? undefined : this.#choose()
     return chosen === undefined ? { type: 'wait' } : this.#agreeTo(chosen, chosen.length === 1)
   }
 
@@ -283,7 +283,7 @@ export class Founding {
     this.#hasMetCluster ||= this.#settings.nodes > 0
     const removal = removalOf(members, node)
     if (removal !== undefined) return { type: 'stranger', reason: removal }
-    if (this.#hasLostCharter) return { type: 'excluded', reason: foreignData(node) }
+    if (this.#hasLostManifest) return { type: 'excluded', reason: foreignData(node) }
     if (namesake !== undefined && isKeeper(namesake) && !this.#settings.replacesEmptied) {
       const reason =
         `node ${node} was a member with another data directory. This one is new, or was emptied. If the old directory ` +
@@ -335,7 +335,7 @@ export class Founding {
   }
 }
 
-/** Says why a node with data, but without its charter, may not join a cluster that does not list its directory. */
+/** Says why a node with data, but without its manifest, may not join a cluster that does not list its directory. */
 function foreignData(node: string): string {
   return (
     `node ${node} has data, but has lost its file \`charter\`, and no member of this cluster has its data directory. So ` +

@@ -1,6 +1,6 @@
 /**
  * Exchanges introductions with the other nodes: agrees with them on the first members (founders), and checks that each
- * may be a member. The charter keeps the facts that this node needs about them after a restart.
+ * may be a member. The manifest keeps the facts that this node needs about them after a restart.
  */
 
 import { ByteReader, malformed } from '../../../../../base/binary/bytes.ts'
@@ -19,12 +19,12 @@ import { isListed, sameMember } from '../../member/list.ts'
 import type { Transport } from '../contact/transport.ts'
 import { type NodeContext, type NodePart, type PartPorts, UNSETTLED_MS } from '../shared/context.ts'
 import type { NodeSettings } from '../shared/settings.ts'
-import { type Charter, checkCharter, hasForgotten, type StoredCharter } from './charter.ts'
 import { Founding, type Verdict } from './founding.ts'
 import { type Incarnation, meetIncarnation } from './incarnation.ts'
+import { checkManifest, hasForgotten, type Manifest, type StoredManifest } from './manifest.ts'
 
 interface IntroductionParts {
-  readonly charter: StoredCharter
+  readonly manifest: StoredManifest
   readonly transport: Transport
   readonly groups: Groups
 }
@@ -32,7 +32,7 @@ interface IntroductionParts {
 /** How long a node waits for members that exclude it to learn of newer ones. */
 const EXCLUSION_MS: Millis = 2500
 /** How long a node is without a cluster before it says why. */
-const PATIENCE_MS: Millis = 15_000
+const EXPLAIN_AFTER_MS: Millis = 15_000
 /** How often a node that may found a cluster checks whether an address is still unanswered. */
 const REVIEW_MS: Millis = 100
 
@@ -40,7 +40,7 @@ export class Introductions implements NodePart {
   readonly frames: readonly number[] = [FRAME.introduction]
   readonly #context: NodeContext
   readonly #ports: PartPorts
-  readonly #charter: StoredCharter
+  readonly #manifest: StoredManifest
   readonly #transport: Transport
   readonly #groups: Groups
   readonly #settings: NodeSettings
@@ -59,31 +59,31 @@ export class Introductions implements NodePart {
   /** Since when the peers have excluded this node; undefined if the latest introduction did not exclude it. */
   #excludedSince: Millis | undefined
 
-  constructor(context: NodeContext, { charter, transport, groups }: IntroductionParts) {
+  constructor(context: NodeContext, { manifest, transport, groups }: IntroductionParts) {
     const { ports, settings } = context
     this.#context = context
     this.#ports = ports
     this.#settings = settings
-    this.#charter = charter
+    this.#manifest = manifest
     this.#transport = transport
     this.#groups = groups
     this.#level = settings.level ?? LEVEL
-    expectLevel('this data directory is of a cluster', charter.facts.level, this.#level)
+    expectLevel('this data directory is of a cluster', manifest.facts.level, this.#level)
     const { node, directory, address, shards, choosesRoles, join } = settings
     const replacesEmptied = settings.replacesEmptied || choosesRoles
     const named = join.filter((other) => other !== address).length + 1
     const nodes = settings.founders ?? named
     const unanswered = (settings.founders ?? 0) > 0 ? () => this.#unanswered() : undefined
-    const hasMetCluster = this.#charter.facts.hasMetCluster && named > 1
+    const hasMetCluster = this.#manifest.facts.hasMetCluster && named > 1
     const expected = { nodes, shards, replacesEmptied, choosesRoles, hasMetCluster, unanswered }
-    const isForgotten = hasForgotten(this.#charter.facts)
-    checkCharter(isForgotten, expected.nodes)
-    const membership = isForgotten ? 'forgotten' : this.#charter.facts.membership
+    const isForgotten = hasForgotten(this.#manifest.facts)
+    checkManifest(isForgotten, expected.nodes)
+    const membership = isForgotten ? 'forgotten' : this.#manifest.facts.membership
     this.#founding = new Founding(
       { node, directory, address },
       expected,
       membership,
-      isForgotten ? undefined : this.#charter.facts.members,
+      isForgotten ? undefined : this.#manifest.facts.members,
     )
     this.#own = this.#ownNow()
   }
@@ -95,32 +95,32 @@ export class Introductions implements NodePart {
 
   /** Connects to the others, once the disk says that this node makes promises for leases. */
   start(): void {
-    const { membership, mayHavePromised } = this.#charter.facts
+    const { membership, mayHavePromised } = this.#manifest.facts
     const isNews = this.#settings.leaseReads === true && !mayHavePromised
-    if (isNews) this.#charter.facts = { ...this.#charter.facts, mayHavePromised: true }
-    // A new node writes its charter before it has replicas.
-    if (isNews && membership.founded) this.#charter.remember({}, () => this.#begin())
+    if (isNews) this.#manifest.facts = { ...this.#manifest.facts, mayHavePromised: true }
+    // A new node writes its manifest before it has replicas.
+    if (isNews && membership.founded) this.#manifest.remember({}, () => this.#begin())
     else this.#begin()
   }
 
   #begin(): void {
     this.#dial()
     if (this.#hasLeft) this.#ports.observe({ type: 'removed', node: this.#settings.node })
-    else if (this.#charter.facts.membership.founded) this.#found()
+    else if (this.#manifest.facts.membership.founded) this.#found()
     this.#continueFounding()
-    this.#reviewLater(this.#ports.clock.now() + PATIENCE_MS)
+    this.#reviewLater(this.#ports.clock.now() + EXPLAIN_AFTER_MS)
   }
 
   /** Goes on with the founding from time to time, and says from `reportAt` on why this node has no cluster. */
   #reviewLater(reportAt: Millis): void {
-    if (this.#charter.facts.membership.founded) return
+    if (this.#manifest.facts.membership.founded) return
     const { clock, scheduler } = this.#ports
     this.#review = scheduler.at(this.#founding.isOpen ? clock.now() + REVIEW_MS : reportAt, () =>
       this.#ports.guard(() => {
         this.#continueFounding()
-        const isDue = clock.now() >= reportAt && !this.#charter.facts.membership.founded
+        const isDue = clock.now() >= reportAt && !this.#manifest.facts.membership.founded
         if (isDue) this.#ports.observe({ type: 'unfounded', reason: this.#founding.obstacle })
-        this.#reviewLater(isDue ? clock.now() + PATIENCE_MS : reportAt)
+        this.#reviewLater(isDue ? clock.now() + EXPLAIN_AFTER_MS : reportAt)
       }),
     )
   }
@@ -131,7 +131,7 @@ export class Introductions implements NodePart {
 
   /** Whether this node was a member of the cluster, and cannot become one again. */
   get #hasLeft(): boolean {
-    return this.#charter.facts.membership.founded && !this.#isMember && !this.#founding.mayReturn(this.#settings)
+    return this.#manifest.facts.membership.founded && !this.#isMember && !this.#founding.mayReturn(this.#settings)
   }
 
   /** Whether the present list of members has this node. */
@@ -160,8 +160,8 @@ export class Introductions implements NodePart {
     this.#mute.delete(from)
     const verdict = this.#founding.meet(introduction)
     const { hasMetCluster, membership, members } = this.#founding
-    if (hasMetCluster && !this.#charter.facts.hasMetCluster)
-      this.#charter.remember({ hasMetCluster, membership, members }, () => this.introduceAgain())
+    if (hasMetCluster && !this.#manifest.facts.hasMetCluster)
+      this.#manifest.remember({ hasMetCluster, membership, members }, () => this.introduceAgain())
     if (verdict.type !== 'excluded') this.#excludedSince = undefined
     if (verdict.type === 'excluded') this.#exclude(introduction.self, verdict.reason)
     else if (verdict.type === 'stranger') this.#reject(from, verdict.reason)
@@ -198,7 +198,7 @@ export class Introductions implements NodePart {
     }
     if (this.#isFounded && !this.#isMember) return
     if (introduction.past.isReceiverOutdated) for (const part of this.#context.parts) part.outdated?.()
-    const incarnations = meetIncarnation(this.#charter.facts.incarnations, from, introduction.past)
+    const incarnations = meetIncarnation(this.#manifest.facts.incarnations, from, introduction.past)
     if (incarnations === undefined) {
       this.#reportOutdated(from)
       return
@@ -208,8 +208,8 @@ export class Introductions implements NodePart {
     if (verdict.type === 'agreed') this.#agree()
     else if (this.#isInvitedBy(introduction)) this.#dial(this.#invitations.flatMap(({ founders }) => founders))
     // The peer's latest start must be on disk before its messages are handled.
-    if (incarnations === this.#charter.facts.incarnations) this.#trust(from)
-    else this.#charter.remember({ incarnations }, () => this.#trust(from))
+    if (incarnations === this.#manifest.facts.incarnations) this.#trust(from)
+    else this.#manifest.remember({ incarnations }, () => this.#trust(from))
   }
 
   /** Whether a peer waits for this node to agree to its founders. This node must meet them, also if `join` lacks some. */
@@ -227,17 +227,17 @@ export class Introductions implements NodePart {
     // The topology is also sent after each change of leadership, which a node without replicas does not see.
     this.#context.isTopologyStale = true
     // Store the new level, so that an earlier version, which cannot execute it, refuses this directory.
-    this.#charter.remember({ shardMap, level }, () => {
+    this.#manifest.remember({ shardMap, level }, () => {
       this.#own = this.#ownNow()
     })
-    if (members.version > this.#charter.facts.members.version) this.#follow(members)
+    if (members.version > this.#manifest.facts.members.version) this.#follow(members)
     // The review stops a removed node, and elects the leaders of new groups once the others have begun them, too.
     this.#context.reviewAfter(UNSETTLED_MS)
   }
 
   /** Stops the replicas if the cluster has removed this node. */
   disbandIfRemoved(): void {
-    if (this.#hasLeft && !this.#groups.hasLeft) this.#updateGroups(this.#charter.facts.members)
+    if (this.#hasLeft && !this.#groups.hasLeft) this.#updateGroups(this.#manifest.facts.members)
   }
 
   #updateGroups(members: MemberList): void {
@@ -253,12 +253,12 @@ export class Introductions implements NodePart {
     // A new node in the place of a lost one does not know the starts of its predecessor.
     const isKept = ({ node }: Incarnation): boolean =>
       members.members.some((member) => member.node === node && before.members.some((one) => sameMember(one, member)))
-    const incarnations = this.#charter.facts.incarnations.filter(isKept)
+    const incarnations = this.#manifest.facts.incarnations.filter(isKept)
     const gone = before.members.filter((member) => !isListed(members, member))
     const dismissed = gone.filter((member) => this.#founding.mayReturn(member)).map(({ node }) => node as NodeId)
     if (dismissed.includes(this.#ports.self) && isListed(before, this.#settings))
       this.#beginAnew({ members, incarnations })
-    else this.#charter.remember({ members, incarnations }, () => this.introduceAgain())
+    else this.#manifest.remember({ members, incarnations }, () => this.introduceAgain())
     this.#dial()
     for (const node of dismissed) if (this.#transport.isTrusted(node)) this.#ports.network.disconnect(node)
     for (const { node } of gone)
@@ -272,11 +272,11 @@ export class Introductions implements NodePart {
    * Deletes the replicas of this node, which the cluster has dismissed, before it asks to join again. Another node may
    * have had its name meanwhile, so its votes must not count before it has caught up.
    */
-  #beginAnew(facts: Partial<Charter>): void {
+  #beginAnew(facts: Partial<Manifest>): void {
     const replicas = [...this.#groups.all.values()]
     const retired = replicas.map((group) => this.#groups.retire(group)).at(-1)
     this.#transport.suspend()
-    this.#charter.remember({ ...facts, ...retired, damaged: [] }, () =>
+    this.#manifest.remember({ ...facts, ...retired, damaged: [] }, () =>
       this.#ports.later(() => {
         for (const group of replicas) this.#groups.renew(group)
         this.#transport.resume()
@@ -300,7 +300,7 @@ export class Introductions implements NodePart {
   #levelOf(nodes: readonly string[]): Level {
     const others = nodes.filter((node) => node !== this.#settings.node)
     const levels = others.map(
-      (node) => this.#received.get(node as NodeId)?.levels.own ?? this.#charter.facts.foundingLevel,
+      (node) => this.#received.get(node as NodeId)?.levels.own ?? this.#manifest.facts.foundingLevel,
     )
     return Math.min(this.#level, ...levels)
   }
@@ -316,15 +316,15 @@ export class Introductions implements NodePart {
 
   /** Tells clusters of the same name apart: see `Topology.identity`. */
   get identity(): number {
-    const { founders, founded } = this.#charter.facts.membership
+    const { founders, founded } = this.#manifest.facts.membership
     return founded ? hashText(founders.map(({ node, directory }) => `${node} ${directory}`).join()) >>> 0 || 1 : 0
   }
 
   /** The last known address of each member. */
   get addresses(): ReadonlyMap<string, string> {
-    // Later entries win: the address that a node has announced replaces the one in the file `charter`.
+    // Later entries win: the address that a node has announced replaces the one in the manifest.
     const announced = [...this.#received.values()].map(({ self }) => self)
-    const known = [...this.#charter.facts.members.members, ...announced, this.#settings]
+    const known = [...this.#manifest.facts.members.members, ...announced, this.#settings]
     return new Map(known.map(({ node, address }) => [node, address]))
   }
 
@@ -344,7 +344,7 @@ export class Introductions implements NodePart {
 
   /** Whether this node or a peer lacks data that it had confirmed, as far as this node knows. */
   isRecovering(node: NodeId): boolean {
-    const { isOutdated, damaged } = this.#charter.facts
+    const { isOutdated, damaged } = this.#manifest.facts
     if (node === this.#settings.node) return isOutdated || damaged.length > 0
     const received = this.#received.get(node)
     return received?.past.isOutdated === true || (received?.damaged?.length ?? 0) > 0
@@ -424,10 +424,10 @@ export class Introductions implements NodePart {
     const { membership, members } = this.#founding
     // A node has met all founders when it first agrees to them. Later, some of them may be down.
     const foundingLevel = membership.founded
-      ? this.#charter.facts.foundingLevel
+      ? this.#manifest.facts.foundingLevel
       : this.#levelOf(membership.founders.map(({ node }) => node))
     this.#dial()
-    this.#charter.remember({ membership, members, foundingLevel }, () => {
+    this.#manifest.remember({ membership, members, foundingLevel }, () => {
       if (membership.founded && !this.#isFounded) this.#found()
       this.introduceAgain()
       for (const node of this.#received.keys()) this.#trust(node)
@@ -439,7 +439,7 @@ export class Introductions implements NodePart {
   #found(): void {
     this.#isFounded = true
     this.#review?.cancel()
-    const { membership, members, shardMap, left, caughtUp } = this.#charter.facts
+    const { membership, members, shardMap, left, caughtUp } = this.#manifest.facts
     const founders = membership.founders.map(({ node }) => node as NodeId)
     this.#ports.observe({ type: 'founded', members: founders })
     const isFounder = membership.founders.some(({ directory }) => directory === this.#settings.directory)
@@ -449,13 +449,13 @@ export class Introductions implements NodePart {
 
   #ownNow(): Introduction {
     const { generation, starts = [] } = this.#settings
-    const past = { generation, starts, isOutdated: this.#charter.facts.isOutdated, isReceiverOutdated: false }
-    const levels = { own: this.#level, agreed: this.#charter.facts.level }
+    const past = { generation, starts, isOutdated: this.#manifest.facts.isOutdated, isReceiverOutdated: false }
+    const levels = { own: this.#level, agreed: this.#manifest.facts.level }
     return {
       ...this.#founding.introduction,
       levels,
       past,
-      damaged: this.#charter.facts.damaged.map(({ group }) => group),
+      damaged: this.#manifest.facts.damaged.map(({ group }) => group),
       zone: this.#settings.zone,
     }
   }

@@ -11,11 +11,11 @@ import type { Groups } from '../../group/groups.ts'
 import { appliedRecovery } from '../../group/meta.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
-import { type StoredCharter, withDamaged } from './charter.ts'
 import type { Introductions } from './introductions.ts'
+import { type StoredManifest, withDamaged } from './manifest.ts'
 
 interface RecoveryParts {
-  readonly charter: StoredCharter
+  readonly manifest: StoredManifest
   readonly transport: Transport
   readonly groups: Groups
   readonly introductions: Introductions
@@ -35,8 +35,8 @@ export class NodeRecovery implements NodePart {
   }
 
   start(): void {
-    const { charter, introductions, leaderless } = this.#parts
-    const { isOutdated, damaged } = charter.facts
+    const { manifest, introductions, leaderless } = this.#parts
+    const { isOutdated, damaged } = manifest.facts
     if (isOutdated) {
       this.#ports.observe({ type: 'outdated', node: this.#ports.self })
       leaderless.forget()
@@ -44,17 +44,17 @@ export class NodeRecovery implements NodePart {
     // A damaged store of this node begins empty, so nothing of it is left to repair.
     const replicas = damaged.filter(({ group }) => !isLocal(group))
     if (replicas.length === damaged.length) return
-    this.#ports.whenCommitted(() => charter.remember({ damaged: replicas }, () => introductions.introduceAgain()))
+    this.#ports.whenCommitted(() => manifest.remember({ damaged: replicas }, () => introductions.introduceAgain()))
   }
 
   /** Called when a peer or a group's leader has noticed that this node's directory is an older copy. */
   outdated(): void {
-    const { charter, transport, groups, introductions, leaderless } = this.#parts
-    if (charter.facts.isOutdated || groups.members.length === 1) return
+    const { manifest, transport, groups, introductions, leaderless } = this.#parts
+    if (manifest.facts.isOutdated || groups.members.length === 1) return
     this.#ports.observe({ type: 'outdated', node: this.#ports.self })
     // The node must not vote before its disk has the note, so it has no connections until then.
     transport.suspend()
-    charter.remember({ isOutdated: true }, () => {
+    manifest.remember({ isOutdated: true }, () => {
       transport.resume()
       leaderless.forget()
       for (const group of groups.all.values()) group.submit({ type: 'recover' })
@@ -67,11 +67,11 @@ export class NodeRecovery implements NodePart {
    * what the old replica had confirmed, and tells the leader to send everything again.
    */
   #renew(group: Group): void {
-    const { charter, groups, introductions } = this.#parts
+    const { manifest, groups, introductions } = this.#parts
     const confirmed = group.core.last
     group.stop()
-    const damaged = withDamaged(charter.facts.damaged, [{ id: group.id, confirmed }])
-    charter.remember({ damaged }, () => {
+    const damaged = withDamaged(manifest.facts.damaged, [{ id: group.id, confirmed }])
+    manifest.remember({ damaged }, () => {
       introductions.introduceAgain()
       groups.renew(group)
     })
@@ -79,10 +79,10 @@ export class NodeRecovery implements NodePart {
 
   /** Notes that a replica has received everything that it had lost. */
   arrived(id: GroupId): void {
-    const { charter, groups, introductions } = this.#parts
-    const damaged = charter.facts.damaged.filter(({ group }) => group !== id)
-    const isRepaired = damaged.length < charter.facts.damaged.length
-    charter.remember({ ...groups.arrived(id), damaged }, () => {
+    const { manifest, groups, introductions } = this.#parts
+    const damaged = manifest.facts.damaged.filter(({ group }) => group !== id)
+    const isRepaired = damaged.length < manifest.facts.damaged.length
+    manifest.remember({ ...groups.arrived(id), damaged }, () => {
       if (!isRepaired) return
       this.#ports.observe({ type: 'repaired', group: id })
       introductions.introduceAgain()
@@ -97,17 +97,17 @@ export class NodeRecovery implements NodePart {
   }
 
   review(reviewed: readonly Group[]): boolean {
-    const { charter, transport, groups, introductions, leaderless } = this.#parts
+    const { manifest, transport, groups, introductions, leaderless } = this.#parts
     for (const group of reviewed) {
       const { leader } = group.core
       if (group === groups.meta) this.#reportRescue(group)
       if (group.isDamaged && !group.isStopped && leader !== undefined && leader !== this.#ports.self) this.#renew(group)
     }
     // While the disk notes that the node is outdated, its replicas do not know it yet, and seem to be whole.
-    if (!charter.facts.isOutdated || transport.isSuspended) return false
+    if (!manifest.facts.isOutdated || transport.isSuspended) return false
     groups.forgetGone()
     if (!groups.areWhole || !leaderless.isWhole) return false
-    charter.remember({ isOutdated: false }, () => {
+    manifest.remember({ isOutdated: false }, () => {
       this.#ports.observe({ type: 'recovered', node: this.#ports.self })
       introductions.introduceAgain()
     })

@@ -28,11 +28,11 @@ import { LATER, resumingEntries, TERMS_LATER } from '../../recovery/resumption.t
 import type { Page, RecoveryStep, Survey, SurveyedReplica, TakeOver } from '../../recovery/step.ts'
 import type { Transport } from '../contact/transport.ts'
 import type { NodeContext } from '../shared/context.ts'
-import type { StoredCharter } from './charter.ts'
 import type { Introductions } from './introductions.ts'
+import type { StoredManifest } from './manifest.ts'
 
 interface SurvivorParts {
-  readonly charter: StoredCharter
+  readonly manifest: StoredManifest
   readonly transport: Transport
   readonly groups: Groups
   readonly introductions: Introductions
@@ -171,7 +171,7 @@ export class Survivor {
 
   #exclude({ nodes, version }: Step<'exclude'>, reply: Reply): void {
     const { ports } = this.#context
-    const { charter, transport, groups, introductions, leaderless } = this.#parts
+    const { manifest, transport, groups, introductions, leaderless } = this.#parts
     const { memberList: list, shardMap, level } = groups
     const fresh = groups.members.filter((node) => nodes.includes(node) && !this.#lost.includes(node))
     const alive = fresh.find((node) => node === ports.self || transport.isUp(node))
@@ -194,7 +194,7 @@ export class Survivor {
       ports.network.disconnect(node)
       groups.submit({ type: 'gone', node })
     }
-    leaderless.registers.outlive(this.#lost, () => charter.remember({}, () => reply(true)))
+    leaderless.registers.outlive(this.#lost, () => manifest.remember({}, () => reply(true)))
   }
 
   /** The new epochs are above all that a lost node can know, so no client or acceptor follows such a node again. */

@@ -20,7 +20,7 @@ import { Activity } from './activity.ts'
 import { takeTurns } from './measures.ts'
 
 /** How long to wait for a peer when round trips are measured. A peer that is slower has no round-trip time. */
-const PATIENCE_MS: Millis = 500
+const TIMEOUT_MS: Millis = 500
 const NOTHING = new TextEncoder().encode('null')
 const UNSUPPORTED = refusal('UNSUPPORTED', 'the node gives no information about itself: ask about another one')
 
@@ -108,7 +108,7 @@ export class Inspection {
       done({ roundTrips, ...finish(), redrives: this.activity.redrives, ...clusterTimeOf(groups) })
     }
     const began = clock.now()
-    const timer = scheduler.at(began + Math.max(PATIENCE_MS, sampleMs), end)
+    const timer = scheduler.at(began + Math.max(TIMEOUT_MS, sampleMs), end)
     for (const node of peers) {
       roundTrips[node] = undefined
       if (!transport.isTrusted(node)) continue

@@ -8,9 +8,9 @@ import type { MemberProgress } from '../../../../../contract/model/member.ts'
 import type { ClusterStatus } from '../../../../../contract/model/status.ts'
 import { engineKind } from '../../../../format/command/admission.ts'
 import { ownerOf } from '../../../../format/sharding/shard-map.ts'
-import { decodeBequest } from '../../../../format/wire/bequest.ts'
 import { type Channel, sendView } from '../../../../format/wire/channel.ts'
 import { commandOf, isCommand } from '../../../../format/wire/delivery.ts'
+import { decodeHandoverNote } from '../../../../format/wire/handover-note.ts'
 import {
   FRAME,
   OPERATION,
@@ -321,7 +321,7 @@ export class NodeRouter implements NodePart {
       case OPERATION.localQuery:
         this.#toReplica(source, request)
         break
-      case OPERATION.bequest:
+      case OPERATION.handoverNote:
         this.#inherit(source, request)
         break
       case OPERATION.credit:
@@ -388,7 +388,8 @@ export class NodeRouter implements NodePart {
   #inherit(source: Source, request: Request): void {
     const owner = this.#ownerFor(source, request)
     if (owner === undefined) return
-    if (source.isPeer) this.#parts.groups.get(owner)?.shard(request.shard)?.tasks.inherit(decodeBequest(request.bytes))
+    if (source.isPeer)
+      this.#parts.groups.get(owner)?.shard(request.shard)?.tasks.inherit(decodeHandoverNote(request.bytes))
     source.reply(request.id, REPLY.answered, NO_BYTES)
   }
 

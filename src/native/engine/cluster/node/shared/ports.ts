@@ -34,7 +34,7 @@ export interface NodePorts extends TimePorts {
   readonly reserve?: Reserve | undefined
   /** Knows whether the disk is slow. Learns when reads meet writes, so that no sync blocks the engine for a while. */
   readonly syncs?: { readonly isSlow: boolean; expectReads(): void } | undefined
-  readonly charter: CharterStore
+  readonly manifest: ManifestStore
   /** Lists the dialled addresses at which a node may run, but is not connected. Default: none. */
   readonly unanswered?: (() => readonly string[]) | undefined
   /**
@@ -63,9 +63,9 @@ export interface BackupPort {
   owns(channel: Channel): boolean
 }
 
-/** Stores the bytes of the file `charter`. `replace` is atomic. */
-export interface CharterStore {
-  /** Whether the disk has the charter twice, and both are intact. Undefined without a disk. */
+/** Stores the bytes of the manifest. `replace` is atomic. */
+export interface ManifestStore {
+  /** Whether the disk has the manifest twice, and both are intact. Undefined without a disk. */
   readonly hasCopy?: boolean
   read(): Uint8Array | undefined
   replace(bytes: Uint8Array, done: (error: Error | undefined) => void, hasCopy?: boolean): void

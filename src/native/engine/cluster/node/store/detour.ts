@@ -39,7 +39,7 @@ export class Detour {
   /** When this node last left out changes of others; undefined once it has got them. */
   #missedAt: Millis | undefined
   /** The keys with writes under way. Their next writes go to the same node, to stay in order (decision 59). */
-  readonly #waves = new Map<string, { readonly node: NodeId; writes: number }>()
+  readonly #pipelines = new Map<string, { readonly node: NodeId; writes: number }>()
 
   constructor(ports: PartPorts, parts: DetourParts) {
     this.#ports = ports
@@ -70,27 +70,27 @@ export class Detour {
    */
   takes(source: Source, request: Request, inner: Request): boolean {
     const isAside = this.isBehind || this.#ports.isDiskFull()
-    if (source.isPeer || (!isAside && this.#waves.size === 0)) return false
+    if (source.isPeer || (!isAside && this.#pipelines.size === 0)) return false
     const { requests } = this.#parts
     const isWatch = inner.operation === OPERATION.eventualWatch
     const call = isWatch ? undefined : readEventualRequest(inner.bytes, new BufferView(), readPlainWrite)
     const key = call?.type === 'load' ? call.map : call && keyOf(call)
-    const wave = key === undefined ? undefined : this.#waves.get(key)
-    const node = wave?.node ?? (isAside ? this.#choose() : undefined)
+    const pipeline = key === undefined ? undefined : this.#pipelines.get(key)
+    const node = pipeline?.node ?? (isAside ? this.#choose() : undefined)
     if (node === undefined) return false
     if (key === undefined) requests.forwards.forward(source, request, node)
     else requests.send(node, request, this.#join(key, node, source), request.id)
     return true
   }
 
-  /** Adds a write to its wave. Its reply never lets the client repeat it, which could count twice or change the order. */
+  /** Adds a write to its pipeline. Its reply never lets the client repeat it, which could count twice or change the order. */
   #join(key: string, node: NodeId, source: Source): ReplyTarget {
-    const wave = this.#waves.get(key) ?? { node, writes: 0 }
-    this.#waves.set(key, wave)
-    wave.writes++
+    const pipeline = this.#pipelines.get(key) ?? { node, writes: 0 }
+    this.#pipelines.set(key, pipeline)
+    pipeline.writes++
     return {
       reply: (id, status, bytes) => {
-        if (--wave.writes === 0) this.#waves.delete(key)
+        if (--pipeline.writes === 0) this.#pipelines.delete(key)
         if (status === REPLY.leaderLost) source.reply(id, REPLY.refused, LOST)
         else if (status === REPLY.notLeader) source.reply(id, REPLY.refused, CONGESTED)
         else source.reply(id, status, bytes)

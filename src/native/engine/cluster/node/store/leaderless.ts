@@ -21,15 +21,15 @@ import type { Source } from '../../stream/source.ts'
 import type { OwnRequests } from '../contact/own-requests.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
-import type { StoredCharter } from '../join/charter.ts'
 import type { Introductions } from '../join/introductions.ts'
+import type { StoredManifest } from '../join/manifest.ts'
 import type { NodeContext, NodePart, PartPorts } from '../shared/context.ts'
 import { Detour } from './detour.ts'
 import type { NodeStorage } from './storage.ts'
 
 interface LeaderlessParts {
   readonly majority: MajorityClock
-  readonly charter: StoredCharter
+  readonly manifest: StoredManifest
   readonly transport: Transport
   readonly groups: Groups
   readonly introductions: Introductions
@@ -79,7 +79,7 @@ export class Leaderless implements NodePart {
 
   constructor({ ports, settings }: NodeContext, parts: LeaderlessParts) {
     const { starts = [], directory, generation } = settings
-    const { charter, transport, groups, requests, storage } = parts
+    const { manifest, transport, groups, requests, storage } = parts
     this.#ports = ports
     this.#parts = parts
     const members = (): Voters => ({ incoming: groups.electorate, outgoing: [] })
@@ -97,13 +97,13 @@ export class Leaderless implements NodePart {
       life: starts.at(-1) ?? hashText(directory) * 2 ** 20 + generation,
       log: storage.eventualLog,
       hashSecret: settings.hashSecret,
-      hasLost: charter.isDamaged(LOCAL_GROUP.eventual),
+      hasLost: manifest.isDamaged(LOCAL_GROUP.eventual),
       send: (to, frame) => transport.sendForApplications(to, frame),
       diskRefusal: (bytes) => storage.disk.refusalOfEventual(bytes),
       roomFor: (bytes) => storage.disk.roomFor(bytes, members),
       standsAside: (peer) => parts.readiness.standsAside(peer),
       declined: () => this.#detour.missed(),
-      isFounder: () => charter.facts.membership.founders.some((one) => one.directory === directory),
+      isFounder: () => manifest.facts.membership.founders.some((one) => one.directory === directory),
     })
     this.#detour = new Detour(ports, { ...parts, eventual: this.eventual })
     this.registers = new PaxosRegisters({
@@ -220,8 +220,8 @@ export class Leaderless implements NodePart {
 
   /** Whether all members can store deadlines. The founders of a new cluster know that without a majority. */
   get #canExpire(): boolean {
-    const { groups, charter } = this.#parts
-    return groups.level >= LOSSLESS_LEVEL || (charter.facts.foundingLevel >= LOSSLESS_LEVEL && this.#isLevelDue)
+    const { groups, manifest } = this.#parts
+    return groups.level >= LOSSLESS_LEVEL || (manifest.facts.foundingLevel >= LOSSLESS_LEVEL && this.#isLevelDue)
   }
 
   /** A node that has just joined has the first level, until it learns that of the cluster. */

@@ -15,13 +15,13 @@ import { SnapshotExchange, type SnapshotPace } from '../../snapshot/exchange.ts'
 import { Snapshotter } from '../../snapshot/snapshotter.ts'
 import type { Readiness } from '../contact/readiness.ts'
 import type { Transport } from '../contact/transport.ts'
-import type { StoredCharter } from '../join/charter.ts'
+import type { StoredManifest } from '../join/manifest.ts'
 import type { NodeContext, NodePart } from '../shared/context.ts'
 import { DiskBudget } from './disk-budget.ts'
 import { FullDisks } from './full-disks.ts'
 
 interface StorageParts {
-  readonly charter: StoredCharter
+  readonly manifest: StoredManifest
   readonly transport: Transport
   readonly groups: Groups
   readonly readiness: Readiness
@@ -40,7 +40,7 @@ export class NodeStorage implements NodePart {
 
   constructor(context: NodeContext, parts: StorageParts) {
     const { ports, settings } = context
-    const { charter, transport, groups, readiness } = parts
+    const { manifest, transport, groups, readiness } = parts
     const { compaction = DEFAULT_COMPACTION } = settings
     this.#context = context
     this.#groups = groups
@@ -48,7 +48,7 @@ export class NodeStorage implements NodePart {
       groups.level >= STRICT_LEVEL && !ports.isDiskFull() && (groups.get(id)?.isAlone ?? groups.members.length === 1)
     const isVolatile = settings.durability === 'memory'
     const newLog = (group: GroupId, bytesBetween: number): LocalLog =>
-      new LocalLog(ports, { group, isVolatile, isDamaged: charter.isDamaged(group), bytesBetween })
+      new LocalLog(ports, { group, isVolatile, isDamaged: manifest.isDamaged(group), bytesBetween })
     // Eventually consistent maps get as much log as all shards together, and registers an eighth of that.
     this.eventualLog = newLog(LOCAL_GROUP.eventual, compaction.bytesBetween)
     this.registerLog = newLog(LOCAL_GROUP.paxos, compaction.bytesBetween / 8)

@@ -49,7 +49,7 @@ test.for([
       .find((group) => group?.isLeader === false)
     if (follower === undefined) throw new Error('the group has a follower')
     follower.machine.evict(evictedBytes)
-    cold.patience = -1
+    cold.readsLeft = -1
     const before = follower.applied.index
     for (let at = 0; follower.core.commit < before + 3; at++) {
       set(at)

@@ -40,7 +40,7 @@ function scene(term: number) {
   const application = new Application()
   deliveries.advance()
   deliveries.tellConsumers(application, 1, { queue: QUEUE })
-  deliveries.tellConsumers(application, 2, { queue: QUEUE, isPatient: true })
+  deliveries.tellConsumers(application, 2, { queue: QUEUE, awaitsConsumers: true })
   const pass = (ms: number): void => {
     const until = time.now() + ms
     while (time.step(until));

@@ -2,10 +2,10 @@ import { expect, test } from 'vitest'
 import { createTroupe } from '../../../../../../src/api/runtime/open-troupe.ts'
 import type { Troupe } from '../../../../../../src/api/runtime/troupe.ts'
 import {
-  decodeCharter,
-  encodeCharter,
-  NO_CHARTER,
-} from '../../../../../../src/native/engine/cluster/node/join/charter.ts'
+  decodeManifest,
+  encodeManifest,
+  NO_MANIFEST,
+} from '../../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { listOf } from '../../../../../../src/native/engine/wire/member.ts'
 import { CORRECTED_LEVEL, LEVEL } from '../../../../../../src/native/format/command/level.ts'
 import { TestCluster } from '../cluster.ts'
@@ -16,11 +16,11 @@ const NAMES = ['n1', 'n2', 'n3']
 async function upgraded(holdsLevel: boolean): Promise<TestCluster> {
   const founders = NAMES.map((node) => ({ node, directory: `directory of ${node}`, address: `${node}:7400` }))
   const membership = { founders, founded: true }
-  const stored = encodeCharter({ ...NO_CHARTER, level: CORRECTED_LEVEL - 1, membership, members: listOf(founders) })
+  const stored = encodeManifest({ ...NO_MANIFEST, level: CORRECTED_LEVEL - 1, membership, members: listOf(founders) })
   // Nodes that start later are empty.
   let starts = 0
   const cluster = new TestCluster(NAMES, 2, {
-    charter: () => {
+    manifest: () => {
       const found = ++starts <= NAMES.length ? stored : undefined
       return { read: () => found, replace: (_, done) => done(undefined) }
     },
@@ -93,10 +93,10 @@ test('an operator can activate a version without a member that has returned with
 test.each(NAMES)('a new cluster uses its version although %s stops as soon as the cluster is founded', async (lost) => {
   const isFounded = new Set<string>()
   const cluster = new TestCluster(NAMES, 2, {
-    charter: (node) => ({
+    manifest: (node) => ({
       read: () => undefined,
       replace: (bytes, done) => {
-        if (decodeCharter(bytes).membership.founded) isFounded.add(node)
+        if (decodeManifest(bytes).membership.founded) isFounded.add(node)
         done(undefined)
       },
     }),

@@ -5,10 +5,10 @@ import type { NodeId } from '../../../../../../src/base/identity.ts'
 import { withZones } from '../../../../../../src/native/engine/cluster/member/list.ts'
 import { isSettled, nextChange } from '../../../../../../src/native/engine/cluster/member/replica-change.ts'
 import {
-  decodeCharter,
-  encodeCharter,
-  NO_CHARTER,
-} from '../../../../../../src/native/engine/cluster/node/join/charter.ts'
+  decodeManifest,
+  encodeManifest,
+  NO_MANIFEST,
+} from '../../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { nextAcceptors } from '../../../../../../src/native/engine/cluster/paxos/acceptor-plan.ts'
 import type { Configuration } from '../../../../../../src/native/engine/protocol/raft/message.ts'
 import { NO_PAST, readIntroduction, writeIntroduction } from '../../../../../../src/native/engine/wire/introduction.ts'
@@ -112,12 +112,16 @@ describe('the stored zones', () => {
   const members = withZones(listOf(founders), zones) as MemberList
   const without = { ...listOf(founders), version: members.version }
 
-  test('the charter has the zones at its end, where an earlier version ignores them', () => {
+  test('the manifest has the zones at its end, where an earlier version ignores them', () => {
     const shardMap = createShardMap({ shards: 2 }, nodes, zones)
-    const former = encodeCharter({ ...NO_CHARTER, shardMap: { ...shardMap, firstZones: undefined }, members: without })
+    const former = encodeManifest({
+      ...NO_MANIFEST,
+      shardMap: { ...shardMap, firstZones: undefined },
+      members: without,
+    })
     for (const list of [members, without]) {
-      const bytes = encodeCharter({ ...NO_CHARTER, shardMap, members: list })
-      expect(decodeCharter(bytes)).toEqual({ ...NO_CHARTER, shardMap, members: list })
+      const bytes = encodeManifest({ ...NO_MANIFEST, shardMap, members: list })
+      expect(decodeManifest(bytes)).toEqual({ ...NO_MANIFEST, shardMap, members: list })
       expect(bytes.subarray(0, former.length)).toEqual(former)
     }
   })

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest'
 import { isTroupeError, TroupeError } from '../../../../../../src/base/error.ts'
 import {
-  decodeCharter,
-  encodeCharter,
-  NO_CHARTER,
-} from '../../../../../../src/native/engine/cluster/node/join/charter.ts'
+  decodeManifest,
+  encodeManifest,
+  NO_MANIFEST,
+} from '../../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { recoverDirectory } from '../../../../../../src/native/engine/cluster/rescue/recover-directory.ts'
 import { planRecovery } from '../../../../../../src/native/engine/cluster/rescue/recovery-plan.ts'
 import { AtomicFile } from '../../../../../../src/native/engine/host/atomic-file.ts'
-import { CharterFile, claimDirectory } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
+import { claimDirectory, ManifestFile } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
 import { toPromise } from '../../../../../../src/native/engine/host/port.ts'
 import { SnapshotFiles } from '../../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
 import { Shard } from '../../../../../../src/native/engine/machine/shard/shard.ts'
@@ -28,8 +28,8 @@ async function directory(): Promise<VirtualDisk> {
   const nodes = [node('n1'), node('n2'), node('n3')]
   const founders = nodes.map((name) => ({ node: name, directory: name === 'n1' ? 'old' : name, address: name }))
   const shardMap = createShardMap({ shards: 2 }, nodes)
-  const charter = { ...NO_CHARTER, membership: { founders, founded: true }, members: listOf(founders), shardMap }
-  await toPromise((done) => new CharterFile(disk).replace(encodeCharter(charter), done))
+  const manifest = { ...NO_MANIFEST, membership: { founders, founded: true }, members: listOf(founders), shardMap }
+  await toPromise((done) => new ManifestFile(disk).replace(encodeManifest(manifest), done))
   const log = await open(disk)
   for (const id of [0, 1, 2]) append(log, id, entry(1, 1), entry(2, 1))
   await new Promise<void>((resolve) => log.close(resolve))
@@ -68,8 +68,8 @@ test('the recovery of a cluster from one node can be repeated after a crash at a
       const [change] = log.entries(group(id), { from: index, until: index + 1, bytes: 0 })
       expect(change && decodeConfiguration(change.payload).incoming).toEqual(['n1'])
     }
-    const charter = decodeCharter(new CharterFile(disk).read() ?? new Uint8Array())
-    expect(charter.members.members.map((member) => member.node)).toEqual(['n1'])
+    const manifest = decodeManifest(new ManifestFile(disk).read() ?? new Uint8Array())
+    expect(manifest.members.members.map((member) => member.node)).toEqual(['n1'])
   }
   expect(steps).toBeGreaterThan(20)
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
-import { encodeCharter, NO_CHARTER } from '../../../../../../src/native/engine/cluster/node/join/charter.ts'
+import { encodeManifest, NO_MANIFEST } from '../../../../../../src/native/engine/cluster/node/join/manifest.ts'
 import { examineDirectory, giveUpDamage } from '../../../../../../src/native/engine/cluster/rescue/repair-directory.ts'
-import { CharterFile, claimDirectory } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
+import { claimDirectory, ManifestFile } from '../../../../../../src/native/engine/host/directory/data-directory.ts'
 import { toPromise } from '../../../../../../src/native/engine/host/port.ts'
 import { SnapshotFiles } from '../../../../../../src/native/engine/host/snapshot/snapshot-files.ts'
 import { createShardMap } from '../../../../../../src/native/format/sharding/shard-map.ts'
@@ -14,7 +14,7 @@ async function directory() {
   const disk = virtualDisk()
   await claimDirectory(disk, { cluster: 'c', node: node('n1') }, 5)
   const shardMap = createShardMap({ shards: 2 }, [node('n1')])
-  await toPromise((done) => new CharterFile(disk).replace(encodeCharter({ ...NO_CHARTER, shardMap }), done))
+  await toPromise((done) => new ManifestFile(disk).replace(encodeManifest({ ...NO_MANIFEST, shardMap }), done))
   const log = await open(disk)
   for (let index = 1; index <= 5; index++) append(log, 1, entry(index, 1))
   append(log, 2, entry(1, 1))

@@ -141,15 +141,15 @@ describe('a transfer of a snapshot', () => {
   test.each([
     ['the first chunk', 0, 2000],
     ['a later chunk', 2, 60_000],
-  ])('if a peer ignores %s, the sender reports that the snapshot was not delivered', (_, frames, patienceMs) => {
+  ])('if a peer ignores %s, the sender reports that the snapshot was not delivered', (_, frames, timeoutMs) => {
     const transfer = new Transfer(new Map([[LEADER, shardWith(1, 2, 3, 4)]]))
     transfer.send(LEADER)
     transfer.carry(frames)
     transfer.deposed = LEADER
     transfer.carry()
-    for (const now of [0, patienceMs - 1]) transfer.review(LEADER, now)
+    for (const now of [0, timeoutMs - 1]) transfer.review(LEADER, now)
     expect(transfer.installed).toEqual([])
-    transfer.review(LEADER, patienceMs)
+    transfer.review(LEADER, timeoutMs)
     expect(transfer.installed).toEqual([{ type: 'snapshot-sent', to: LATE, delivered: false }])
   })
 

@@ -137,9 +137,9 @@ test('keys that had to leave the memory return little by little once many values
   }
   /** Finds each of the first keys. Returns how many values that has read from the disk. */
   const readsOfFinding = (): number => {
-    cold.patience = 0
+    cold.readsLeft = 0
     for (let at = 0; at < 2000; at++) table.find(keyAt(at))
-    return 0 - cold.patience
+    return 0 - cold.readsLeft
   }
   write(0, 2000)
   table.evict(Number.POSITIVE_INFINITY, true)

@@ -197,7 +197,7 @@ test('an image of a table at rest is written and loaded without reading a value 
   for (const [at, key] of keys.entries()) table.set(key, spanOf(new Uint8Array(200)), at + 1)
   table.evict(Number.POSITIVE_INFINITY)
   const writer = new ByteWriter()
-  cold.patience = 0
+  cold.readsLeft = 0
   const blocks: BlockId[] = []
   for (const _ of new ImageWriter(table.freeze(keys.length), writer).parts((block) => blocks.push(block)))
     copy.loadImage(new ByteReader(writer.lend()), cold.adopter(blocks.splice(0)))

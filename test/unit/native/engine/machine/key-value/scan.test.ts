@@ -20,22 +20,22 @@ function coldShard(evictedBytes = Number.POSITIVE_INFINITY) {
 }
 
 test.for([
-  { reverse: false, patience: 0 },
-  { reverse: false, patience: 20 },
-  { reverse: true, patience: 0 },
-  { reverse: true, patience: 20 },
+  { reverse: false, readsLeft: 0 },
+  { reverse: false, readsLeft: 20 },
+  { reverse: true, readsLeft: 0 },
+  { reverse: true, readsLeft: 20 },
 ])(
-  'a scan that may wait for $patience reads has short pages with all keys (reverse: $reverse)',
-  ({ reverse, patience }) => {
+  'a scan that may wait for $readsLeft reads has short pages with all keys (reverse: $reverse)',
+  ({ reverse, readsLeft }) => {
     const { cold, shard } = coldShard()
     const found: string[] = []
     let bounds: { from: string; until: string } | undefined = { from: '', until: '' }
     while (bounds !== undefined) {
-      cold.patience = patience
+      cold.readsLeft = readsLeft
       const query = new ByteWriter()
       encodeScan(query, { map: 'm', ...bounds, reverse, limit: 1000, byteLimit: 1_000_000 })
       const { entries, next } = decodePage(shard.query(query.take()))
-      expect(entries.length).toBeLessThanOrEqual(patience + 1)
+      expect(entries.length).toBeLessThanOrEqual(readsLeft + 1)
       for (const { value } of entries) found.push(Buffer.from(value).toString())
       bounds = next === undefined ? undefined : { ...bounds, [reverse ? 'until' : 'from']: next }
     }
@@ -45,7 +45,7 @@ test.for([
 
 test('a scan of values in memory has a whole page, however long other reads have waited for the disk', () => {
   const { cold, shard } = coldShard(0)
-  cold.patience = -100
+  cold.readsLeft = -100
   const query = new ByteWriter()
   encodeScan(query, { map: 'm', from: '', until: '', reverse: false, limit: 1000, byteLimit: 1_000_000 })
   expect(decodePage(shard.query(query.take())).entries).toHaveLength(KEYS.length)
@@ -59,7 +59,7 @@ test('a move that waits for the disk copies the same records in smaller portions
   const portions: Uint8Array[] = []
   let start: MapKey | undefined
   do {
-    cold.patience = 9
+    cold.readsLeft = 9
     const { records, next } = intervals.read(all, start)
     portions.push(records)
     start = next
@@ -72,6 +72,6 @@ test('a move that has waited long for the disk still copies one changed key, and
   const { cold, shard } = coldShard()
   const keys = KEYS.map((key) => ({ map: 'm', key }))
   const first = coldShard().shard.view.intervals.readKeys(keys.slice(0, 1))
-  cold.patience = 0
+  cold.readsLeft = 0
   expect(shard.view.intervals.readKeys(keys)).toEqual(first)
 })

@@ -62,18 +62,18 @@ describe('keys of range shards', () => {
     run(table, revokePart(1))
     expect(run(table, binding('bind', 'b', 0))).toBe(STATUS.fenced)
     run(table, binding('bind', 'b', 7))
-    expect([...table.errands.values()]).toMatchObject([{ key: 'b', revision: 7, lease: 0 }])
+    expect([...table.followUps.values()]).toMatchObject([{ key: 'b', revision: 7, lease: 0 }])
   })
 
-  test('a snapshot keeps the bound keys and the errands', () => {
+  test('a snapshot keeps the bound keys and the follow-ups', () => {
     const table = tableWith(1)
     run(table, binding('bind', 'a', 5))
     run(table, binding('bind', 'b', 6, 2))
     const loaded = tableWith()
     for (const section of table.freeze().sections()) loaded.load(new ByteReader(section))
-    expect(loaded.errands).toEqual(table.errands)
+    expect(loaded.followUps).toEqual(table.followUps)
     run(loaded, revokePart(1), 1_000_000)
-    expect([...loaded.errands.values()].map(({ key }) => key)).toEqual(['b', 'a'])
+    expect([...loaded.followUps.values()].map(({ key }) => key)).toEqual(['b', 'a'])
   })
 })
 

@@ -54,10 +54,10 @@ describe('founding', () => {
     expect(a.membership).toEqual({ founders, founded: true })
   })
 
-  test('founders that have lost their charter files create no new cluster, and learn the members from another founder', () => {
+  test('founders that have lost their manifest files create no new cluster, and learn the members from another founder', () => {
     const founders = [member('a'), member('b'), member('c')]
-    const withoutCharter = (node: string) => new Founding(member(node), { nodes: 3, shards: 16 }, 'forgotten')
-    const [a, b, c] = [withoutCharter('a'), withoutCharter('b'), withoutCharter('c')] as const
+    const withoutManifest = (node: string) => new Founding(member(node), { nodes: 3, shards: 16 }, 'forgotten')
+    const [a, b, c] = [withoutManifest('a'), withoutManifest('b'), withoutManifest('c')] as const
     expect(talk([a, b, c]).every(({ type }) => type === 'wait')).toBe(true)
     a.meet(founding('b', 3, { founders, founded: true }).introduction)
     expect(a.membership).toEqual({ founders, founded: true })

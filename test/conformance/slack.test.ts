@@ -2,13 +2,13 @@ import { expect, test } from 'vitest'
 import type { CallOptions, FacetDriver } from '../../src/contract/contract.ts'
 import { completeDriver } from '../../src/contract/middleware/complete.ts'
 import { type Case, caseContext } from '../../src/testing/conformance/case.ts'
-import { runPatiently } from '../../src/testing/conformance/patient.ts'
 import { TopicScene } from '../../src/testing/conformance/scene.ts'
+import { runWithSlack } from '../../src/testing/conformance/slack.ts'
 
 /** Runs a case with a slack of 3 s on a driver that has only these methods for topics. */
 function runOn(topics: object, run: Case['run']): Promise<void> {
   const driver = completeDriver({ name: 'stub', topics, close: async () => {} } as FacetDriver)
-  return runPatiently(
+  return runWithSlack(
     run,
     caseContext({ driver, name: 'case', connect: async () => driver, sleep: async () => {}, slack: 3000 }),
   )

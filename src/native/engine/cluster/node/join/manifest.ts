@@ -1,6 +1,6 @@
 /**
- * The charter: a file with the facts that a node needs to restart without the others, such as the first members
- * (founders) of the cluster and the last shard map.
+ * The manifest: a file with the facts that a node needs to restart without the others, such as the first members
+ * (founders) of the cluster and the last shard map. On disk, its name is `charter`.
  */
 
 import { ByteReader, ByteWriter, equalBytes } from '../../../../../base/binary/bytes.ts'
@@ -32,11 +32,11 @@ import {
   writeMemberList,
 } from '../../../wire/member.ts'
 import type { PartPorts } from '../shared/context.ts'
-import type { CharterStore } from '../shared/ports.ts'
+import type { ManifestStore } from '../shared/ports.ts'
 import type { Membership } from './founding.ts'
 import type { Incarnation } from './incarnation.ts'
 
-export interface Charter {
+export interface Manifest {
   readonly membership: Membership
   /** The newest known shard map of the meta group; undefined before the first. */
   readonly shardMap: ShardMap | undefined
@@ -67,19 +67,19 @@ export interface DamagedReplica {
   readonly confirmed: LogPosition
 }
 
-/** The charter of a running node. */
-export class StoredCharter {
+/** The manifest of a running node. */
+export class StoredManifest {
   /** The present facts. The disk may not have the last change yet. */
-  facts: Charter
+  facts: Manifest
   readonly #ports: PartPorts
 
   constructor(ports: PartPorts) {
     this.#ports = ports
-    this.facts = readCharter(ports.charter, ports.log.recovered)
-    if (this.#needsCopy && ports.charter.hasCopy === false) this.remember({}, () => {})
+    this.facts = readManifest(ports.manifest, ports.log.recovered)
+    if (this.#needsCopy && ports.manifest.hasCopy === false) this.remember({}, () => {})
   }
 
-  /** A single node has nobody to ask for its charter. Below this level, an earlier version could let the copy get old. */
+  /** A single node has nobody to ask for its manifest. Below this level, an earlier version could let the copy get old. */
   get #needsCopy(): boolean {
     return this.facts.level >= STRICT_LEVEL && this.facts.members.members.length === 1
   }
@@ -90,46 +90,49 @@ export class StoredCharter {
   }
 
   /** Changes the facts, and calls `then` once the change is on disk. */
-  remember(change: Partial<Charter>, then: () => void): void {
+  remember(change: Partial<Manifest>, then: () => void): void {
     this.facts = { ...this.facts, ...change }
     const written = (error: Error | undefined): void => {
       if (error !== undefined) this.#ports.fatal(error)
       else this.#ports.guard(then)
     }
-    this.#ports.charter.replace(encodeCharter(this.facts), written, this.#needsCopy)
+    this.#ports.manifest.replace(encodeManifest(this.facts), written, this.#needsCopy)
   }
 }
 
 /**
- * Replaces a damaged charter by one without members: the node learns them from the others, and has no vote until they
- * have brought it up to date. Returns the error; undefined if the charter is intact.
+ * Replaces a damaged manifest by one without members: the node learns them from the others, and has no vote until they
+ * have brought it up to date. Returns the error; undefined if the manifest is intact.
  *
- * @param hasOthers whether the settings name other members; if not, a damaged charter is an error
+ * @param hasOthers whether the settings name other members; if not, a damaged manifest is an error
  */
-export async function replaceDamagedCharter(store: CharterStore, hasOthers: boolean): Promise<TroupeError | undefined> {
+export async function replaceDamagedManifest(
+  store: ManifestStore,
+  hasOthers: boolean,
+): Promise<TroupeError | undefined> {
   try {
     store.read()
     return
   } catch (error) {
     if (!isTroupeError(error, 'DATA_DAMAGED') || !hasOthers) throw error
-    await toPromise((done) => store.replace(encodeCharter(LOST_CHARTER), done))
+    await toPromise((done) => store.replace(encodeManifest(LOST_MANIFEST), done))
     return error
   }
 }
 
-/** Reads a node's charter. If that is missing or was damaged, the node is new, unless its log has a cluster's data. */
-function readCharter(store: CharterStore, logged: LogDevice['recovered']): Charter {
+/** Reads a node's manifest. If that is missing or was damaged, the node is new, unless its log has a cluster's data. */
+function readManifest(store: ManifestStore, logged: LogDevice['recovered']): Manifest {
   const stored = store.read()
-  if (stored !== undefined && !equalBytes(stored, encodeCharter(LOST_CHARTER))) return decodeCharter(stored)
+  if (stored !== undefined && !equalBytes(stored, encodeManifest(LOST_MANIFEST))) return decodeManifest(stored)
   // A new node already opens its local stores, and notes its random number in the store of registers.
   const hasData = [...logged].some(
     ([group, { start, log }]) => !isLocal(group) || (group !== LOCAL_GROUP.paxos && start.index + log.length > 0),
   )
-  return hasData ? LOST_CHARTER : NO_CHARTER
+  return hasData ? LOST_MANIFEST : NO_MANIFEST
 }
 
-/** Whether a node has a charter in the place of a damaged one, so that it must not found a cluster again. */
-export function hasForgotten({ isOutdated, membership }: Charter): boolean {
+/** Whether a node has a manifest in the place of a damaged one, so that it must not found a cluster again. */
+export function hasForgotten({ isOutdated, membership }: Manifest): boolean {
   return isOutdated && membership.founders.length === 0
 }
 
@@ -138,20 +141,20 @@ export function hasForgotten({ isOutdated, membership }: Charter): boolean {
  * members have sent these entries again. If any replica may also have forgotten votes, the node counts as outdated.
  * Rejects in a cluster of one node, because nobody else has the data.
  */
-export function acceptLoss(store: CharterStore, { error, groups }: Loss): Promise<void> {
+export function acceptLoss(store: ManifestStore, { error, groups }: Loss): Promise<void> {
   if (groups?.length === 0) return Promise.resolve()
   const stored = store.read()
-  const charter = stored === undefined ? NO_CHARTER : decodeCharter(stored)
-  if (charter.members.members.length <= 1) {
+  const manifest = stored === undefined ? NO_MANIFEST : decodeManifest(stored)
+  if (manifest.members.members.length <= 1) {
     const what = describeLoss({ error, groups })
     const remedy = '`troupe repair DIRECTORY` lists what is lost, and can give it up.'
     const details = error.details
     return Promise.reject(new TroupeError('DATA_DAMAGED', `${what}. ${REMEDY} ${remedy}`, { details, cause: error }))
   }
   // Without its last changes, the store of the eventually consistent maps may have gaps, which look like deletions.
-  const changed = { isOutdated: charter.isOutdated || groups === undefined }
-  const damaged = withDamaged(charter.damaged, groups ?? [{ id: LOCAL_GROUP.eventual, confirmed: ORIGIN }])
-  return toPromise((done) => store.replace(encodeCharter({ ...charter, ...changed, damaged }), done))
+  const changed = { isOutdated: manifest.isOutdated || groups === undefined }
+  const damaged = withDamaged(manifest.damaged, groups ?? [{ id: LOCAL_GROUP.eventual, confirmed: ORIGIN }])
+  return toPromise((done) => store.replace(encodeManifest({ ...manifest, ...changed, damaged }), done))
 }
 
 /** Adds replicas to those that have lost entries. For each, the latest position counts. */
@@ -172,10 +175,10 @@ export function withDamaged(
 }
 
 /**
- * The error for a lost charter. Without it, a node that names no others cannot learn them, and would take itself for
+ * The error for a lost manifest. Without it, a node that names no others cannot learn them, and would take itself for
  * the whole cluster.
  */
-function charterMissing(): TroupeError {
+function manifestMissing(): TroupeError {
   return new TroupeError(
     'DATA_DAMAGED',
     'the data directory has lost its file `charter`, which names the members of the cluster. Restore the file from a copy, ' +
@@ -185,16 +188,16 @@ function charterMissing(): TroupeError {
 }
 
 /**
- * Checks whether a node can start with its charter and settings, and throws if it cannot.
+ * Checks whether a node can start with its manifest and settings, and throws if it cannot.
  *
- * @param isForgotten whether the directory has a log, but no charter
+ * @param isForgotten whether the directory has a log, but no manifest
  * @param expected how many members the settings name
  */
-export function checkCharter(isForgotten: boolean, expected: number): void {
-  if (isForgotten && expected === 1) throw charterMissing()
+export function checkManifest(isForgotten: boolean, expected: number): void {
+  if (isForgotten && expected === 1) throw manifestMissing()
 }
 
-export const NO_CHARTER: Charter = {
+export const NO_MANIFEST: Manifest = {
   membership: { founders: [], founded: false },
   shardMap: undefined,
   level: FIRST_LEVEL,
@@ -209,18 +212,18 @@ export const NO_CHARTER: Charter = {
 }
 
 /**
- * Takes the place of a lost charter. That may have said that the node was outdated, and that the store of the eventually
+ * Takes the place of a lost manifest. That may have said that the node was outdated, and that the store of the eventually
  * consistent maps lacks something.
  */
-const LOST_CHARTER: Charter = {
-  ...NO_CHARTER,
+const LOST_MANIFEST: Manifest = {
+  ...NO_MANIFEST,
   isOutdated: true,
   damaged: [{ group: LOCAL_GROUP.eventual, confirmed: ORIGIN }],
   mayHavePromised: true,
 }
 
-export function encodeCharter(charter: Charter): Uint8Array {
-  const { membership, shardMap, level, incarnations, isOutdated, members } = charter
+export function encodeManifest(manifest: Manifest): Uint8Array {
+  const { membership, shardMap, level, incarnations, isOutdated, members } = manifest
   const writer = new ByteWriter()
   writer.u8(membership.founded ? 1 : 0)
   writer.u32(membership.founders.length)
@@ -235,27 +238,27 @@ export function encodeCharter(charter: Charter): Uint8Array {
     writer.u53(start)
   }
   writeMemberList(writer, members)
-  for (const groups of [charter.left, charter.caughtUp]) {
+  for (const groups of [manifest.left, manifest.caughtUp]) {
     writer.u32(groups.length)
     for (const group of groups) writer.u32(group)
   }
-  writer.u32(charter.damaged.length)
-  for (const { group, confirmed } of charter.damaged) {
+  writer.u32(manifest.damaged.length)
+  for (const { group, confirmed } of manifest.damaged) {
     writer.u32(group)
     writer.u53(confirmed.index)
     writer.u53(confirmed.term)
   }
-  writer.u8(charter.mayHavePromised ? 1 : 0)
-  writer.u8(charter.foundingLevel)
+  writer.u8(manifest.mayHavePromised ? 1 : 0)
+  writer.u8(manifest.foundingLevel)
   // Zones and roles end the file, so that an earlier version can read the level, and says that it is too old.
   const isDetailed = hasDetails(members) || shardMap?.firstZones !== undefined
-  if (charter.hasMetCluster || isDetailed) writer.u8(charter.hasMetCluster ? 1 : 0)
+  if (manifest.hasMetCluster || isDetailed) writer.u8(manifest.hasMetCluster ? 1 : 0)
   if (isDetailed) writeFirstZones(writer, shardMap?.firstZones ?? new Map<string, string>())
   writeDetails(writer, members)
   return writer.take()
 }
 
-export function decodeCharter(bytes: Uint8Array): Charter {
+export function decodeManifest(bytes: Uint8Array): Manifest {
   const reader = new ByteReader(bytes)
   const founded = reader.u8() === 1
   const founders: Member[] = []
@@ -295,7 +298,7 @@ function readDamaged(reader: ByteReader): readonly DamagedReplica[] {
   })
 }
 
-function readRest(reader: ByteReader): Pick<Charter, 'incarnations' | 'isOutdated'> {
+function readRest(reader: ByteReader): Pick<Manifest, 'incarnations' | 'isOutdated'> {
   const isOutdated = reader.u8() === 1
   const incarnations: Incarnation[] = []
   for (let left = reader.u32(); left > 0; left--) {

@@ -1,5 +1,5 @@
 /**
- * A door is a local socket through which other programs of this machine use a node. It is not a port: no other machine
+ * Other programs of this machine use a node through its local socket. It is not a port: no other machine
  * can reach it. Its key is in the lock of the data directory, which only the node's user can read.
  */
 
@@ -16,8 +16,8 @@ import { Reception } from './reception.ts'
 import { readInTurns } from './socket-turns.ts'
 import { CLIENT_BUDGET_BYTES, TcpChannel } from './tcp-channel.ts'
 
-/** The node behind a door. */
-export interface DoorOwner {
+/** The node behind a local socket. */
+export interface LocalSocketOwner {
   readonly node: string
   readonly cluster: string
   readonly failed: AbortSignal
@@ -25,11 +25,11 @@ export interface DoorOwner {
 }
 
 /**
- * Opens the door of a node.
+ * Opens the local socket of a node.
  *
- * @returns closes the door, and the channels through it
+ * @returns closes the local socket, and the channels through it
  */
-export async function openDoor(key: string, owner: DoorOwner): Promise<() => void> {
+export async function openLocalSocket(key: string, owner: LocalSocketOwner): Promise<() => void> {
   const { node, cluster, failed } = owner
   const admit = (): void => {
     if (failed.aborted) throw new TroupeError('DIRECTORY_IN_USE', `the node has stopped: ${failed.reason}`)
@@ -51,8 +51,8 @@ export async function openDoor(key: string, owner: DoorOwner): Promise<() => voi
   }
 }
 
-/** Connects through a door. Rejects with `UNREACHABLE` while the node starts, and after it has closed. */
-export function passDoor(key: string): Promise<Channel> {
+/** Connects through a local socket. Rejects with `UNREACHABLE` while the node starts, and after it has closed. */
+export function connectLocalSocket(key: string): Promise<Channel> {
   return new Promise((resolve, reject) => {
     const socket = connect(socketPath(key))
     const handshake = handshakeOf('dialer', key, { role: 'client', node: '', cluster: '' })

@@ -13,9 +13,9 @@ const HANDLES: readonly Operation['result'][] = ['hold', 'lease', 'deliveries', 
  * Runs a case. With `slack`, each call without a `timeout` gets a long one. Calls that the case leaves behind never
  * settle, so a failed case causes no unhandled rejection when its driver closes.
  */
-export async function runPatiently(run: Case['run'], context: CaseContext): Promise<void> {
+export async function runWithSlack(run: Case['run'], context: CaseContext): Promise<void> {
   if ((context.slack ?? 0) === 0) return run(context)
-  const calls = new PatientCalls(limitOf(context, DEFAULT_TIMEOUT_MS))
+  const calls = new SlackCalls(limitOf(context, DEFAULT_TIMEOUT_MS))
   try {
     await run({
       ...context,
@@ -29,7 +29,7 @@ export async function runPatiently(run: Case['run'], context: CaseContext): Prom
 }
 
 /** The calls of one case. */
-class PatientCalls {
+class SlackCalls {
   isOver = false
   readonly #timeout: Millis
 

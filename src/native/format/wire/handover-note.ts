@@ -4,8 +4,8 @@ import { ByteReader, ByteWriter } from '../../../base/binary/bytes.ts'
 import { type ConsumeRequest, readConsumeRequest, writeConsumeRequest } from './delivery.ts'
 
 /** `[term u53, count u32, (lease u53) …, (holder blob) …]` */
-export interface Bequest {
-  /** The term in which the sender has led. Only the leader of the next term may rely on the bequest. */
+export interface HandoverNote {
+  /** The term in which the sender has led. Only the leader of the next term may rely on the handover note. */
   readonly term: number
   /** The tied leases whose connections have just closed. */
   readonly absent: readonly number[]
@@ -13,7 +13,7 @@ export interface Bequest {
   readonly holders: readonly ConsumeRequest[]
 }
 
-export function encodeBequest({ term, absent, holders }: Bequest): Uint8Array {
+export function encodeHandoverNote({ term, absent, holders }: HandoverNote): Uint8Array {
   const [writer, request] = [new ByteWriter(), new ByteWriter()]
   writer.u53(term)
   writer.u32(absent.length)
@@ -25,7 +25,7 @@ export function encodeBequest({ term, absent, holders }: Bequest): Uint8Array {
   return writer.take()
 }
 
-export function decodeBequest(bytes: Uint8Array): Bequest {
+export function decodeHandoverNote(bytes: Uint8Array): HandoverNote {
   const reader = new ByteReader(bytes)
   const term = reader.u53()
   const absent: number[] = []

@@ -1,30 +1,30 @@
 /**
- * Starts the deputy of this driver: a thread that renews locks and memberships while the event loop is blocked
- * (docs/decisions/0054-a-deputy-renews-the-ownership-of-entities.md).
+ * Starts the renewer of this driver: a thread that renews locks and memberships while the event loop is blocked
+ * (docs/decisions/0054-another-thread-renews-the-ownership-of-entities.md).
  */
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import type { Millis } from '../../../base/time.ts'
-import { ThreadDeputy } from '../../../platform/deputy/thread-deputy.ts'
+import { ThreadRenewer } from '../../../platform/renewer/thread-renewer.ts'
 import { startOwnThread, threadFile } from '../../../platform/thread/thread-file.ts'
 import { warn } from '../../shared/warning.ts'
 import type { Address } from '../connection/address.ts'
 import type { Login } from '../connection/client.ts'
 
-/** A row that the deputy renews. */
-export interface Errand {
+/** A row that the renewer extends. */
+export interface DelegatedRow {
   readonly table: 'holds' | 'members'
   readonly id: bigint
   /** The program that carries the hold. */
   readonly program?: bigint
   /** How long one renewal lasts. */
   readonly ttl: Millis
-  /** How long the deputy continues after the last answer to the program's own renewals. */
+  /** How long the renewer continues after the last answer to the program's own renewals. */
   readonly pauseLimit: Millis
 }
 
 /** The data with which the thread starts. */
-export interface PostgresDeputyData {
+export interface PostgresRenewerData {
   readonly address: Address
   /** A port stands for the application's function, and answers each message with a password. */
   readonly password: string | MessagePort | undefined
@@ -32,11 +32,11 @@ export interface PostgresDeputyData {
   readonly port: MessagePort
 }
 
-export type PostgresDeputy = ThreadDeputy<Errand>
+export type PostgresRenewer = ThreadRenewer<DelegatedRow>
 
-/** Returns a deputy, whose thread starts with its first errand. */
-export function deputyOf(login: Login, schema: string): PostgresDeputy {
-  return new ThreadDeputy((port) => runThread(login, schema, port), {
+/** Returns a renewer, whose thread starts with its first delegation. */
+export function renewerOf(login: Login, schema: string): PostgresRenewer {
+  return new ThreadRenewer((port) => runThread(login, schema, port), {
     add: ({ message }) => warn('TROUPE_DEPUTY', message),
   })
 }
@@ -44,16 +44,16 @@ export function deputyOf(login: Login, schema: string): PostgresDeputy {
 async function runThread({ address, password: secret }: Login, schema: string, port: MessagePort): Promise<void> {
   const file = threadFile('postgres-thread')
   const password = typeof secret === 'function' ? portOf(secret) : secret
-  const workerData: PostgresDeputyData = { address, password, schema, port }
+  const workerData: PostgresRenewerData = { address, password, schema, port }
   const transferList = typeof password === 'object' ? [port, password] : [port]
-  const worker = startOwnThread(file, { workerData, transferList, name: 'troupe deputy' })
+  const worker = startOwnThread(file, { workerData, transferList, name: 'troupe renewer' })
   worker.unref()
   await new Promise((resolve, reject) => worker.once('exit', resolve).on('error', reject))
 }
 
 function portOf(password: () => string | Promise<string>): MessagePort {
   const { port1: near, port2: far } = new MessageChannel()
-  // If the function fails, the login fails too, and the deputy tries again.
+  // If the function fails, the login fails too, and the renewer tries again.
   const answer = async (): Promise<void> =>
     near.postMessage(
       await Promise.resolve()

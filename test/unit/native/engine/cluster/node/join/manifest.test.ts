@@ -3,18 +3,18 @@ import { TroupeError } from '../../../../../../../src/base/error.ts'
 import type { GroupId } from '../../../../../../../src/base/identity.ts'
 import {
   acceptLoss,
-  checkCharter,
-  decodeCharter,
-  encodeCharter,
-  replaceDamagedCharter,
-} from '../../../../../../../src/native/engine/cluster/node/join/charter.ts'
-import type { CharterStore } from '../../../../../../../src/native/engine/cluster/node/shared/ports.ts'
+  checkManifest,
+  decodeManifest,
+  encodeManifest,
+  replaceDamagedManifest,
+} from '../../../../../../../src/native/engine/cluster/node/join/manifest.ts'
+import type { ManifestStore } from '../../../../../../../src/native/engine/cluster/node/shared/ports.ts'
 import { LOCAL_GROUP } from '../../../../../../../src/native/engine/host/local-log.ts'
 import { listOf } from '../../../../../../../src/native/engine/wire/member.ts'
 
 const founders = [{ node: 'n1', directory: 'd1', address: 'n1:7400' }] as const
 const incarnations = [{ node: 'n2', generation: 3, start: 5 }]
-const charter = {
+const manifest = {
   membership: { founders, founded: true },
   shardMap: undefined,
   level: 7,
@@ -32,13 +32,13 @@ const REST_BYTES = 1 + 4 + (4 + 2) + 8 + 8
 /** The bytes after the incarnations: the members, the removed nodes, the copies, lists of groups, a flag, and a level. */
 const MEMBERS_BYTES = 8 + 4 + (4 + 2) + (4 + 2) + (4 + 7) + 1 + 4 + (4 + 2) + 1 + 4 + 4 + 4 + 4 + (4 + 4 + 8 + 8) + 2
 
-test('the charter of a node, a file with its members and level, is unchanged after it was encoded and decoded', () => {
-  expect(decodeCharter(encodeCharter(charter))).toEqual(charter)
+test('the manifest of a node, a file with its members and level, is unchanged after it was encoded and decoded', () => {
+  expect(decodeManifest(encodeManifest(manifest))).toEqual(manifest)
 })
 
-test('a charter file (the members that a node knows) of a version without command levels is read as one of level 1', () => {
-  expect(decodeCharter(encodeCharter(charter).slice(0, -1 - REST_BYTES - MEMBERS_BYTES))).toEqual({
-    ...charter,
+test('a manifest file (the members that a node knows) of a version without command levels is read as one of level 1', () => {
+  expect(decodeManifest(encodeManifest(manifest).slice(0, -1 - REST_BYTES - MEMBERS_BYTES))).toEqual({
+    ...manifest,
     mayHavePromised: false,
     level: 1,
     foundingLevel: 1,
@@ -51,16 +51,16 @@ test('a charter file (the members that a node knows) of a version without comman
   })
 })
 
-test('a node that has lost its charter file starts only if `join` names others, who know the members', () => {
-  checkCharter(true, 3)
-  expect(() => checkCharter(true, 1)).toThrow('has lost its file `charter`')
+test('a node that has lost its manifest file starts only if `join` names others, who know the members', () => {
+  checkManifest(true, 3)
+  expect(() => checkManifest(true, 1)).toThrow('has lost its file `charter`')
 })
 
 test('a node whose log has lost its end has no vote until it is up to date, and does not start if it is the only node of its cluster', async () => {
   const loss = new TroupeError('DATA_DAMAGED', 'its end is missing')
-  const whole = { ...charter, isOutdated: false }
-  let stored = encodeCharter(whole)
-  const store: CharterStore = {
+  const whole = { ...manifest, isOutdated: false }
+  let stored = encodeManifest(whole)
+  const store: ManifestStore = {
     read: () => stored,
     replace: (bytes, done) => {
       stored = bytes
@@ -69,18 +69,18 @@ test('a node whose log has lost its end has no vote until it is up to date, and 
   }
   await expect(acceptLoss(store, { error: loss, groups: undefined })).rejects.toThrow('`troupe repair DIRECTORY`')
   const members = listOf([...founders, { node: 'n2', directory: 'd2', address: 'n2:7400' }])
-  stored = encodeCharter({ ...whole, members })
+  stored = encodeManifest({ ...whole, members })
   await acceptLoss(store, { error: loss, groups: undefined })
   const eventual = { group: LOCAL_GROUP.eventual, confirmed: { index: 0, term: 0 } }
-  expect(decodeCharter(stored)).toEqual({ ...charter, members, damaged: [...charter.damaged, eventual] })
+  expect(decodeManifest(stored)).toEqual({ ...manifest, members, damaged: [...manifest.damaged, eventual] })
   const place = { file: 'log-00000001', offset: 512 }
   const lose = (id: number, index: number) => ({ id: id as GroupId, from: 1, confirmed: { index, term: 2 }, ...place })
   await acceptLoss(store, { error: loss, groups: [lose(5, 7), lose(6, 3)] })
-  const damaged = [...charter.damaged, eventual, { group: 6, confirmed: { index: 3, term: 2 } }]
-  expect(decodeCharter(stored)).toEqual({ ...charter, members, damaged })
+  const damaged = [...manifest.damaged, eventual, { group: 6, confirmed: { index: 3, term: 2 } }]
+  expect(decodeManifest(stored)).toEqual({ ...manifest, members, damaged })
 })
 
-test('a node that has lost its charter file assumes that it has promised a leader to elect nobody else', async () => {
+test('a node that has lost its manifest file assumes that it has promised a leader to elect nobody else', async () => {
   let stored: Uint8Array | undefined
   const read = (): never => {
     throw new TroupeError('DATA_DAMAGED', 'the file is damaged')
@@ -89,6 +89,6 @@ test('a node that has lost its charter file assumes that it has promised a leade
     stored = bytes
     done(undefined)
   }
-  await replaceDamagedCharter({ read, replace }, true)
-  expect(stored && decodeCharter(stored)).toMatchObject({ isOutdated: true, mayHavePromised: true })
+  await replaceDamagedManifest({ read, replace }, true)
+  expect(stored && decodeManifest(stored)).toMatchObject({ isOutdated: true, mayHavePromised: true })
 })

@@ -1,6 +1,6 @@
 /**
- * A deputy is another thread of a program. It renews the program's leases and its presence while the program's event
- * loop is blocked (docs/decisions/0054-a-deputy-renews-the-ownership-of-entities.md).
+ * A renewer is another thread of a program. It renews the program's leases and its presence while the program's event
+ * loop is blocked (docs/decisions/0054-another-thread-renews-the-ownership-of-entities.md).
  */
 
 import type { Millis } from '../../../base/time.ts'
@@ -12,7 +12,7 @@ export interface Delegation {
   readonly renewed: Renewed
   /** How long one renewal lasts. */
   readonly ttl: Millis
-  /** How long the deputy continues after the last answer to the program's own renewals. */
+  /** How long the renewer continues after the last answer to the program's own renewals. */
   readonly pauseLimit: Millis
 }
 
@@ -22,15 +22,15 @@ export interface Renewals {
   sentAt: Millis
   /** When the program read the answer to that renewal. */
   answeredAt: Millis
-  /** When the deputy sent the last of its renewals that succeeded. */
-  deputyAt: Millis
+  /** When the renewer sent the last of its renewals that succeeded. */
+  renewerSentAt: Millis
   isEnded: boolean
 }
 
-export interface Deputy {
-  /** Starts the deputy unless it runs. Resolves when it can renew, or has failed to start. */
+export interface Renewer {
+  /** Starts the renewer unless it runs. Resolves when it can renew, or has failed to start. */
   ready(): Promise<void>
-  /** Gives the deputy a delegation, which lasts until `isEnded` is set. */
+  /** Gives the renewer a delegation, which lasts until `isEnded` is set. */
   take(delegation: Delegation, sentAt: Millis): Renewals
   close(): void
 }

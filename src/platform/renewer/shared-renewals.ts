@@ -1,10 +1,10 @@
-/** The renewals of a delegation, in memory that a program's thread shares with its deputy. */
+/** The renewals of a delegation, in memory that a program's thread shares with its renewer. */
 
 import { hrtime } from 'node:process'
 import type { Clock, Millis } from '../../base/time.ts'
-import type { Renewals } from '../../native/client/route/deputy.ts'
+import type { Renewals } from '../../native/client/route/renewer.ts'
 
-const CELL = { sentAt: 0, answeredAt: 1, deputyAt: 2, isEnded: 3 } as const
+const CELL = { sentAt: 0, answeredAt: 1, renewerSentAt: 2, isEnded: 3 } as const
 const NANOS = 1e6
 /** The clock that all threads have in common. Fake timers that a test installs later do not replace it. */
 const processNanos = hrtime.bigint.bind(hrtime)
@@ -38,12 +38,12 @@ export class SharedRenewals implements Renewals {
     this.#write(CELL.answeredAt, at)
   }
 
-  get deputyAt(): Millis {
-    return this.#read(CELL.deputyAt)
+  get renewerSentAt(): Millis {
+    return this.#read(CELL.renewerSentAt)
   }
 
-  set deputyAt(at: Millis) {
-    this.#write(CELL.deputyAt, at)
+  set renewerSentAt(at: Millis) {
+    this.#write(CELL.renewerSentAt, at)
   }
 
   get isEnded(): boolean {
