@@ -23,5 +23,7 @@ export function textOf(document: string): string {
 
 /** Returns the code blocks of a document that have exactly this mark. A block with a further word is no program. */
 export function blocks(document: string, mark: string): readonly string[] {
-  return [...textOf(document).matchAll(new RegExp(`^\`\`\`${mark}\\n(.*?)^\`\`\``, 'gms'))].map(([, code = '']) => code)
+  // A block in a list is indented.
+  const found = textOf(document).matchAll(new RegExp(`^( *)\`\`\`${mark}\\n(.*?)^\\1\`\`\``, 'gms'))
+  return Array.from(found, ([, indent, code = '']) => code.replace(new RegExp(`^${indent}`, 'gm'), ''))
 }

@@ -85,7 +85,7 @@ test('no guide or example uses a deprecated name', () => {
   expect(files.flatMap((file) => deprecatedIn(textOf(file)).map((use) => `${file}: ${use}`))).toEqual([])
 })
 
-test('the upgrade guide lists each deprecated name', () => {
-  const guide = textOf('docs/guide/operate/upgrade.md')
-  expect(DEPRECATED.filter((name) => !guide.includes(`\`${name}\``))).toEqual([])
+test('the upgrade notes list each deprecated name', () => {
+  const notes = textOf('docs/reference/operate/upgrade.md')
+  expect(DEPRECATED.filter((name) => !notes.includes(`\`${name}\``))).toEqual([])
 })

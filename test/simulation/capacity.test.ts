@@ -1,6 +1,6 @@
 /**
  * Counts the costs of a cluster that do not depend on the speed of a machine, as it grows. The campaign `capacity` prints
- * the figures of docs/guide/operate/capacity.md.
+ * the figures of docs/reference/operate/capacity.md.
  */
 
 import { expect, test } from 'vitest'

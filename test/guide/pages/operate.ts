@@ -1,12 +1,12 @@
 import { CLOSE, type Pages } from './page.ts'
 
 export const OPERATE: Pages = {
+  'docs/guide/operate/production.md': { end: CLOSE },
   'docs/guide/operate/namespaces.md': { end: 'await shop.close()' },
   'docs/guide/operate/tracing.md': {
     reader: `
-      import { createServer, type ServerResponse } from 'node:http'
-      import { defineQueue, open } from 'troupe'
-      const troupe = await open()
+      import type { ServerResponse } from 'node:http'
+      import { defineQueue } from 'troupe'
       const answer = async (_: unknown, response: ServerResponse) => {
         await troupe.queue(defineQueue('orders')).send('order 1')
         response.end('accepted')
@@ -20,9 +20,6 @@ export const OPERATE: Pages = {
     prints: ['accepted'],
   },
   'docs/guide/operate/containers.md': {
-    reader: `
-      import { open } from 'troupe'
-      const troupe = await open()`,
     end: `
       await new Promise<void>((listening) => server.listen(0, '127.0.0.1', listening))
       const { port } = server.address() as { port: number }
