@@ -197,7 +197,7 @@ const FOREIGN = [
 
 /** The words of a shell command, up to a comment or a redirection. */
 function words(line: string): readonly string[] {
-  const [own = ''] = line.split(/ [#|<>] | && | #/)
+  const [own = ''] = line.split(/ [#|<>] | && |(?:^| )#/)
   return [...own.matchAll(/(\w+=)?(?:'([^']*)'|"([^"]*)"|[^\s'"]+)/g)].map(
     ([word, name = '', single, double]) => `${name}${single ?? double ?? word.slice(name.length)}`,
   )
