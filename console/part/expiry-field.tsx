@@ -7,12 +7,12 @@ import type { Query } from '../address.ts'
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 export interface Expiry {
-  /** `default`: the key gets the `ttl` of its map. `keep`: it keeps its end. `after`: it gets the duration in `text`. */
+  /** `default`: the key gets the `ttl` of its map. `keep`: it keeps its expiry. `after`: it gets the duration in `text`. */
   readonly choice: 'default' | 'keep' | 'never' | 'after'
   readonly text: string
 }
 
-/** Returns the choice that leaves the end of a key as it is. Paxos maps have no expiry, and refuse the other choices. */
+/** Returns the choice that leaves the expiry of a key as it is. Paxos maps have no expiry, and refuse the other choices. */
 export function firstChoice(kind: string, entry: EntryItem | undefined): Expiry['choice'] {
   if (entry === undefined || kind === 'paxos') return 'default'
   return entry.ttl === undefined ? 'never' : 'keep'

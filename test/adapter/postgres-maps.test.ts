@@ -113,7 +113,7 @@ describe.skipIf(Postgres.programs() === undefined)('maps in PostgreSQL (skipped 
     expect(await sql('SELECT count(*) FROM @.changes WHERE is_expired')).toBe('4500')
   })
 
-  test('a key that is renewed just before its end never seems absent, although the commit comes later', async () => {
+  test('a key that is renewed just before its expiry never seems absent, although the commit comes later', async () => {
     const [map, sql] = [(await connect()).map(counts), await session()]
     await map.set('a', 1)
     await sql(`BEGIN; SELECT @.lock_map('counts')`)

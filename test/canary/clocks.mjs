@@ -10,7 +10,7 @@ const WRONG_FOUNDING = ['--workload', 'clocks', '--nodes', '1', '--faults', 'pow
 
 export const CLOCKS = [
   {
-    name: 'expiry: end a key after half of its ttl',
+    name: 'expiry: expire a key after half of its ttl',
     file: 'native/format/command/key.js',
     find: 'Math.min(time + Math.floor(lifetime / 2), Number.MAX_SAFE_INTEGER)',
     replace: 'Math.min(time + Math.floor(lifetime / 4), Number.MAX_SAFE_INTEGER)',
@@ -18,10 +18,10 @@ export const CLOCKS = [
     options: EXPIRY,
   },
   {
-    name: 'expiry: remove keys a second before their end',
+    name: 'expiry: remove keys a second before their expiry',
     file: 'native/engine/machine/key-value/key-value.js',
-    find: 'map.table?.expires === true && firstEndOf(map) <= time;',
-    replace: 'map.table?.expires === true && firstEndOf(map) <= time + 1_000_000;',
+    find: 'map.table?.expires === true && firstExpiryOf(map) <= time;',
+    replace: 'map.table?.expires === true && firstExpiryOf(map) <= time + 1_000_000;',
     seeds: 20,
     options: EXPIRY,
   },
@@ -50,7 +50,7 @@ export const CLOCKS = [
     options: WRONG_STARTS,
   },
   {
-    name: 'clocks: keep the ends of keys when the time jumps',
+    name: 'clocks: keep the expiries of keys when the time jumps',
     file: TABLES,
     find: 'this.keyValue.postpone(jump);',
     replace: '',

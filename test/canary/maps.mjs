@@ -4,8 +4,8 @@ export const MAPS = [
   {
     name: 'commit although a scanned range has other keys',
     file: 'native/engine/machine/key-value/range-check.js',
-    find: 'return present.equals(digest) ? firstEnd : 0;',
-    replace: 'return firstEnd;',
+    find: 'return present.equals(digest) ? firstExpiry : 0;',
+    replace: 'return firstExpiry;',
     seeds: 5,
     options: ['--workload', 'bookings'],
   },

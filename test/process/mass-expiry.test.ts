@@ -125,7 +125,7 @@ test(
     const endAt = performance.now() + 2 * (performance.now() - began) + 3000
     await write(troupe, KEYS, () => Math.max(1, endAt - performance.now()))
     const full = usageOf(cluster)
-    expect(await storedKeys(troupe), 'the keys before their end').toBe(KEYS)
+    expect(await storedKeys(troupe), 'the keys before their expiry').toBe(KEYS)
     await sleep(Math.max(0, endAt - performance.now() - 2000))
     stage.measure('longestWriteBeforeMs', await longestWriteMs(troupe, () => performance.now() > endAt - 200))
     let isRemoved = false

@@ -189,7 +189,7 @@ test('a cluster of level 4, which has no warrants, changes the kind of a map as 
 })
 
 test.each(PAIRS.filter((kinds) => !kinds.some((kind) => kind === 'paxos')))(
-  'a stalled conversion from %s to %s keeps the end of each key',
+  'a stalled conversion from %s to %s keeps the expiry of each key',
   { tags: 'long' },
   (...kinds) => {
     expect.hasAssertions()

@@ -39,22 +39,25 @@ async function stored(scene: Scene): Promise<number> {
   return maps.reduce((sum, { name, keys }) => sum + (name.startsWith('sessions') ? keys : 0), 0)
 }
 
-test.each(KINDS)('a key of a %s map keeps its end through snapshots and a restart of all nodes', async (sharding) => {
-  const scene = await begin({ logBytes: 64 * 1024 })
-  const map = mapOf(scene, { ...(sharding && { sharding }) })
-  await scene.settled(map.setMany(entries(50), { ttl: 30_000, ...LONG_TIMEOUT }))
-  await scene.settled(map.set('t/long', 1, { ttl: HOUR }))
-  for (let round = 0; round < 60; round++) await scene.settled(map.set('t/filler', 'x'.repeat(8000)))
-  for (const node of scene.cluster.nodes) scene.cluster.crash(node)
-  await scene.pass(10_000)
-  for (const node of scene.cluster.nodes) scene.cluster.restart(node)
-  expect((await scene.settled(map.get('t/k00000', LONG_TIMEOUT)))?.ttl).toBeLessThan(20_000)
-  await scene.pass(20_000)
-  expect(await stored(scene)).toBe(2)
-  expect((await scene.settled(map.get('t/long')))?.ttl).toBeGreaterThan(HOUR - 60_000)
-})
+test.each(KINDS)(
+  'a key of a %s map keeps its expiry through snapshots and a restart of all nodes',
+  async (sharding) => {
+    const scene = await begin({ logBytes: 64 * 1024 })
+    const map = mapOf(scene, { ...(sharding && { sharding }) })
+    await scene.settled(map.setMany(entries(50), { ttl: 30_000, ...LONG_TIMEOUT }))
+    await scene.settled(map.set('t/long', 1, { ttl: HOUR }))
+    for (let round = 0; round < 60; round++) await scene.settled(map.set('t/filler', 'x'.repeat(8000)))
+    for (const node of scene.cluster.nodes) scene.cluster.crash(node)
+    await scene.pass(10_000)
+    for (const node of scene.cluster.nodes) scene.cluster.restart(node)
+    expect((await scene.settled(map.get('t/k00000', LONG_TIMEOUT)))?.ttl).toBeLessThan(20_000)
+    await scene.pass(20_000)
+    expect(await stored(scene)).toBe(2)
+    expect((await scene.settled(map.get('t/long')))?.ttl).toBeGreaterThan(HOUR - 60_000)
+  },
+)
 
-test('a backup keeps the end of each key, and brings no key back that has expired since', async () => {
+test('a backup keeps the expiry of each key, and brings no key back that has expired since', async () => {
   const scene = await begin()
   for (const sharding of ['hash', 'range'] as const) {
     const map = mapOf(scene, { sharding })
@@ -71,7 +74,7 @@ test('a backup keeps the end of each key, and brings no key back that has expire
   }
 })
 
-test('keys that expire during a split reach a watch once each, and the others keep their ends', async () => {
+test('keys that expire during a split reach a watch once each, and the others keep their expiries', async () => {
   const scene = await begin({ delayMs: 5 })
   const { troupe } = scene.application()
   const sessions = defineMap('sessions', { sharding: 'range' })
@@ -103,7 +106,7 @@ test('reads and scans hide many keys that expire together, before the shard has 
   expect(await stored(scene)).toBe(2)
 })
 
-test('a replica without contact to its leader hides a key at its end', async () => {
+test('a replica without contact to its leader hides a key at its expiry', async () => {
   const scene = await begin({ shards: 1 })
   const [follower = scene.leader] = scene.followers
   const map = scene.application([follower]).troupe.map(defineMap('sessions'))

@@ -201,7 +201,7 @@ test('a write needs --ttl while the shard of the catalogue does not answer', { t
   expect(await scene.settled(terminal.run(`map delete users ${key}`))).toBe(0)
 })
 
-test('a key keeps its end when a command settles its conflict', async () => {
+test('a key keeps its expiry when a command settles its conflict', async () => {
   const map = troupe.map(defineMap('online', { consistency: 'eventual', merge: 'keep-both', ttl: 60_000 }))
   for (const room of [1, 2]) await scene.settled(map.set('ann', room))
   await scene.pass(3000)

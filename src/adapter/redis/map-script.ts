@@ -3,7 +3,7 @@
  *
  * - `values`: each value behind its revision, by key
  * - `keys`: the keys in order
- * - `ends`: the keys that expire, each behind its revision, by their end in microseconds. An end counts only for that
+ * - `ends`: the keys that expire, each behind its revision, by their expiry in microseconds. An expiry counts only for that
  *   revision, so a write of a driver that knows no expiry makes it void.
  * - `log`: the latest changes, a stream whose ids are revisions
  * - `parts`: for each full part of the log its last revision, its changes and its bytes. The log loses whole parts.
@@ -43,7 +43,7 @@ local function endOf(name, stored) return tonumber(call('ZSCORE', ends, revision
 local function ttlOf(ending) return ending and math.ceil((ending - now) / 1000) or false end
 `
 
-/** Reads the keys of all calls. `live` returns the stored value of a key and its end, or nothing if the key is absent. */
+/** Reads the keys of all calls. `live` returns the stored value of a key and its expiry, or nothing if the key is absent. */
 const READING = `${CALLS}
 local names, present, endings = {}, {}, {}
 for at, given in ipairs(calls) do names[at] = given[1] end
@@ -121,7 +121,7 @@ local function done(answers)
   return answers
 end`
 
-/** The operations of the script `write`. Each gets the arguments of its call, and the stored value and end of its key. */
+/** The operations of the script `write`. Each gets the arguments of its call, and the stored value and expiry of its key. */
 const OPERATIONS = `${COUNTERS}${RATES}
 local isNoted, hasNotes = false, nil
 local function note(name, text, ending)
@@ -276,7 +276,7 @@ local stored, ending = live(given[1])
 return ending and { stored, ttlOf(ending) } or stored or false`)}
 return answers`,
 
-  /** Removes the keys that have expired first. Returns the milliseconds until the next end, or nothing if there is none. */
+  /** Removes the keys that have expired first. Returns the milliseconds until the next expiry, or nothing if there is none. */
   expire: `${WRITING}
 dropNotes(${REMOVAL_KEYS})
 local due = call('ZRANGEBYSCORE', ends, '-inf', whole(now), 'LIMIT', 0, ${REMOVAL_KEYS})

@@ -158,7 +158,7 @@ export class RedisMaps implements Maps, Expiry, AtomicOperations {
     return starting && this.#parts.link.calls.run(options, (signal) => orAborted(starting, signal))
   }
 
-  /** @param isTimed whether the write may give its key an end */
+  /** @param isTimed whether the write may give its key an expiry */
   async #write(
     map: string,
     given: readonly Argument[],

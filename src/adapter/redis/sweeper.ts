@@ -67,7 +67,7 @@ export class RedisSweeper {
     this.#isRunning = true
   }
 
-  /** Enters the map of a write that may give a key an end. Does so again afterwards, in case that the write was slow. */
+  /** Enters the map of a write that may give a key an expiry. Does so again afterwards, in case that the write was slow. */
   async during<Result>(map: string, write: Promise<Result>): Promise<Result> {
     this.#enter(map)
     try {

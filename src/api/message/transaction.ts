@@ -29,7 +29,7 @@ import { EngineTurns, LocalTurn } from './transaction-turn.ts'
 const PAUSES: Pauses = { firstMs: 2, longestMs: 32 }
 /** After so many conflicts, a transaction also takes a turn for the keys that it only reads. */
 const MANY_CONFLICTS = 3
-const NO_END = { deadline: Number.POSITIVE_INFINITY } as const
+const NO_TIME_LIMIT = { deadline: Number.POSITIVE_INFINITY } as const
 
 /** The access of a function to the transaction of a tenant. */
 export type TenantTransaction = Pick<Transaction, 'get' | 'scan' | 'set' | 'delete'>
@@ -66,7 +66,7 @@ export function transactWith<Result>(
   use: Use<Result>,
   commit: NonNullable<TransactionCall['commit']>,
 ): Promise<Result> {
-  return repeat({ parts, end: NO_END, place: undefined, fence: undefined, commit }, use)
+  return repeat({ parts, end: NO_TIME_LIMIT, place: undefined, fence: undefined, commit }, use)
 }
 
 /** Runs a transaction that commits in the shard of a key of a placement. */

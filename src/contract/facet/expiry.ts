@@ -1,4 +1,4 @@
-/** The facet of keys that end by themselves: after a time, or because their map is a cache. */
+/** The facet of keys that expire by themselves: after a time, or because their map is a cache. */
 
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, Revision } from './call.ts'

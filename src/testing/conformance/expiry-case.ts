@@ -1,4 +1,4 @@
-/** Conformance cases of keys that end by themselves, and of operations that read and change a key in one step. */
+/** Conformance cases of keys that expire by themselves, and of operations that read and change a key in one step. */
 
 import type { Millis } from '../../base/time.ts'
 import { standing } from '../../call/standing.ts'

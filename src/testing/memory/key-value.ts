@@ -43,8 +43,8 @@ import { MEMORY_RECEIPT, type MemoryCalls } from './calls.ts'
 interface Stored {
   readonly value: Uint8Array
   readonly revision: Revision
-  /** The key's place among those that expire. Its priority is the time of the key's end. */
-  readonly end: HeapEntry<Place> | undefined
+  /** The key's place among those that expire. Its priority is the time of the key's expiry. */
+  readonly expiresAt: HeapEntry<Place> | undefined
 }
 
 interface Place {
@@ -57,7 +57,7 @@ interface Table {
   readonly keys: string[]
   readonly records: Map<string, Stored>
   /** The guards of absent keys, in the order of their last renewal. */
-  readonly guards: Map<string, { readonly id: Revision; readonly end: Millis }>
+  readonly guards: Map<string, { readonly id: Revision; readonly expiresAt: Millis }>
 }
 
 const ENCODER = new TextEncoder()
@@ -70,7 +70,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
   readonly #calls: MemoryCalls
   readonly #checkFence: (fence: Fence, map: string, key: string) => void
   readonly #ports: TimePorts | undefined
-  readonly #ends = new Heap<Place>()
+  readonly #expiries = new Heap<Place>()
   #timer: Timer | undefined
   #revision: Revision = 0n
   #lastGuard: Revision = 0n
@@ -171,9 +171,9 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
       if (records.has(key)) return undefined
       const id = guards.get(key)?.id ?? ++this.#lastGuard
       guards.delete(key)
-      guards.set(key, { id, end: this.#now + ttl })
-      for (const [oldest, { end }] of guards) {
-        if (end > this.#now) break
+      guards.set(key, { id, expiresAt: this.#now + ttl })
+      for (const [oldest, { expiresAt }] of guards) {
+        if (expiresAt > this.#now) break
         guards.delete(oldest)
       }
       return id
@@ -246,11 +246,12 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     guards.delete(key)
     const former = records.get(key)
     if (former === undefined) keys.splice(positionOf(keys, key), 0, key)
-    const end = options.keepTtl === true && former !== undefined ? former.end : this.#newEnd({ map, key }, options.ttl)
-    if (former?.end !== undefined && former.end !== end) this.#ends.remove(former.end)
+    const expiresAt =
+      options.keepTtl === true && former !== undefined ? former.expiresAt : this.#newExpiry({ map, key }, options.ttl)
+    if (former?.expiresAt !== undefined && former.expiresAt !== expiresAt) this.#expiries.remove(former.expiresAt)
     const stored = { value: value.slice(), revision: this.#nextRevision() }
     records.delete(key)
-    records.set(key, { ...stored, end })
+    records.set(key, { ...stored, expiresAt })
     this.#history.add(map, { type: 'set', key, ...stored, cursor: `${stored.revision}`, ...headersOf(options.trace) })
     return stored.revision
   }
@@ -313,9 +314,9 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     return answer()
   }
 
-  #entryOf({ value, revision, end }: Stored): Omit<StoredValue, 'receipt'> {
+  #entryOf({ value, revision, expiresAt }: Stored): Omit<StoredValue, 'receipt'> {
     const entry = { value: value.slice(), revision }
-    return end === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(end.priority - this.#now)) }
+    return expiresAt === undefined ? entry : { ...entry, ttl: Math.max(1, Math.ceil(expiresAt.priority - this.#now)) }
   }
 
   #drop(map: string, key: string, type: 'delete' | 'expired', trace?: TracedCall): Revision | undefined {
@@ -324,7 +325,7 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     if (table === undefined || stored === undefined) return undefined
     table.records.delete(key)
     table.keys.splice(positionOf(table.keys, key), 1)
-    if (stored.end !== undefined) this.#ends.remove(stored.end)
+    if (stored.expiresAt !== undefined) this.#expiries.remove(stored.expiresAt)
     const revision = this.#nextRevision()
     this.#history.add(map, { type, key, revision, cursor: `${revision}`, ...headersOf(trace) })
     return revision
@@ -334,24 +335,28 @@ export class MemoryKeyValue implements KeyValueFacet, Expiry {
     return this.#ports?.clock.now() ?? 0
   }
 
-  #newEnd(place: Place, ttl: Millis | undefined): HeapEntry<Place> | undefined {
-    const end = ttl === undefined ? undefined : this.#ends.add(place, this.#now + ttl)
-    if (end?.position === 0) this.#wakeAtNextEnd()
-    return end
+  #newExpiry(place: Place, ttl: Millis | undefined): HeapEntry<Place> | undefined {
+    const expiresAt = ttl === undefined ? undefined : this.#expiries.add(place, this.#now + ttl)
+    if (expiresAt?.position === 0) this.#wakeAtNextExpiry()
+    return expiresAt
   }
 
   /** Removes the expired keys. Each call does so first, and a timer does so for the watches. */
   #expire(): void {
-    for (let due = this.#ends.peek(); due !== undefined && this.#ends.lowest <= this.#now; due = this.#ends.peek())
+    for (
+      let due = this.#expiries.peek();
+      due !== undefined && this.#expiries.lowest <= this.#now;
+      due = this.#expiries.peek()
+    )
       this.#drop(due.map, due.key, 'expired')
   }
 
-  #wakeAtNextEnd(): void {
+  #wakeAtNextExpiry(): void {
     this.#timer?.cancel()
-    if (this.#ends.size === 0) return
-    this.#timer = this.#ports?.scheduler.at(this.#ends.lowest, () => {
+    if (this.#expiries.size === 0) return
+    this.#timer = this.#ports?.scheduler.at(this.#expiries.lowest, () => {
       this.#expire()
-      this.#wakeAtNextEnd()
+      this.#wakeAtNextExpiry()
     })
   }
 

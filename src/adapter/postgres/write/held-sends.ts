@@ -7,7 +7,7 @@ import { BATCH_RULES, type StatementRules, sendCalls } from '../connection/batch
 import type { PostgresParts } from '../part/parts.ts'
 
 /** Each call keeps its own timeout and signal. */
-const NO_END = { timeout: Number.POSITIVE_INFINITY } as const
+const NO_TIME_LIMIT = { timeout: Number.POSITIVE_INFINITY } as const
 
 export interface HoldableSend {
   readonly message: OutgoingMessage
@@ -49,7 +49,7 @@ export class HeldSends<Send extends HoldableSend, Answer> {
     if (line === undefined) return false
     for (const name of names) this.#last.set(name, { line, call })
     void this.#lines
-      .add(line, call, NO_END)
+      .add(line, call, NO_TIME_LIMIT)
       .catch((error: unknown) => call.reject(error))
       .then(() => names.map((name) => this.#last.get(name)?.call === call && this.#last.delete(name)))
     return true
@@ -63,7 +63,7 @@ export class HeldSends<Send extends HoldableSend, Answer> {
         answer.catch(() => over.abort())
         // After a failure of the question, the statement itself tells the cause.
         await busy
-          .whenFree([{ queue, id: item.message.deduplication?.id }], { ...NO_END, signal: over.signal })
+          .whenFree([{ queue, id: item.message.deduplication?.id }], { ...NO_TIME_LIMIT, signal: over.signal })
           .catch(() => {})
         item.isBusy = false
       }

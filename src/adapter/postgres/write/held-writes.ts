@@ -9,7 +9,7 @@ import type { PostgresParts } from '../part/parts.ts'
 /** How many statements of one map wait independently of each other. */
 const CONCURRENT_WAITS = 16
 /** Each call keeps its own timeout and signal. */
-const NO_END = { timeout: Number.POSITIVE_INFINITY } as const
+const NO_TIME_LIMIT = { timeout: Number.POSITIVE_INFINITY } as const
 
 export interface Holdable {
   readonly key: string
@@ -51,7 +51,7 @@ export class HeldWrites<Write extends Holdable, Answer> {
     if (!isHeld && !this.#last.has(name)) return false
     this.#last.set(name, call)
     void this.#batches
-      .add(map, call, NO_END)
+      .add(map, call, NO_TIME_LIMIT)
       .catch((error: unknown) => call.reject(error))
       .then(() => this.#last.get(name) === call && this.#last.delete(name))
     return true
@@ -65,7 +65,7 @@ export class HeldWrites<Write extends Holdable, Answer> {
     let ticket: Ticket | undefined
     const afterTurns = async (): Promise<void> => {
       ticket?.release()
-      ticket = await line.afterTurns(places, { ...NO_END, signal: over.signal })
+      ticket = await line.afterTurns(places, { ...NO_TIME_LIMIT, signal: over.signal })
       for (const { item } of calls) item.ticket = ticket
     }
     try {

@@ -1,4 +1,4 @@
-/** Checks and applies the options by which keys end: `ttl`, `keepTtl`, and the `limit` of a cache. */
+/** Checks and applies the options by which keys expire: `ttl`, `keepTtl`, and the `limit` of a cache. */
 
 import { badArgument, checkFlag, checkInteger, refuseUnknownOptions } from '../../../base/argument.ts'
 import { TroupeError } from '../../../base/error.ts'
@@ -11,7 +11,7 @@ import { NO_OPTIONS } from '../call.ts'
 export const EXPIRY_OPTIONS: ReadonlySet<string> = new Set(['ttl', 'keepTtl'])
 const LIMIT_OPTIONS: ReadonlySet<string> = new Set(['keys', 'bytes'])
 
-/** The parts of a map's definition by which its keys end. */
+/** The parts of a map's definition by which its keys expire. */
 export interface Lifetime {
   /** The time to live of keys whose write names none. */
   readonly ttl?: Millis

@@ -151,7 +151,7 @@ export async function settleConflict(opener: MapOpener, resolution: Resolution, 
     if ((resolution.context ?? conflict.context) !== conflict.context)
       throw new TroupeError('CONFLICT', `the values of the key '${key}' have changed: look at them again`)
     const path = pathIn(conflict, resolution.path)
-    const write = { ...options, ...(await keptEnd(opener, resolution, options)) }
+    const write = { ...options, ...(await keptExpiry(opener, resolution, options)) }
     if (path === '') await map.set(key, value, { ...write, context: conflict.context })
     else await registerMap(opener, name, path).change(key, (register) => register.set(value), write)
     return conflict.values.filter((one) => one.path === path).length
@@ -159,8 +159,8 @@ export async function settleConflict(opener: MapOpener, resolution: Resolution, 
   return 0
 }
 
-/** Returns the options with which a write keeps the end of its key. Only a scan tells that of a `crdt` value. */
-async function keptEnd(
+/** Returns the options with which a write keeps the expiry of its key. Only a scan tells that of a `crdt` value. */
+async function keptExpiry(
   opener: MapOpener,
   { map: name, key }: Resolution,
   options: CallOptions,

@@ -107,7 +107,7 @@ export class Copy {
   /**
    * Makes sure that the target has the key. Of two values, it gets the later one, and the other one is kept aside.
    *
-   * @param isFirst whether this run has yet to write the key, so that an equal value may have another end
+   * @param isFirst whether this run has yet to write the key, so that an equal value may have another expiry
    */
   async #settle(entry: ScannedEntry, turn: Turn, isFirst = false): Promise<void> {
     const found = await this.target.read(entry.key)
@@ -130,7 +130,7 @@ export class Copy {
     this.#hasWritten = true
   }
 
-  /** Tells the end of a key so that no delay of its copy moves it. Undefined if the key has expired. */
+  /** Tells the expiry of a key so that no delay of its copy moves it. Undefined if the key has expired. */
   async #lifetime(key: string): Promise<{ readonly ttl: Millis; readonly since?: WallMillis } | undefined> {
     const { clock } = this.#ports.parts
     const began = clock.now()

@@ -13,7 +13,7 @@ import { type Binding, readBinding } from '../../format/command/binding.ts'
 import { decodeCommandReply } from '../../format/command/command.ts'
 import { DRAIN_MS, INTENT_COMMAND } from '../../format/command/intent.ts'
 import { readRecord } from '../../format/command/interval.ts'
-import { NO_END } from '../../format/command/key.ts'
+import { NO_EXPIRY } from '../../format/command/key.ts'
 import { LOSSLESS_LEVEL } from '../../format/command/level.ts'
 import { type NamedMark, readMarks } from '../../format/command/mark.ts'
 import { COPY_ANSWER, type CopyRequest, MOST_LOST_NAMES, writeCopyRequest } from '../../format/wire/copy.ts'
@@ -285,11 +285,11 @@ function versionName({ map, key, revision }: Pick<Binding, 'map' | 'key' | 'revi
  */
 function addRecords(part: Uint8Array, blocks: EntryBlocks, leased: ReadonlySet<string>): void {
   for (const reader = new ByteReader(part); reader.remaining > 0; ) {
-    const { map, key: bytes, revision, value, end } = readRecord(reader)
+    const { map, key: bytes, revision, value, expiresAt } = readRecord(reader)
     const key = DECODER.decode(bytes)
     if (leased.size > 0 && leased.has(versionName({ map, key, revision }))) continue
-    const writer = blocks.add(end === NO_END ? 'ranged' : 'expiring', { map, key })
+    const writer = blocks.add(expiresAt === NO_EXPIRY ? 'ranged' : 'expiring', { map, key })
     writer.blob(value)
-    if (end !== NO_END) writer.u53(end)
+    if (expiresAt !== NO_EXPIRY) writer.u53(expiresAt)
   }
 }

@@ -36,13 +36,13 @@ export interface Version {
   readonly address: Address
   readonly keyLength: number
   readonly valueLength: number
-  /** See `RecordEnds`. */
-  readonly end: number
+  /** See `RecordExpiries`. */
+  readonly expiresAt: number
 }
 
 /** Writes the words of a record that is not reported. Words that are all 0 stand for an absent value. */
 export function packRecord(
-  { revision, address, keyLength, valueLength }: Omit<Version, 'end'>,
+  { revision, address, keyLength, valueLength }: Omit<Version, 'expiresAt'>,
   words: Int32Array,
   at: number,
 ): void {

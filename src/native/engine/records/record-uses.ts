@@ -4,8 +4,8 @@
  */
 
 import type { LeaderMicros } from '../../format/command/batch.ts'
-import { NO_END } from '../../format/command/key.ts'
-import { RecordEnds } from './record-ends.ts'
+import { NO_EXPIRY } from '../../format/command/key.ts'
+import { RecordExpiries } from './record-expiries.ts'
 import { ABSENT, type RecordNumber, type RecordStore } from './record-store.ts'
 import { Rows } from './rows.ts'
 
@@ -28,9 +28,9 @@ export class RecordUses {
   /** A list of the records that were used since this object exists. */
   readonly #rows = new Rows(ROW_WORDS)
   /** The other records, by their revisions. */
-  readonly #unused = new RecordEnds((one, other) => one < other)
+  readonly #unused = new RecordExpiries((one, other) => one < other)
   /** All records, the largest first. */
-  readonly #sizes = new RecordEnds((one, other) => one < other)
+  readonly #sizes = new RecordExpiries((one, other) => one < other)
   /** The records below this number may be in neither order yet. */
   readonly #earlier: number
   #visited = 0
@@ -63,7 +63,7 @@ export class RecordUses {
 
   forget(record: RecordNumber): void {
     this.#unlist(record)
-    this.#sizes.set(record, NO_END)
+    this.#sizes.set(record, NO_EXPIRY)
   }
 
   /** Like the iterator, but the records above `hugeBytes` come first, unless that is 0. */
@@ -83,7 +83,7 @@ export class RecordUses {
   }
 
   #unlist(record: RecordNumber): void {
-    this.#unused.set(record, NO_END)
+    this.#unused.set(record, NO_EXPIRY)
     const rows = this.#rows
     if (rows.double(record + 1, FIELD.usedAt) === 0) return
     rows.setDouble(record + 1, FIELD.usedAt, 0)

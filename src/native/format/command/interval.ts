@@ -9,7 +9,7 @@ import { type KeyInterval, readInterval, writeInterval } from '../../../base/key
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../base/limit.ts'
 import type { LeaderMicros } from './batch.ts'
 import { anonymousCommand } from './command.ts'
-import { type End, NO_END } from './key.ts'
+import { type ExpiryTime, NO_EXPIRY } from './key.ts'
 
 /**
  * The kinds of commands. All of them need level 3.
@@ -177,16 +177,16 @@ export interface CopiedRecord {
   /** 0 for a key that is absent. */
   readonly revision: number
   readonly value: Uint8Array
-  readonly end: End
+  readonly expiresAt: ExpiryTime
 }
 
 /**
- * Writes `[map text, key blob, revision u53, value blob]`. If the key expires, an empty text and `[end u53]` come first.
+ * Writes `[map text, key blob, revision u53, value blob]`. If the key expires, an empty text and `[expiresAt u53]` come first.
  */
-export function writeRecord(writer: ByteWriter, { map, key, revision, value, end }: CopiedRecord): void {
-  if (end !== NO_END || map === '') {
+export function writeRecord(writer: ByteWriter, { map, key, revision, value, expiresAt }: CopiedRecord): void {
+  if (expiresAt !== NO_EXPIRY || map === '') {
     writer.text('')
-    writer.u53(end)
+    writer.u53(expiresAt)
   }
   writer.text(map)
   writer.blob(key)
@@ -196,7 +196,13 @@ export function writeRecord(writer: ByteWriter, { map, key, revision, value, end
 
 export function readRecord(reader: ByteReader): CopiedRecord {
   const first = reader.text(KEY_LIMIT_BYTES)
-  const end = first === '' ? reader.u53() : NO_END
+  const expiresAt = first === '' ? reader.u53() : NO_EXPIRY
   const map = first === '' ? reader.text(KEY_LIMIT_BYTES) : first
-  return { map, key: reader.blob(KEY_LIMIT_BYTES), revision: reader.u53(), value: reader.blob(VALUE_LIMIT_BYTES), end }
+  return {
+    map,
+    key: reader.blob(KEY_LIMIT_BYTES),
+    revision: reader.u53(),
+    value: reader.blob(VALUE_LIMIT_BYTES),
+    expiresAt,
+  }
 }

@@ -56,7 +56,7 @@ export function isKeyed(kind: number): boolean {
 
 /**
  * A u53 that says when a written key expires: twice its time to live in microseconds (0 for never), and 1 more if a present
- * key keeps its own end.
+ * key keeps its own expiry.
  */
 export type Lifetime = number
 
@@ -65,19 +65,19 @@ export function lifetimeOf({ ttl, keepTtl }: ExpiryOptions): Lifetime {
   return 2 * micros + (keepTtl === true ? 1 : 0)
 }
 
-/** The time at which a key expires; {@link NO_END} for never. */
-export type End = LeaderMicros
-export const NO_END: End = 0
+/** The time at which a key expires; {@link NO_EXPIRY} for never. */
+export type ExpiryTime = LeaderMicros
+export const NO_EXPIRY: ExpiryTime = 0
 
-/** @param present the end of the key; undefined if the key is absent */
-export function endAfter(lifetime: Lifetime, time: LeaderMicros, present: End | undefined): End {
+/** @param present the expiry of the key; undefined if the key is absent */
+export function expiryAfter(lifetime: Lifetime, time: LeaderMicros, present: ExpiryTime | undefined): ExpiryTime {
   if (present !== undefined && lifetime % 2 === 1) return present
-  return lifetime < 2 ? NO_END : Math.min(time + Math.floor(lifetime / 2), Number.MAX_SAFE_INTEGER)
+  return lifetime < 2 ? NO_EXPIRY : Math.min(time + Math.floor(lifetime / 2), Number.MAX_SAFE_INTEGER)
 }
 
-/** The remaining time of a key that has not expired, as replies have it: in whole milliseconds, and 0 for no end. */
-export function ttlAt(end: End, time: LeaderMicros): Millis {
-  return end === NO_END ? 0 : Math.ceil((end - time) / 1000)
+/** The remaining time of a key that has not expired, as replies have it: in whole milliseconds, and 0 for no expiry. */
+export function ttlAt(expiresAt: ExpiryTime, time: LeaderMicros): Millis {
+  return expiresAt === NO_EXPIRY ? 0 : Math.ceil((expiresAt - time) / 1000)
 }
 
 export interface PutCommand extends SetCommand {

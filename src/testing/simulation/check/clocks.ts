@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../../base/time.ts'
 
-/** A key that ends, or a message that becomes due, at some true time from `earliest` to `latest`. */
+/** A key that expires, or a message that becomes due, at some true time from `earliest` to `latest`. */
 export interface Deadline {
   readonly name: string
   readonly earliest: Millis

@@ -1,4 +1,4 @@
-/** Checks keys that expire: each is visible until its end, invisible from then on, and watches report its end once. */
+/** Checks keys that expire: each is visible until its expiry, invisible from then on, and watches report its expiry once. */
 
 import type { Millis } from '../../../base/time.ts'
 
@@ -63,7 +63,7 @@ export function checkExpiry(
   ]
 }
 
-/** Returns the keys whose write a watch has shown, and not yet their end. */
+/** Returns the keys whose write a watch has shown, and not yet their expiry. */
 export function awaitedBy({ changes }: Watched): readonly string[] {
   const last = new Map(changes.map(({ key, type }) => [key, type]))
   return [...last].filter(([, type]) => type === 'set').map(([key]) => key)
@@ -78,7 +78,7 @@ function writtenBy({ write, sightings }: Life): Millis {
   return Math.min(write.ended, ...sightings.filter(({ isPresent }) => isPresent).map(({ ended }) => ended))
 }
 
-/** The earliest end of the key for a call that begins at this time. */
+/** The earliest expiry of the key for a call that begins at this time. */
 function earliestEnd({ write, touch }: Life, at: Millis): Millis {
   const { begun, ttl } = touch !== undefined && touch.ended < at ? touch : write
   return begun + ttl * (1 - DRIFT)
@@ -106,8 +106,8 @@ function checkTime(life: Life, sighting: Sighting, slackMs: Millis, lateMs: Mill
   const { begun, ended, isPresent, ttl } = sighting
   const [earliest, latest] = [earliestEnd(life, begun) - slackMs, latestEnd(life) + lateMs]
   const isCurrent = isLinearizable(sighting) && begun > writtenBy(life)
-  const told = (what: string, end: Millis): readonly string[] => [
-    `${life.key} ${what} for ${describe(sighting)}, but it ends at ${Math.round(end)} ms`,
+  const told = (what: string, expiresAt: Millis): readonly string[] => [
+    `${life.key} ${what} for ${describe(sighting)}, but it expires at ${Math.round(expiresAt)} ms`,
   ]
   if (!isPresent) return isCurrent && ended < earliest ? told('is absent', earliest) : []
   if (begun > latest) return told('is present', latest)
@@ -116,22 +116,22 @@ function checkTime(life: Life, sighting: Sighting, slackMs: Millis, lateMs: Mill
   return isCurrent && ended + ttl < earliest ? told(`has ${ttl} ms left`, earliest) : []
 }
 
-/** The keys of one transaction share their write, and must end together. Each of their shards may be off by `slackMs`. */
+/** The keys of one transaction share their write, and must expire together. Each of their shards may be off by `slackMs`. */
 function checkTogether(lives: readonly Life[], slackMs: Millis): readonly string[] {
-  const ends = new Map<Timed, { readonly key: string; readonly from: Millis; readonly until: Millis }[]>()
+  const expiries = new Map<Timed, { readonly key: string; readonly from: Millis; readonly until: Millis }[]>()
   for (const { key, write, touch, sightings } of lives) {
     const told = touch === undefined ? sightings.filter(isLinearizable) : []
     const own = told.flatMap(({ begun, ended, ttl }) =>
       ttl === undefined ? [] : { key, from: begun + ttl, until: ended + ttl },
     )
-    ends.set(write, [...(ends.get(write) ?? []), ...own])
+    expiries.set(write, [...(expiries.get(write) ?? []), ...own])
   }
-  return [...ends].flatMap(([{ ttl }, all]) => {
+  return [...expiries].flatMap(([{ ttl }, all]) => {
     const most = 2 * (slackMs + ttl * DRIFT)
     const late = all.find(({ key, from }) => all.some((other) => other.key !== key && from - other.until > most))
     return late === undefined
       ? []
-      : [`${late.key} ends at ${Math.round(late.from)} ms, after another key of its transaction`]
+      : [`${late.key} expires at ${Math.round(late.from)} ms, after another key of its transaction`]
   })
 }
 
@@ -146,7 +146,7 @@ function checkWatch({ changes }: Watched, lives: ReadonlyMap<string, Life>, slac
     const seen = life.sightings.filter(isLinearizable).find(({ isPresent, begun }) => isPresent && begun > at)
     if (seen !== undefined) return [`${key} is present for ${describe(seen)}, after a watch has shown 'expired'`]
     return at < earliestEnd(life, at) - slackMs
-      ? [`a watch shows the end of ${key} early, at ${Math.round(at)} ms`]
+      ? [`a watch shows the expiry of ${key} early, at ${Math.round(at)} ms`]
       : []
   })
 }

@@ -285,7 +285,13 @@ function* ownedRecords(
       const point = pointOf(map, DECODER.decode(key))
       const interval = owned[indexOfPoint(owned, point)]
       if (interval !== undefined && includesPoint(interval, point))
-        writeRecord(part, { map, key, revision: record.revision, value: bytesIn(record.value), end: record.end })
+        writeRecord(part, {
+          map,
+          key,
+          revision: record.revision,
+          value: bytesIn(record.value),
+          expiresAt: record.expiresAt,
+        })
     }
   })
   for (const frame of frames) {

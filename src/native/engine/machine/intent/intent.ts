@@ -29,7 +29,7 @@ import {
   type Ticket,
   verdictPart,
 } from '../../../format/command/intent.ts'
-import { KEY_COMMAND, NO_END } from '../../../format/command/key.ts'
+import { KEY_COMMAND, NO_EXPIRY } from '../../../format/command/key.ts'
 import { LEASE_COMMAND } from '../../../format/command/lease.ts'
 import { type Level, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { QUEUE_COMMAND } from '../../../format/command/queue.ts'
@@ -74,7 +74,7 @@ export class IntentTable implements Table, IntentView {
   readonly #state: IntentState = new IntentState()
   readonly #claims: Claims = this.#state.claims
   /** When the first key of a held range expires. It is found at the first question, and no write can change it. */
-  readonly #rangeEnds = new WeakMap<HeldRanges, LeaderMicros>()
+  readonly #rangeExpiries = new WeakMap<HeldRanges, LeaderMicros>()
 
   constructor(ports: IntentPorts, limits: MachineLimits) {
     this.#ports = ports
@@ -141,7 +141,7 @@ export class IntentTable implements Table, IntentView {
       // Nothing else can remove a held key.
       const hasExpired = (key: string): boolean => this.#ports.keyValue.peek(selection.map, key, time).revision === 0
       const hasLostKey = (held: HeldRanges): boolean =>
-        held.map === selection.map && rangesOverlap([selection], held.ranges) && this.#endOf(held, time) <= time
+        held.map === selection.map && rangesOverlap([selection], held.ranges) && this.#expiryOf(held, time) <= time
       return [...this.#claims.all.values()]
         .filter(({ state, locks }) => state === 'holding' && locks.has(selection.map))
         .filter(({ body, locks }) => demandedIn(body, selection).some(hasExpired) || locks.ranges?.some(hasLostKey))
@@ -151,10 +151,10 @@ export class IntentTable implements Table, IntentView {
     }
   }
 
-  #endOf(held: HeldRanges, time: LeaderMicros): LeaderMicros {
-    const end = this.#rangeEnds.get(held) ?? this.#ports.keyValue.expectedUntil(held, time)
-    this.#rangeEnds.set(held, end)
-    return end
+  #expiryOf(held: HeldRanges, time: LeaderMicros): LeaderMicros {
+    const expiresAt = this.#rangeExpiries.get(held) ?? this.#ports.keyValue.expectedUntil(held, time)
+    this.#rangeExpiries.set(held, expiresAt)
+    return expiresAt
   }
 
   /** Returns the keys of a `get` or `scan`, unless it is certain that none of them is both held and absent. */
@@ -398,9 +398,9 @@ export class IntentTable implements Table, IntentView {
     readCondition(reader)
     const present = this.#ports.keyValue.peek(reader.text(KEY_LIMIT_BYTES), reader.text(KEY_LIMIT_BYTES), time)
     reader.skipBlob()
-    if (reader.u53() % 2 === 0 || present.end === NO_END) return
+    if (reader.u53() % 2 === 0 || present.expiresAt === NO_EXPIRY) return
     const lifetime = new ByteWriter(8)
-    lifetime.u53(Math.min(2 * (present.end - time) + 1, Number.MAX_SAFE_INTEGER))
+    lifetime.u53(Math.min(2 * (present.expiresAt - time) + 1, Number.MAX_SAFE_INTEGER))
     // A frozen copy of the table may share the body of a claim that has waited.
     if (claim.body.buffer === reader.bytes.buffer) claim.body = new Uint8Array(claim.body)
     claim.body.set(lifetime.bytes, reader.bytes.byteOffset + end - lifetime.length)

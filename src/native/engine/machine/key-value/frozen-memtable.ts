@@ -3,12 +3,12 @@
 import { assert } from '../../../../base/assert.ts'
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
-import { type End, NO_END } from '../../../format/command/key.ts'
+import { type ExpiryTime, NO_EXPIRY } from '../../../format/command/key.ts'
 import { bitsBytesOf, hasBit, setBit, withRoom } from '../../records/cold-slabs.ts'
 import type { KeyIndex } from '../../records/key-index.ts'
 import type { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, type Prefetch } from '../../records/prefetch.ts'
-import { endOf, type RecordEnds } from '../../records/record-ends.ts'
+import { expiryOf, type RecordExpiries } from '../../records/record-expiries.ts'
 import {
   ABSENT,
   NONE,
@@ -24,12 +24,12 @@ import type { ValueArena } from '../../records/value-arena.ts'
 const BUFFER_BYTES = 1024
 
 /** Stands for a record that did not exist in a generation. It has no memory of its own. */
-const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT, end: NO_END }
+const MISSING: Version = { revision: 0, address: 0, keyLength: 0, valueLength: ABSENT, expiresAt: NO_EXPIRY }
 
 /** The parts of a memtable that its frozen generations share. */
 export interface MemtableContent {
   readonly records: RecordStore
-  readonly ends: RecordEnds
+  readonly expiries: RecordExpiries
   readonly table: KeyTable
   readonly index: KeyIndex
   readonly values: ValueArena
@@ -43,7 +43,7 @@ export interface FrozenRecord {
   readonly key: Span
   readonly value: Span
   revision: number
-  end: End
+  expiresAt: ExpiryTime
 }
 
 /**
@@ -55,7 +55,7 @@ export interface FrozenRecord {
 export class FrozenMemtable {
   readonly revision: number
   readonly content: MemtableContent
-  /** Whether any key of the generation has an end. */
+  /** Whether any key of the generation has an expiry. */
   readonly expires: boolean
   readonly #generations: FrozenMemtable[]
   readonly #released: () => void
@@ -70,8 +70,8 @@ export class FrozenMemtable {
     this.revision = revision
     this.#generations = generations
     this.content = content
-    this.expires = content.ends.size > 0
-    this.#postponed = content.ends.postponed
+    this.expires = content.expiries.size > 0
+    this.#postponed = content.expiries.postponed
     this.#released = released
   }
 
@@ -114,7 +114,7 @@ export class FrozenMemtable {
    */
   cursor(): () => FrozenRecord | undefined {
     const { index, prefetch } = this.content
-    const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0, end: NO_END }
+    const found = { key: spanOf(NO_BYTES), value: spanOf(NO_BYTES), revision: 0, expiresAt: NO_EXPIRY }
     const buffer = new Uint8Array(BUFFER_BYTES)
     let position = index.seek(found.key)
     let { version } = index
@@ -167,7 +167,7 @@ export class FrozenMemtable {
   /** Reads a record into `found`. Returns false if the record was absent in this generation. */
   #read(record: RecordNumber, found: FrozenRecord, buffer: Uint8Array): boolean {
     const { values } = this.content
-    const { revision, address, keyLength, valueLength, end } = this.versionOf(record)
+    const { revision, address, keyLength, valueLength, expiresAt } = this.versionOf(record)
     if (valueLength === ABSENT || revision > this.revision) return false
     const { key, value } = found
     try {
@@ -183,12 +183,12 @@ export class FrozenMemtable {
       Object.assign(value, spanOf(salvage.lostValueOf(key.bytes)))
     }
     found.revision = revision
-    found.end = endOf(end, this.#postponed)
+    found.expiresAt = expiryOf(expiresAt, this.#postponed)
     return true
   }
 
-  endOf(record: RecordNumber): End {
-    return endOf(this.versionOf(record).end, this.#postponed)
+  expiryOf(record: RecordNumber): ExpiryTime {
+    return expiryOf(this.versionOf(record).expiresAt, this.#postponed)
   }
 
   /** The version of a record in this generation, unless it is absent or has a later revision. */
@@ -197,13 +197,13 @@ export class FrozenMemtable {
       const version = this.#generations[at]?.versionBefore(record)
       if (version !== undefined) return version
     }
-    const { records, ends } = this.content
+    const { records, expiries } = this.content
     return {
       revision: records.revision(record),
       address: records.address(record),
       keyLength: records.keyLength(record),
       valueLength: records.valueLength(record),
-      end: ends.stored(record),
+      expiresAt: expiries.stored(record),
     }
   }
 

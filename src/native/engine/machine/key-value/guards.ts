@@ -19,7 +19,7 @@ interface Guard {
   readonly key: string
   readonly id: number
   /** From this time on, the shard may forget the guard. */
-  readonly end: LeaderMicros
+  readonly expiresAt: LeaderMicros
 }
 
 export class Guards implements Table {
@@ -39,7 +39,7 @@ export class Guards implements Table {
   keep(guard: Guard, time: LeaderMicros): void {
     this.#add(guard)
     for (const oldest of this.#all) {
-      if (oldest.end > time && this.#all.size <= MOST_GUARDS) return
+      if (oldest.expiresAt > time && this.#all.size <= MOST_GUARDS) return
       this.#remove(oldest.map, oldest.key)
     }
   }
@@ -73,7 +73,7 @@ export class Guards implements Table {
     expectVersion('guards of keys', section.u8(), VERSION)
     while (section.remaining > 0) {
       const [map, key] = [section.text(KEY_LIMIT_BYTES), section.text(KEY_LIMIT_BYTES)]
-      const guard = { map, key, id: section.u53(), end: section.u53() }
+      const guard = { map, key, id: section.u53(), expiresAt: section.u53() }
       if (renewal === undefined) this.#add(guard)
     }
   }
@@ -120,12 +120,12 @@ export class Guards implements Table {
 
 function* sectionsOf(guards: readonly Guard[]): Generator<Uint8Array> {
   const writer = new ByteWriter()
-  for (const [at, { map, key, id, end }] of guards.entries()) {
+  for (const [at, { map, key, id, expiresAt }] of guards.entries()) {
     if (writer.length === 0) writer.u8(VERSION)
     writer.text(map)
     writer.text(key)
     writer.u53(id)
-    writer.u53(end)
+    writer.u53(expiresAt)
     if (writer.length >= SECTION_BYTES || at === guards.length - 1) yield writer.take(0)
   }
 }

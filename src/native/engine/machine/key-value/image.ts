@@ -5,7 +5,7 @@
 
 import { assert } from '../../../../base/assert.ts'
 import { type ByteReader, type ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
-import { NO_END } from '../../../format/command/key.ts'
+import { NO_EXPIRY } from '../../../format/command/key.ts'
 import { bitsBytesOf, hasBit, type SavedSlab, SlotCollector, setBit } from '../../records/cold-slabs.ts'
 import type { BlockId, KeepBlock } from '../../records/cold-store.ts'
 import { ABSENT, packedAddress, packedLength, RECORD_WORDS, type RecordStore } from '../../records/record-store.ts'
@@ -94,7 +94,7 @@ export class ImageWriter {
       yield
     }
     for (let from = 0; this.#frozen.expires && from < this.#count; from += RECORDS_OF_PART) {
-      this.#writeEnds(from, Math.min(from + RECORDS_OF_PART, this.#count))
+      this.#writeExpiries(from, Math.min(from + RECORDS_OF_PART, this.#count))
       yield
     }
     writer.u8(PART.end)
@@ -122,13 +122,13 @@ export class ImageWriter {
     this.#writeWords((until - from) * RECORD_WORDS)
   }
 
-  #writeEnds(from: number, until: number): void {
+  #writeExpiries(from: number, until: number): void {
     this.#writer.u8(PART.expiry)
     for (let record = from; record < until; record++) {
-      const end = hasBit(this.#present, record + 1) ? this.#frozen.endOf(record) : NO_END
-      if (end === NO_END) continue
+      const expiresAt = hasBit(this.#present, record + 1) ? this.#frozen.expiryOf(record) : NO_EXPIRY
+      if (expiresAt === NO_EXPIRY) continue
       this.#writer.u32(record)
-      this.#writer.u53(end)
+      this.#writer.u53(expiresAt)
     }
   }
 
@@ -188,14 +188,14 @@ export class ImageReader {
 
   /** Loads the next part. Returns the totals of the table after the last one. */
   load(reader: ByteReader, blocks: NextBlock): Totals | undefined {
-    const { records, values, table, index, ends } = this.#content
+    const { records, values, table, index, expiries } = this.#content
     const kind = reader.u8()
     if (kind === PART.records) records.load(this.#readWords(reader))
     else if (kind === PART.slab) values.load(readSlab(reader, blocks))
     else if (kind === PART.hashes) table.load(reader.u8(), this.#readWords(reader))
     else if (kind === PART.leaf)
       index.load({ low: reader.blob().slice(), skip: reader.u32(), words: this.#readWords(reader) })
-    else if (kind === PART.expiry) while (reader.remaining > 0) ends.set(reader.u32(), reader.u53())
+    else if (kind === PART.expiry) while (reader.remaining > 0) expiries.set(reader.u32(), reader.u53())
     else if (kind === PART.end) return this.#finish({ size: reader.u53(), bytes: reader.u53() })
     else throw malformed(`an image has a part of unknown kind ${kind}`)
     return undefined

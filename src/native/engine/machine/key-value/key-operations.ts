@@ -9,8 +9,8 @@ import { fullAtOf, rateOf, spend } from '../../../../contract/convention/rate.ts
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { type Outcome, STATUS } from '../../../format/command/command.ts'
 import {
-  type End,
-  endAfter,
+  type ExpiryTime,
+  expiryAfter,
   KEY_COMMAND,
   type Lifetime,
   readDemand,
@@ -25,15 +25,15 @@ export interface KeyAccess {
   /** 0 if the key is absent. */
   readonly revision: number
   /** Undefined if the key is absent. */
-  readonly end: End | undefined
+  readonly expiresAt: ExpiryTime | undefined
   /** Returns the value as a view that is valid until the next write; undefined if the key is absent. */
   read(): Uint8Array | undefined
   /** Writes a value, by default that of the command. Returns the new revision. */
-  write(end: End, value?: Uint8Array): number
+  write(expiresAt: ExpiryTime, value?: Uint8Array): number
   /** Deletes the key if it is present. Returns the revision of the shard. */
   delete(): number
   /** Guards the absent key until this time. Returns the number of the guard. */
-  guard(end: End): number
+  guard(expiresAt: ExpiryTime): number
   /** Uses up a revision instead of a write. The revisions of other keys must not depend on a value that can be lost. */
   skip(): void
   readonly policy: DamagePolicy | undefined
@@ -51,27 +51,27 @@ export interface KeyOperation {
 /** Executes a command whose condition holds. Throws `malformed` before it changes anything. */
 export function operate(operation: KeyOperation, key: KeyAccess): void {
   const { kind, outcome } = operation
-  const end = endAfter(operation.lifetime, operation.time, key.end)
+  const expiresAt = expiryAfter(operation.lifetime, operation.time, key.expiresAt)
   outcome.status = STATUS.ok
-  if (kind === KEY_COMMAND.put || kind === KEY_COMMAND.fill) outcome.revision = key.write(end)
-  else if (kind === KEY_COMMAND.guard) outcome.revision = key.guard(end)
+  if (kind === KEY_COMMAND.put || kind === KEY_COMMAND.fill) outcome.revision = key.write(expiresAt)
+  else if (kind === KEY_COMMAND.guard) outcome.revision = key.guard(expiresAt)
   else if (kind === KEY_COMMAND.take) take(operation, key)
-  else if (kind === KEY_COMMAND.increment) increment(operation, key, end)
+  else if (kind === KEY_COMMAND.increment) increment(operation, key, expiresAt)
   else if (kind === KEY_COMMAND.throttle) throttle(operation, key)
-  else if (kind === KEY_COMMAND.touch) touch(outcome, key, end)
+  else if (kind === KEY_COMMAND.touch) touch(outcome, key, expiresAt)
   else {
     outcome.extra = formerOf(key, operation.time)
-    outcome.revision = kind === KEY_COMMAND.swap ? key.write(end) : key.delete()
+    outcome.revision = kind === KEY_COMMAND.swap ? key.write(expiresAt) : key.delete()
   }
 }
 
-function touch(outcome: Outcome, key: KeyAccess, end: End): void {
+function touch(outcome: Outcome, key: KeyAccess, expiresAt: ExpiryTime): void {
   const value = key.read()
   if (value === undefined) outcome.status = STATUS.absent
-  outcome.revision = value === undefined ? key.delete() : key.write(end, value)
+  outcome.revision = value === undefined ? key.delete() : key.write(expiresAt, value)
 }
 
-function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess, end: End): void {
+function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess, expiresAt: ExpiryTime): void {
   const operands = operandsOf(value)
   const [by, min, max] = [operands.f64(), operands.f64(), operands.f64()]
   const count = countOf(key)
@@ -79,9 +79,9 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
   const isAllowed = Number.isSafeInteger(sum) && sum >= min && sum <= max
   const extra = new ByteWriter(16)
   extra.f64(isAllowed ? sum : count)
-  extra.u53(ttlAt(end, time))
+  extra.u53(ttlAt(expiresAt, time))
   outcome.extra = extra.bytes
-  outcome.revision = isAllowed ? key.write(end, counterBytes(sum)) : key.revision
+  outcome.revision = isAllowed ? key.write(expiresAt, counterBytes(sum)) : key.revision
   if (isAllowed) return
   outcome.status = STATUS.conflict
   const stored = key.read()
@@ -90,7 +90,7 @@ function increment({ value, time, level, outcome }: KeyOperation, key: KeyAccess
     // The reply ends with the lost value. The log may repeat an increment that gave the key a revision before the damage.
     extra.raw(stored)
     outcome.extra = extra.take(0)
-    key.write(end, stored)
+    key.write(expiresAt, stored)
   } else if (level >= STRICT_LEVEL) key.skip()
 }
 
@@ -105,7 +105,7 @@ function throttle({ value, time, level, outcome }: KeyOperation, key: KeyAccess)
 
 function take({ value, time, outcome }: KeyOperation, key: KeyAccess): void {
   const demand = checked(readTake(operandsOf(value, 4)), time)
-  const { used, next } = spend(readLimit(key), time, demand, key.end || undefined)
+  const { used, next } = spend(readLimit(key), time, demand, key.expiresAt || undefined)
   if (next !== undefined) key.write(next.fullAt, next.value)
   else key.skip()
   const extra = new ByteWriter(8)
@@ -131,7 +131,7 @@ function formerOf(key: KeyAccess, time: LeaderMicros): Uint8Array {
   const value = key.read()
   const former = new ByteWriter(16 + (value?.length ?? 0))
   former.u53(key.revision)
-  former.u53(key.end === undefined ? 0 : ttlAt(key.end, time))
+  former.u53(key.expiresAt === undefined ? 0 : ttlAt(key.expiresAt, time))
   if (value !== undefined) former.raw(value)
   return former.take(0)
 }

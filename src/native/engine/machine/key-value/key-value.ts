@@ -18,7 +18,14 @@ import {
   STATUS,
 } from '../../../format/command/command.ts'
 import type { CopiedRecord } from '../../../format/command/interval.ts'
-import { type End, hasLifetime, KEY_COMMAND, NO_END, readUsageQuery, ttlAt } from '../../../format/command/key.ts'
+import {
+  type ExpiryTime,
+  hasLifetime,
+  KEY_COMMAND,
+  NO_EXPIRY,
+  readUsageQuery,
+  ttlAt,
+} from '../../../format/command/key.ts'
 import { STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type HeldRanges, readHeldRanges } from '../../../format/command/range.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
@@ -35,7 +42,7 @@ import { Guards } from './guards.ts'
 import type { NextBlock } from './image.ts'
 import { type KeyAccess, operate } from './key-operations.ts'
 import { type LoadedRecord, Memtable, type Range } from './memtable.ts'
-import { findIn, firstEndOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
+import { findIn, firstExpiryOf, type NamedMap, revisionIn, valueIn } from './named-map.ts'
 import { expectedUntil } from './range-check.ts'
 import { revisionAfter } from './revision.ts'
 import { type DamagePolicy, outdateIfLost } from './salvage.ts'
@@ -75,14 +82,14 @@ export class KeyValue {
   owned: () => readonly KeyInterval[] = () => []
   /** Throws `Barred` for a map that a conversion bars. Undefined while the shard has no marks. */
   guard: ((map: string, isWrite: boolean) => void) | undefined = undefined
-  /** The latest end of a key that the last query has hidden; {@link NO_END} if it has hidden none. */
-  hiddenEnd: End = NO_END
+  /** The latest expiry of a key that the last query has hidden; {@link NO_EXPIRY} if it has hidden none. */
+  hiddenExpiry: ExpiryTime = NO_EXPIRY
   /** The sum of all jumps of `postpone`. Snapshots do not have it. */
   postponed: LeaderMicros = 0
   /** The time of the present query, and the clock that has not been read for it yet. */
   #queryTime: LeaderMicros = 0
   #queryClock: (() => LeaderMicros) | undefined = undefined
-  readonly #ending = new Heap<NamedMap>()
+  readonly #expiry = new Heap<NamedMap>()
   /** The maps whose `usage` somebody has asked for. */
   readonly #caches = new Set<string>()
   #revision = 0
@@ -90,7 +97,7 @@ export class KeyValue {
   /** The map that was emptied last. It keeps its table, so that filling it again does not allocate. */
   #emptied: NamedMap | undefined
   /** The map of the previous command, which is often that of the next one too. */
-  #last: NamedMap = { name: '', encoded: spanOf(NO_BYTES), table: undefined, ending: undefined }
+  #last: NamedMap = { name: '', encoded: spanOf(NO_BYTES), table: undefined, expiry: undefined }
   // The key of the present command. One object is reused, to avoid allocations.
   readonly #key: Key = emptyKey()
   readonly #value: Span = spanOf(NO_BYTES)
@@ -126,15 +133,15 @@ export class KeyValue {
     return bytes
   }
 
-  /** Whether any key has an end. */
+  /** Whether any key has an expiry. */
   get expires(): boolean {
-    return this.#ending.size > 0
+    return this.#expiry.size > 0
   }
 
   /** When the next expired keys are to be removed; Infinity for never. */
   get dueAt(): LeaderMicros {
-    if (this.#ending.size === 0 || this.isMoving()) return Number.POSITIVE_INFINITY
-    return Math.ceil(this.#ending.lowest / EXPIRY_STEP) * EXPIRY_STEP
+    if (this.#expiry.size === 0 || this.isMoving()) return Number.POSITIVE_INFINITY
+    return Math.ceil(this.#expiry.lowest / EXPIRY_STEP) * EXPIRY_STEP
   }
 
   /** Whether one of the maps that count has keys. */
@@ -197,7 +204,7 @@ export class KeyValue {
     outcome.revision = this.revise(time)
     if (demanded < 0) this.#tableOf(map).setLazily(this.#key, this.#value, outcome.revision)
     else this.#tableOf(map).set(this.#key, this.#value, outcome.revision)
-    if (map.ending !== undefined) this.#review(map)
+    if (map.expiry !== undefined) this.#review(map)
     this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end })
   }
 
@@ -220,7 +227,7 @@ export class KeyValue {
       this.#tableOf(map).setLazily(this.#key, this.#value, outcome.revision)
       this.#note(COMMAND.set, map.name, { bytes: reader.bytes, start, end: reader.at })
     }
-    if (map.ending !== undefined) this.#review(map)
+    if (map.expiry !== undefined) this.#review(map)
   }
 
   delete(reader: ByteReader, end: number, time: LeaderMicros, outcome: Outcome): void {
@@ -299,17 +306,17 @@ export class KeyValue {
   /** Removes up to `limit` keys that have expired, the same on all replicas. Returns their number. */
   removeExpired(time: LeaderMicros, limit: number): number {
     if (time < this.dueAt) return 0
-    // The heap orders maps with equal ends by chance. So all maps that are due leave it, and are sorted.
+    // The heap orders maps with equal expiries by chance. So all maps that are due leave it, and are sorted.
     const due: NamedMap[] = []
-    for (let map = this.#ending.peek(); map !== undefined && this.#ending.lowest <= time; map = this.#ending.peek()) {
-      this.#ending.take()
-      map.ending = undefined
+    for (let map = this.#expiry.peek(); map !== undefined && this.#expiry.lowest <= time; map = this.#expiry.peek()) {
+      this.#expiry.take()
+      map.expiry = undefined
       due.push(map)
     }
     let left = limit
-    for (const map of due.sort((a, b) => firstEndOf(a) - firstEndOf(b) || compareKeys(a.name, b.name))) {
-      for (; left > 0 && map.table?.expires === true && firstEndOf(map) <= time; left--)
-        this.#remove(map, map.table.firstToEnd, KEY_COMMAND.evict, time)
+    for (const map of due.sort((a, b) => firstExpiryOf(a) - firstExpiryOf(b) || compareKeys(a.name, b.name))) {
+      for (; left > 0 && map.table?.expires === true && firstExpiryOf(map) <= time; left--)
+        this.#remove(map, map.table.firstToExpire, KEY_COMMAND.evict, time)
       // The rows of a large table would stay in memory.
       if (map.table?.size === 0) this.#drop(map)
       else this.#review(map)
@@ -333,7 +340,10 @@ export class KeyValue {
     if (table === undefined || size === 0) return
     if (intervals.length > 0) {
       const part = { map: map.name, table, intervals }
-      outcome.revision = this.#count(part, (record) => table.endOf(record) === NO_END || table.endOf(record) > time)
+      outcome.revision = this.#count(
+        part,
+        (record) => table.expiryOf(record) === NO_EXPIRY || table.expiryOf(record) > time,
+      )
       if (keysIn(part) < size) {
         this.#clearPart(map, part, time)
         return
@@ -449,12 +459,12 @@ export class KeyValue {
     this.#isChecked = false
   }
 
-  /** Returns the revision and the end of a key; 0 for both if it is absent at this time. */
-  peek(map: string, key: string, time: LeaderMicros): { readonly revision: number; readonly end: End } {
+  /** Returns the revision and the expiry of a key; 0 for both if it is absent at this time. */
+  peek(map: string, key: string, time: LeaderMicros): { readonly revision: number; readonly expiresAt: ExpiryTime } {
     const named = this.#named(map)
     const record = findIn(named, keyOf(ENCODER.encode(key), this.#hash), time)
-    if (named.table === undefined || record === NONE) return { revision: 0, end: NO_END }
-    return { revision: named.table.revisionOf(record), end: named.table.endOf(record) }
+    if (named.table === undefined || record === NONE) return { revision: 0, expiresAt: NO_EXPIRY }
+    return { revision: named.table.revisionOf(record), expiresAt: named.table.expiryOf(record) }
   }
 
   reportNextChange(map: string, key: string, since: number): void {
@@ -491,7 +501,7 @@ export class KeyValue {
    * @param now tells the present time. It is read only for a map that needs it.
    */
   beginQuery(time: LeaderMicros, now: (() => LeaderMicros) | undefined): void {
-    this.hiddenEnd = NO_END
+    this.hiddenExpiry = NO_EXPIRY
     this.#queryTime = time
     this.#queryClock = now
   }
@@ -511,7 +521,7 @@ export class KeyValue {
     }
     if (table.notesUses) table.use(record, this.now())
     const hasTtl = ttl > 0 && wantsTtl
-    reply.u8(hasTtl ? STATUS.expiring : STATUS.ok)
+    reply.u8(hasTtl ? STATUS.expiry : STATUS.ok)
     reply.u53(table.revisionOf(record))
     if (hasTtl) reply.u53(ttl)
     reply.rawSpan(this.#value)
@@ -618,10 +628,10 @@ export class KeyValue {
     else this.#review(map)
   }
 
-  load({ map, key, revision, value, end }: CopiedRecord): void {
+  load({ map, key, revision, value, expiresAt }: CopiedRecord): void {
     assert(revision <= this.#revision, 'no record is newer than its shard')
     if (map !== this.#last.name) this.#last = this.#named(map)
-    this.#tableOf(this.#last).set(keyOf(key, this.#hash), spanOf(value), revision, end)
+    this.#tableOf(this.#last).set(keyOf(key, this.#hash), spanOf(value), revision, expiresAt)
     this.#review(this.#last)
   }
 
@@ -642,11 +652,11 @@ export class KeyValue {
   #access(map: NamedMap, { kind, given, time, isTrial }: Accessing): KeyAccess {
     const record = findIn(map, this.#key, time)
     const table = record === NONE ? undefined : map.table
-    const write = (end: End, value?: Uint8Array): number => {
+    const write = (expiresAt: ExpiryTime, value?: Uint8Array): number => {
       if (isTrial) return 0
       const change = value === undefined ? given : changeOf(given, this.#key, value)
       const stored = value === undefined ? this.#value : { ...change, start: change.end - value.length }
-      this.#tableOf(map).set(this.#key, stored, this.revise(time), end)
+      this.#tableOf(map).set(this.#key, stored, this.revise(time), expiresAt)
       this.#review(map)
       this.#note(COMMAND.set, map.name, change)
       return this.#revision
@@ -656,17 +666,26 @@ export class KeyValue {
       else if (kind === KEY_COMMAND.swapOut && !isTrial) this.guards.changed(map.name, given.bytes, given.start)
       return this.#revision
     }
-    const guard = (end: End): number => {
+    const guard = (expiresAt: ExpiryTime): number => {
       if (isTrial) return 0
       const key = textOf(given)
       const id = this.guards.idOf(map.name, key) || this.revise(time)
-      this.guards.keep({ map: map.name, key, id, end }, time)
+      this.guards.keep({ map: map.name, key, id, expiresAt }, time)
       return id
     }
     const read = (): Uint8Array | undefined => table?.valueOf(record)
     const skip = (): void => void (isTrial || this.revise(time))
     const revision = table?.revisionOf(record) ?? 0
-    return { revision, end: table?.endOf(record), read, write, delete: remove, guard, skip, policy: this.#policy }
+    return {
+      revision,
+      expiresAt: table?.expiryOf(record),
+      read,
+      write,
+      delete: remove,
+      guard,
+      skip,
+      policy: this.#policy,
+    }
   }
 
   /** Deletes a record, and tells the watches. */
@@ -679,24 +698,24 @@ export class KeyValue {
     this.#note(kind, map.name, spanOf(encoded))
   }
 
-  /** Notes the first end of a map that has changed, and whether the map is empty now. */
+  /** Notes the first expiry of a map that has changed, and whether the map is empty now. */
   #review(map: NamedMap): void {
-    const end = firstEndOf(map)
-    const { ending } = map
-    if (end === NO_END) {
-      if (ending !== undefined) this.#ending.remove(ending)
-      map.ending = undefined
+    const expiresAt = firstExpiryOf(map)
+    const { expiry } = map
+    if (expiresAt === NO_EXPIRY) {
+      if (expiry !== undefined) this.#expiry.remove(expiry)
+      map.expiry = undefined
       if (map.table?.size === 0) this.#dropEmpty(map)
-    } else if (ending === undefined) map.ending = this.#ending.add(map, end)
-    else if (ending.priority !== end) this.#ending.update(ending, end)
+    } else if (expiry === undefined) map.expiry = this.#expiry.add(map, expiresAt)
+    else if (expiry.priority !== expiresAt) this.#expiry.update(expiry, expiresAt)
   }
 
-  /** Returns the remaining time of a record for a query: 0 if it has no end, and undefined if it has expired. */
+  /** Returns the remaining time of a record for a query: 0 if it has no expiry, and undefined if it has expired. */
   #ttlOf(table: Memtable, record: RecordNumber): number | undefined {
-    const end = table.endOf(record)
-    if (end === NO_END) return 0
-    if (end > this.now()) return ttlAt(end, this.#queryTime)
-    this.hiddenEnd = Math.max(this.hiddenEnd, end)
+    const expiresAt = table.expiryOf(record)
+    if (expiresAt === NO_EXPIRY) return 0
+    if (expiresAt > this.now()) return ttlAt(expiresAt, this.#queryTime)
+    this.hiddenExpiry = Math.max(this.hiddenExpiry, expiresAt)
     return undefined
   }
 
@@ -730,7 +749,7 @@ export class KeyValue {
   }
 
   #named(name: string): NamedMap {
-    return this.#maps.get(name) ?? { name, encoded: spanOf(ENCODER.encode(name)), table: undefined, ending: undefined }
+    return this.#maps.get(name) ?? { name, encoded: spanOf(ENCODER.encode(name)), table: undefined, expiry: undefined }
   }
 
   #tableOf(map: NamedMap): Memtable {

@@ -4,14 +4,14 @@ import { assert } from '../../../../base/assert.ts'
 import type { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
 import { bytesIn, compareSpans, copySpan, isEqualSpan, type Span, spanOf } from '../../../../base/binary/span.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { type End, NO_END } from '../../../format/command/key.ts'
+import { type ExpiryTime, NO_EXPIRY } from '../../../format/command/key.ts'
 import { type ColdStore, isDamagedBlock } from '../../records/cold-store.ts'
 import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
 import { MOST_PREFETCHED, Prefetch } from '../../records/prefetch.ts'
-import { RecordEnds } from '../../records/record-ends.ts'
+import { RecordExpiries } from '../../records/record-expiries.ts'
 import { ABSENT, NONE, type RecordNumber, RecordStore } from '../../records/record-store.ts'
 import { RecordUses } from '../../records/record-uses.ts'
 import { REGIONS } from '../../records/slab.ts'
@@ -47,7 +47,7 @@ export interface LoadedRecord {
   readonly key: Key
   revision: number
   readonly value: Span
-  end: End
+  expiresAt: ExpiryTime
 }
 
 /**
@@ -57,7 +57,7 @@ export interface LoadedRecord {
  * - `records` has the fields of each key, in rows.
  * - `values` has the bytes: for each record its key, directly followed by its value.
  * - `table` finds single keys. `index` serves scans, and changes only when a key is added or removed.
- * - `ends` has the times at which keys expire. The table itself treats an expired key like any other.
+ * - `expiries` has the times at which keys expire. The table itself treats an expired key like any other.
  * - `buffer` has the newest writes of a large table. Each method that finds records executes them first.
  *
  * Values are copied, because a view would keep the whole log entry, and the network's buffer around it, in memory.
@@ -78,7 +78,7 @@ export class Memtable {
   #reported = 0
   readonly #table: KeyTable = new KeyTable((record, key) => this.#hasKey(record, key))
   readonly #index: KeyIndex = new KeyIndex((record) => this.#keyOf(record))
-  readonly #ends: RecordEnds = new RecordEnds((one, other) => this.#precedes(one, other))
+  readonly #expiries: RecordExpiries = new RecordExpiries((one, other) => this.#precedes(one, other))
   /** Undefined until `uses` is called. */
   #uses: RecordUses | undefined = undefined
   /** Deleted records that keep their place in the index while a frozen generation needs them. */
@@ -145,23 +145,23 @@ export class Memtable {
     return this.#values.coldBytes
   }
 
-  /** Whether any key has an end. */
+  /** Whether any key has an expiry. */
   get expires(): boolean {
-    return this.#ends.size > 0
+    return this.#expiries.size > 0
   }
 
   /** The record that expires first, the same on all replicas; {@link NONE} if none expires. */
-  get firstToEnd(): RecordNumber {
-    return this.#ends.first
+  get firstToExpire(): RecordNumber {
+    return this.#expiries.first
   }
 
-  endOf(record: RecordNumber): End {
-    return this.#ends.of(record)
+  expiryOf(record: RecordNumber): ExpiryTime {
+    return this.#expiries.of(record)
   }
 
-  /** Lets all keys end later. Frozen generations keep their ends. */
+  /** Lets all keys expire later. Frozen generations keep their expiries. */
   postpone(by: LeaderMicros): void {
-    this.#ends.postponed += by
+    this.#expiries.postponed += by
   }
 
   get notesUses(): boolean {
@@ -289,9 +289,9 @@ export class Memtable {
    * Writes a key. Copies key and value. `revision` is higher than all earlier ones, unless the key is copied from another
    * shard or from a backup.
    */
-  set(key: Key, value: Span, revision: number, end: End = NO_END): void {
+  set(key: Key, value: Span, revision: number, expiresAt: ExpiryTime = NO_EXPIRY): void {
     this.#drain()
-    this.#set(key, value, revision, end)
+    this.#set(key, value, revision, expiresAt)
   }
 
   /**
@@ -300,7 +300,7 @@ export class Memtable {
    */
   setLazily(key: Key, value: Span, revision: number): void {
     const capacity = capacityFor(key.end - key.start + value.end - value.start, this.#size, this.#bytes)
-    // `keyChanged` must be called at once, an end must go at once, and a whole buffer must not wait for the disk.
+    // `keyChanged` must be called at once, an expiry must go at once, and a whole buffer must not wait for the disk.
     const mayWait = capacity > 0 && this.#reported === 0 && !this.expires && this.#values.hasHeads
     if (!mayWait || !this.#bufferOf(capacity).add(key, value, revision)) this.set(key, value, revision)
   }
@@ -317,7 +317,7 @@ export class Memtable {
     if (this.#buffer?.isEmpty === false) this.#buffer.drain(this.#prefetcher(), this.#set)
   }
 
-  readonly #set = (key: Key, value: Span, revision: number, end: End = NO_END): void => {
+  readonly #set = (key: Key, value: Span, revision: number, expiresAt: ExpiryTime = NO_EXPIRY): void => {
     const found = this.#find(key)
     const record = found === NONE ? this.#create(key) : found
     const isOld = revision <= this.#frozenRevision
@@ -327,7 +327,7 @@ export class Memtable {
     if (found === NONE) this.#write(record, key, value)
     else this.#overwrite(record, key, value)
     this.#records.setRevision(record, revision)
-    this.#setEnd(record, end)
+    this.#setExpiry(record, expiresAt)
     this.#uses?.use(record, revision)
     // Insert a new key into the index last, because the index reads keys through the records.
     if (found !== NONE) return
@@ -343,19 +343,19 @@ export class Memtable {
       prefetch?.add(key.hash)
     }
     prefetch?.loadSlots()
-    for (const { key, value, revision, end } of records) {
+    for (const { key, value, revision, expiresAt } of records) {
       const record = this.#create(key)
       this.#bytes += key.end - key.start + value.end - value.start
       this.#records.setValue(record, this.#values.putWithHead(key, value), value.end - value.start)
       this.#records.setRevision(record, revision)
       this.#table.add(key.hash, record)
       this.#index.push(record, key)
-      this.#setEnd(record, end)
+      this.#setExpiry(record, expiresAt)
     }
   }
 
-  #setEnd(record: RecordNumber, end: End): void {
-    this.#ends.set(record, end)
+  #setExpiry(record: RecordNumber, expiresAt: ExpiryTime): void {
+    this.#expiries.set(record, expiresAt)
     this.#values.isFleeting = this.expires
   }
 
@@ -378,7 +378,7 @@ export class Memtable {
     this.#bytes -= this.lengthOf(record)
     const isKept = this.#frozen.length > 0 && (this.#isNeededByFrozen(record) || this.#hasOlderVersion(record))
     if (isKept) this.#strip(record)
-    this.#ends.set(record, NO_END)
+    this.#expiries.set(record, NO_EXPIRY)
     this.#uses?.forget(record)
     if (!isKept) {
       this.#remove(record)
@@ -411,7 +411,7 @@ export class Memtable {
     const prefetch = this.#prefetcher()
     return {
       records: this.#records,
-      ends: this.#ends,
+      expiries: this.#expiries,
       table: this.#table,
       index: this.#index,
       values: this.#values,
@@ -445,11 +445,11 @@ export class Memtable {
     const record = this.#table.find(key)
     const lost = record === NONE ? this.#salvage?.recognize(key) : undefined
     if (lost === undefined) return record
-    this.#set(key, spanOf(this.#salvager().lostValueOf(bytesIn(key))), lost.revision, lost.end)
+    this.#set(key, spanOf(this.#salvager().lostValueOf(bytesIn(key))), lost.revision, lost.expiresAt)
     return this.#table.find(key)
   }
 
-  /** Orders records with the same end. Only those that were copied from different shards can have the same revision. */
+  /** Orders records with the same expiry. Only those that were copied from different shards can have the same revision. */
   #precedes(one: RecordNumber, other: RecordNumber): boolean {
     const difference = this.revisionOf(one) - this.revisionOf(other)
     return (difference || compareSpans(spanOf(new Uint8Array(this.keyOf(one))), this.#keyOf(other))) < 0
@@ -589,7 +589,7 @@ export class Memtable {
       address: this.#records.address(record),
       keyLength: this.#records.keyLength(record),
       valueLength: this.#records.valueLength(record),
-      end: this.#ends.stored(record),
+      expiresAt: this.#expiries.stored(record),
     })
   }
 

@@ -4,7 +4,7 @@ import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Span } from '../../../../base/binary/span.ts'
 import type { HeapEntry } from '../../../../base/collection/heap.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
-import { type End, NO_END } from '../../../format/command/key.ts'
+import { type ExpiryTime, NO_EXPIRY } from '../../../format/command/key.ts'
 import type { Key } from '../../records/key.ts'
 import { NONE, type RecordNumber } from '../../records/record-store.ts'
 import type { Memtable } from './memtable.ts'
@@ -14,15 +14,15 @@ export interface NamedMap {
   readonly name: string
   readonly encoded: Span
   table: Memtable | undefined
-  /** The map's place among those with keys that expire. Its priority is the first end. */
-  ending: HeapEntry<NamedMap> | undefined
+  /** The map's place among those with keys that expire. Its priority is the first expiry. */
+  expiry: HeapEntry<NamedMap> | undefined
 }
 
 /** Finds the record of a key; {@link NONE} if the key is absent, or has expired by this time. */
 export function findIn({ table }: NamedMap, key: Key, time: LeaderMicros): RecordNumber {
   const record = table?.find(key) ?? NONE
-  const end = table === undefined || record === NONE ? NO_END : table.endOf(record)
-  return end !== NO_END && end <= time ? NONE : record
+  const expiresAt = table === undefined || record === NONE ? NO_EXPIRY : table.expiryOf(record)
+  return expiresAt !== NO_EXPIRY && expiresAt <= time ? NONE : record
 }
 
 /** Returns the revision of a key; 0 if the key is absent. */
@@ -37,6 +37,6 @@ export function valueIn(map: NamedMap, key: Key, time: LeaderMicros): Uint8Array
   return map.table === undefined || record === NONE ? NO_BYTES : map.table.valueOf(record)
 }
 
-export function firstEndOf({ table }: NamedMap): End {
-  return table?.expires === true ? table.endOf(table.firstToEnd) : NO_END
+export function firstExpiryOf({ table }: NamedMap): ExpiryTime {
+  return table?.expires === true ? table.expiryOf(table.firstToExpire) : NO_EXPIRY
 }

@@ -6,7 +6,7 @@ import { SLOT_BYTES } from '../../../../base/key/hash-range.ts'
 import { isHashRanged, isRanged } from '../../../../base/key/ranged-name.ts'
 import { lostName, lostValue } from '../../../../base/value/lost-value.ts'
 import { anonymousCommand, COMMAND, encodeSet } from '../../../format/command/command.ts'
-import { type End, NO_END } from '../../../format/command/key.ts'
+import { type ExpiryTime, NO_EXPIRY } from '../../../format/command/key.ts'
 import { isDamagedBlock } from '../../records/cold-store.ts'
 import type { Key } from '../../records/key.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
@@ -21,7 +21,7 @@ export interface NamelessKey {
   /** Describes the key by its map and its neighbours. */
   readonly name: string
   readonly revision: number
-  readonly end: End
+  readonly expiresAt: ExpiryTime
 }
 
 /** Decides what a shard does about damaged blocks. */
@@ -41,7 +41,9 @@ export interface SalvagedMap {
   readonly policy: DamagePolicy | undefined
 }
 
-interface SalvagePorts extends SalvagedMap, Pick<MemtableContent, 'records' | 'ends' | 'table' | 'index' | 'values'> {
+interface SalvagePorts
+  extends SalvagedMap,
+    Pick<MemtableContent, 'records' | 'expiries' | 'table' | 'index' | 'values'> {
   readonly hash: KeyHash
   keyOf(record: RecordNumber): Uint8Array
   valueAt(record: RecordNumber): Uint8Array
@@ -123,15 +125,19 @@ export class Salvage {
   /** Removes records without reading their keys. The map must not be frozen. */
   #drop(dropped: ReadonlySet<RecordNumber>, collected: Set<NamelessKey>): void {
     if (dropped.size === 0) return
-    const { records, values, table, index, ends } = this.#ports
+    const { records, values, table, index, expiries } = this.#ports
     const names = this.#namesOf(dropped)
     index.removeAll(dropped)
     for (const [record, hash] of table.hashesOf(dropped)) {
-      const nameless = { name: names.get(record) ?? '', revision: records.revision(record), end: ends.of(record) }
+      const nameless = {
+        name: names.get(record) ?? '',
+        revision: records.revision(record),
+        expiresAt: expiries.of(record),
+      }
       this.#nameless.set(`${hash} ${records.keyLength(record)}`, nameless)
       collected.add(nameless)
       this.#ports.dropping(record)
-      ends.set(record, NO_END)
+      expiries.set(record, NO_EXPIRY)
       table.remove(hash, record)
       values.free(records.address(record))
       records.remove(record)

@@ -23,7 +23,7 @@ export interface Scanned {
   readonly revision: number
   /** The page ends early if it waits too long for this store. */
   readonly cold: ColdStore | undefined
-  /** Returns the remaining time of a record: 0 if it has no end, and undefined if it has expired. */
+  /** Returns the remaining time of a record: 0 if it has no expiry, and undefined if it has expired. */
   readonly ttlOf: (record: RecordNumber) => number | undefined
 }
 

@@ -7,7 +7,7 @@ import type { KeyInterval } from '../../../../base/key/key-interval.ts'
 import { compareKeys } from '../../../../base/key/key-order.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { readRecord, writeRecord } from '../../../format/command/interval.ts'
-import { NO_END } from '../../../format/command/key.ts'
+import { NO_EXPIRY } from '../../../format/command/key.ts'
 import type { RecordNumber } from '../../records/record-store.ts'
 import { commonRange, rangeOf } from '../key-value/count.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
@@ -60,7 +60,7 @@ export class IntervalRecords {
       const table = tables.get(map)
       if (table !== undefined) copyRecords(writer, { map, table }, rangeOf(key, `${key}\0`), () => false)
       if (writer.length === before)
-        writeRecord(writer, { map, key: ENCODER.encode(key), revision: 0, value: NO_BYTES, end: NO_END })
+        writeRecord(writer, { map, key: ENCODER.encode(key), revision: 0, value: NO_BYTES, expiresAt: NO_EXPIRY })
       count++
     }
     return { records: writer.take(0), count }
@@ -118,16 +118,22 @@ export class IntervalRecords {
     }
   }
 
-  /** Moves the ends of the keys in an interval. They keep their revisions. */
-  protected shiftEnds(interval: KeyInterval, by: LeaderMicros): void {
+  /** Moves the expiries of the keys in an interval. They keep their revisions. */
+  protected shiftExpiries(interval: KeyInterval, by: LeaderMicros): void {
     for (const [map, table] of this.keyValue.maps()) {
       const range = commonRange(map, interval)
       if (range === undefined || !table.expires) continue
       const records: RecordNumber[] = []
-      table.scan(range, false, (record) => table.endOf(record) === NO_END || records.push(record) > 0)
+      table.scan(range, false, (record) => table.expiryOf(record) === NO_EXPIRY || records.push(record) > 0)
       for (const record of records) {
         const [key, value] = [new Uint8Array(table.keyOf(record)), new Uint8Array(table.valueOf(record))]
-        this.keyValue.load({ map, key, value, revision: table.revisionOf(record), end: moved(table.endOf(record), by) })
+        this.keyValue.load({
+          map,
+          key,
+          value,
+          revision: table.revisionOf(record),
+          expiresAt: moved(table.expiryOf(record), by),
+        })
       }
     }
   }
@@ -165,7 +171,7 @@ function copyRecords(
         key,
         revision: table.revisionOf(record),
         value: table.valueOf(record),
-        end: table.endOf(record),
+        expiresAt: table.expiryOf(record),
       })
     return next === undefined
   })

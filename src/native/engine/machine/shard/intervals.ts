@@ -313,7 +313,7 @@ export class IntervalTable extends IntervalRecords implements Table, IntervalVie
     this.#open(withInterval(this.owned, interval), sealed || this.keyValue.revision || time)
     if (source === undefined) return undefined
     const shift = shiftBetween(source, { time, lead: task.lead ?? 0 })
-    if (shift !== 0) this.shiftEnds(interval, shift)
+    if (shift !== 0) this.shiftExpiries(interval, shift)
     return source.time + shift
   }
 

@@ -7,7 +7,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { isCatalogue } from '../../../../contract/convention/catalogue.ts'
 import { DOUBT, type LeaderMicros } from '../../../format/command/batch.ts'
 import { expectEnd, type Outcome, STATUS } from '../../../format/command/command.ts'
-import { NO_END } from '../../../format/command/key.ts'
+import { NO_EXPIRY } from '../../../format/command/key.ts'
 import { type Level, LOSSLESS_LEVEL, STRICT_LEVEL } from '../../../format/command/level.ts'
 import { type RestoreStep, roundOf } from '../../../format/command/restore.ts'
 import type { KeyValue } from '../key-value/key-value.ts'
@@ -196,8 +196,8 @@ export class ShardRestore {
   }
 }
 
-/** A key keeps its end, so that an old backup brings no session back that has expired. */
-function loadRecords(frame: ByteReader, keyValue: KeyValue, haveEnds: boolean): void {
+/** A key keeps its expiry, so that an old backup brings no session back that has expired. */
+function loadRecords(frame: ByteReader, keyValue: KeyValue, haveExpiries: boolean): void {
   const map = frame.text(KEY_LIMIT_BYTES)
   while (frame.remaining > 0) {
     const start = frame.skipText(KEY_LIMIT_BYTES)
@@ -205,7 +205,13 @@ function loadRecords(frame: ByteReader, keyValue: KeyValue, haveEnds: boolean): 
     const revision = frame.u53()
     if (revision === 0 || revision > keyValue.revision)
       throw malformed('a record in a backup has a higher revision than the backup itself')
-    keyValue.load({ map, key, revision, value: frame.blob(VALUE_LIMIT_BYTES), end: haveEnds ? frame.u53() : NO_END })
+    keyValue.load({
+      map,
+      key,
+      revision,
+      value: frame.blob(VALUE_LIMIT_BYTES),
+      expiresAt: haveExpiries ? frame.u53() : NO_EXPIRY,
+    })
   }
 }
 

@@ -202,7 +202,7 @@ export class Shard implements Machine {
   }
 
   get isAheadOfLog(): boolean {
-    return this.#keyValue.hiddenEnd > this.#time
+    return this.#keyValue.hiddenExpiry > this.#time
   }
 
   query(query: Uint8Array, answer: ByteWriter = new ByteWriter(), now?: () => LeaderMicros): Uint8Array {

@@ -11,7 +11,7 @@ import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import { lostName } from '../../../../base/value/lost-value.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { isSettled, STATUS } from '../../../format/command/command.ts'
-import { NO_END } from '../../../format/command/key.ts'
+import { NO_EXPIRY } from '../../../format/command/key.ts'
 import { FIRST_LEVEL, type Level } from '../../../format/command/level.ts'
 import type { BlockShape } from '../../records/cold-store.ts'
 import { emptyKey } from '../../records/key.ts'
@@ -57,7 +57,7 @@ export const SNAPSHOT_FRAME = {
   shard: 8,
   /** A part of a map's image, and its checksum (u32). These frames come before the records, from level 4 on. */
   image: 9,
-  /** Stands in place of `records` for a map with keys that expire: `[end u53]` follows each value. */
+  /** Stands in place of `records` for a map with keys that expire: `[expiresAt u53]` follows each value. */
   expiringRecords: 10,
   /** The cold block to which the next part of an image refers, and its checksum (u32). */
   block: 11,
@@ -218,7 +218,7 @@ function fillFrame(
   frames: FrameWriter,
   map: string,
   next: () => FrozenRecord | undefined,
-  haveEnds: boolean,
+  haveExpiries: boolean,
 ): Uint8Array | undefined {
   const { writer } = frames
   for (let record = next(); record !== undefined; record = next()) {
@@ -226,13 +226,13 @@ function fillFrame(
     const isFull = frames.isOpen && writer.length + unitsOf(key) * 3 + value.end - value.start > FULL_BYTES
     const full = isFull ? frames.close() : undefined
     if (!frames.isOpen) {
-      frames.open(haveEnds ? FRAME.expiringRecords : FRAME.records)
+      frames.open(haveExpiries ? FRAME.expiringRecords : FRAME.records)
       writer.text(map)
     }
     writer.span(key)
     writer.u53(record.revision)
     writer.span(value)
-    if (haveEnds) writer.u53(record.end)
+    if (haveExpiries) writer.u53(record.expiresAt)
     if (full !== undefined) return full
   }
   return undefined
@@ -470,9 +470,9 @@ class SnapshotParser {
 
   frame(frame: Uint8Array): void {
     const reader = new ByteReader(frame)
-    const haveEnds = frame[0] === FRAME.expiringRecords
+    const haveExpiries = frame[0] === FRAME.expiringRecords
     const given = reader.u8()
-    const kind = haveEnds ? FRAME.records : given
+    const kind = haveExpiries ? FRAME.records : given
     if ((kind === FRAME.image || kind === FRAME.block) && this.#kind >= FRAME.header && this.#kind < FRAME.records) {
       this.#readImage(frame)
       return
@@ -495,7 +495,7 @@ class SnapshotParser {
     if (kind === FRAME.header) this.#readHeader(reader)
     else if (kind === FRAME.sessions) while (reader.remaining > 0) this.#readSession(reader)
     else if (kind === FRAME.expired) while (reader.remaining > 0) this.#sink.expired(reader.u53(), this.#time(reader))
-    else if (kind === FRAME.records) this.#readRecords(reader, haveEnds)
+    else if (kind === FRAME.records) this.#readRecords(reader, haveExpiries)
     else if (kind === FRAME.table) this.#sink.section(reader.u8(), reader)
     else if (kind !== FRAME.end) throw malformed(`a snapshot has a frame of unknown kind ${kind}`)
     else if (reader.u32() !== this.#hash) throw malformed('the hash of a snapshot does not match its content')
@@ -538,7 +538,7 @@ class SnapshotParser {
     this.#sink.piece(upload, offset, bytes)
   }
 
-  #readRecords(reader: ByteReader, haveEnds: boolean): void {
+  #readRecords(reader: ByteReader, haveExpiries: boolean): void {
     const map = reader.text(KEY_LIMIT_BYTES)
     if (map !== this.#map) {
       if (this.#map !== undefined && compareKeys(this.#map, map) > 0)
@@ -549,15 +549,15 @@ class SnapshotParser {
     while (reader.remaining > 0) {
       const records: LoadedRecord[] = []
       while (reader.remaining > 0 && records.length < MOST_PREFETCHED)
-        records.push(this.#readRecord(reader, records.length, haveEnds))
+        records.push(this.#readRecord(reader, records.length, haveExpiries))
       this.#sink.records(map, records)
     }
     // Copy the last key, because the next frame may reuse the buffer.
     if (this.#key !== undefined) this.#key = spanOf(this.#key.bytes.slice(this.#key.start, this.#key.end))
   }
 
-  #readRecord(reader: ByteReader, place: number, hasEnd: boolean): LoadedRecord {
-    this.#records[place] ??= { key: emptyKey(), revision: 0, value: spanOf(reader.bytes), end: NO_END }
+  #readRecord(reader: ByteReader, place: number, hasExpiry: boolean): LoadedRecord {
+    this.#records[place] ??= { key: emptyKey(), revision: 0, value: spanOf(reader.bytes), expiresAt: NO_EXPIRY }
     const record = this.#records[place]
     const { key, value } = record
     if (key.bytes !== reader.bytes) key.bytes = value.bytes = reader.bytes
@@ -572,7 +572,7 @@ class SnapshotParser {
     record.revision = revision
     value.start = reader.skipBlob(VALUE_LIMIT_BYTES)
     value.end = reader.at
-    record.end = hasEnd ? reader.u53() : NO_END
+    record.expiresAt = hasExpiry ? reader.u53() : NO_EXPIRY
     return record
   }
 

@@ -53,7 +53,7 @@ export class Calendar implements CalendarState {
 }
 
 /**
- * How far the end of a key moves when another shard takes the key over. It keeps its date if both calendars agree, apart
+ * How far the expiry of a key moves when another shard takes the key over. It keeps its date if both calendars agree, apart
  * from the time that the handover may take. Otherwise it keeps its remaining time.
  */
 export function shiftBetween(source: ShardTime, target: ShardTime): LeaderMicros {

@@ -30,7 +30,7 @@ export interface Division {
 export function divide(items: readonly EventualItem[], now: Stamp): Division {
   const deadlines = items.filter(isDeadline).map((item) => ({ item, reach: reachOf(item) }))
   const others = items.filter((item) => !isDeadline(item))
-  const over = new Set(others.filter((item) => !isDead(item) && endOfItem(item, deadlines) <= now))
+  const over = new Set(others.filter((item) => !isDead(item) && expiryOfItem(item, deadlines) <= now))
   const winner = newestOf([...over])
   const isOver = (item: EventualItem): boolean =>
     over.has(item) || (winner !== undefined && competes(item) && isNewer(winner, item))
@@ -38,9 +38,11 @@ export function divide(items: readonly EventualItem[], now: Stamp): Division {
 }
 
 /** Returns when the last part of a key's value expires; undefined if the key has no value. */
-export function endOfKey({ alive, deadlines }: Division): Stamp | undefined {
+export function expiryOfKey({ alive, deadlines }: Division): Stamp | undefined {
   const parts = partsOf(alive, true)
-  return parts.length === 0 ? undefined : parts.reduce((end, item) => Math.max(end, endOfItem(item, deadlines)), 0)
+  return parts.length === 0
+    ? undefined
+    : parts.reduce((expiresAt, item) => Math.max(expiresAt, expiryOfItem(item, deadlines)), 0)
 }
 
 export function covers({ reach }: Deadline, item: EventualItem): boolean {
@@ -64,10 +66,11 @@ export function partsOf(items: readonly EventualItem[], isNewest: boolean): read
   return items.filter((item) => !isDead(item) && !isDeleted(item))
 }
 
-function endOfItem(item: EventualItem, deadlines: readonly Deadline[]): Stamp {
-  let end: Stamp | undefined
-  for (const deadline of deadlines) if (covers(deadline, item)) end = Math.max(end ?? 0, deadline.item.stamp)
-  return end ?? NEVER
+function expiryOfItem(item: EventualItem, deadlines: readonly Deadline[]): Stamp {
+  let expiresAt: Stamp | undefined
+  for (const deadline of deadlines)
+    if (covers(deadline, item)) expiresAt = Math.max(expiresAt ?? 0, deadline.item.stamp)
+  return expiresAt ?? NEVER
 }
 
 function reachOf({ life, number, value }: EventualItem): readonly Dot[] {

@@ -4,7 +4,7 @@ import { ByteWriter } from '../../../../base/binary/bytes.ts'
 import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
 import { type EventualItem, KIND, NO_BYTES, writeItem } from '../../../../contract/model/eventual/item.ts'
 import { shownDeadline } from '../../../../contract/model/eventual/page.ts'
-import { divide, endOfKey, NEVER, partsOf } from './deadline.ts'
+import { divide, expiryOfKey, NEVER, partsOf } from './deadline.ts'
 import { type Entry, isNewer } from './entries.ts'
 
 /** About how many bytes of a key one answer has. Separated nodes can together exceed the limits of a key. */
@@ -20,8 +20,8 @@ export function shownItems(
 ): readonly EventualItem[] {
   const division = divide(items, now)
   const parts = withinRoom(partsOf(division.alive, isNewest), bytes)
-  const end = endOfKey(division) ?? NEVER
-  return end === NEVER ? parts : [...parts, shownDeadline(end, Math.ceil((end - now) / stampAt(1)))]
+  const expiresAt = expiryOfKey(division) ?? NEVER
+  return expiresAt === NEVER ? parts : [...parts, shownDeadline(expiresAt, Math.ceil((expiresAt - now) / stampAt(1)))]
 }
 
 /**

@@ -6,7 +6,7 @@ import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
 import { bytesOfItem, type EventualItem, isDead, KIND, NO_BYTES } from '../../../../contract/model/eventual/item.ts'
 import { type Expiry, isAddition, type Write } from '../../../../contract/model/eventual/step.ts'
-import { covers, type Deadline, divide, endOfKey, lastChangeOf, NEVER } from './deadline.ts'
+import { covers, type Deadline, divide, expiryOfKey, lastChangeOf, NEVER } from './deadline.ts'
 import { type Difference, deletedCount, differenceOf, type Origin } from './draft.ts'
 
 export interface TimedOrigin extends Origin {
@@ -21,7 +21,7 @@ export function timedDifferenceOf(write: Write, items: readonly EventualItem[], 
   const { now, seen } = origin
   const division = divide(items, now)
   const { alive, expired, deadlines } = division
-  const end = endOfKey(division)
+  const expiresAt = expiryOfKey(division)
   const bytes = alive.reduce((sum, item) => sum + bytesOfItem(item), 0)
   const { added, removed: named, hasFound } = differenceOf(write, { items: alive, bytes }, origin)
   // A context may name an expired value. Removing only this one would uncover those that have lost against it.
@@ -29,14 +29,14 @@ export function timedDifferenceOf(write: Write, items: readonly EventualItem[], 
   const left = [...without(alive, [...removed, ...added]), ...added].filter((item) => !isDead(item))
   // A deadline must stay, or pass its reach on, while an item that it covers may still arrive.
   const missing = ({ reach }: Deadline): readonly Dot[] => reach.filter((dot) => !seen.covers(dot))
-  if (!write.steps.some(isAddition) && (write.expiry === undefined || end === undefined)) {
+  if (!write.steps.some(isAddition) && (write.expiry === undefined || expiresAt === undefined)) {
     const kept = [...left, ...expired]
     const unused = deadlines.filter((one) => missing(one).length === 0 && !kept.some((item) => covers(one, item)))
     return { added, removed: [...removed, ...unused.map(({ item }) => item)], hasFound }
   }
   const replaced = deadlines.filter((one) => one.item.stamp > now || missing(one).length === 0)
   const reach = [...left.map((item) => ({ life: item.life, number: lastChangeOf(item) })), ...replaced.flatMap(missing)]
-  const time = nextEnd(write.expiry, end, now)
+  const time = nextExpiry(write.expiry, expiresAt, now)
   return {
     added: [
       ...added,
@@ -44,13 +44,13 @@ export function timedDifferenceOf(write: Write, items: readonly EventualItem[], 
       ...(time === NEVER || reach.length === 0 ? [] : [deadlineOf(time, reach, origin)]),
     ],
     removed: [...removed, ...expired.filter(({ count }) => count === undefined), ...replaced.map(({ item }) => item)],
-    hasFound: hasFound || (write.steps.length === 0 && end !== undefined),
+    hasFound: hasFound || (write.steps.length === 0 && expiresAt !== undefined),
   }
 }
 
-/** @param end that of the key before the write; undefined if the key was absent */
-function nextEnd(expiry: Expiry | undefined, end: Stamp | undefined, now: Stamp): Stamp {
-  if (expiry?.keepTtl === true && end !== undefined) return end
+/** @param expiresAt that of the key before the write; undefined if the key was absent */
+function nextExpiry(expiry: Expiry | undefined, expiresAt: Stamp | undefined, now: Stamp): Stamp {
+  if (expiry?.keepTtl === true && expiresAt !== undefined) return expiresAt
   if (expiry === undefined || expiry.ttl === Number.POSITIVE_INFINITY) return NEVER
   return (expiry.since === undefined ? now : Math.min(now, stampAt(expiry.since))) + stampAt(expiry.ttl)
 }

@@ -52,7 +52,7 @@ export function expiryWorkload({ cluster, scenario, random, coverage }: Workload
     ),
     ...(log.isAudited
       ? checkAtomics(calls, promises)
-      : awaited().map((key) => `a watch has not shown the end of ${key}`)),
+      : awaited().map((key) => `a watch has not shown the expiry of ${key}`)),
   ]
   return {
     programs: [

@@ -1,4 +1,4 @@
-/** Writes keys that expire, and looks at them in every way, mostly just before and after their end. */
+/** Writes keys that expire, and looks at them in every way, mostly just before and after their expiry. */
 
 import type { MapDefinition } from '../../../../api/data/map/map.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
@@ -88,7 +88,7 @@ export class Sessions {
     if ((await attempt<unknown>(call, ...NOT_AGREED)).outcome === 'ok') write.ended = now()
   }
 
-  /** Looks at a key that ends about now, or gives it a longer life. */
+  /** Looks at a key that expires about now, or gives it a longer life. */
   async visit(troupe: Troupe, { random, now }: ProgramContext): Promise<void> {
     const aim = now() + (random.next() - 0.5) * pick(random, [100, 1000, 10_000])
     const distance = ({ life: { write, touch = write } }: Session): Millis => Math.abs(touch.begun + touch.ttl - aim)

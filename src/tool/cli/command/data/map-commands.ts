@@ -87,7 +87,7 @@ const set: Command = {
   ],
   notes: [
     'Prints the revision when a majority has the value on disk (or as the durability of the cluster says).',
-    'Each write sets the end of its key anew, unless it has --keep-ttl. With --ttl never, the key does not expire.',
+    'Each write sets the expiry of its key anew, unless it has --keep-ttl. With --ttl never, the key does not expire.',
   ],
   run: withMap('change', setValue),
 }

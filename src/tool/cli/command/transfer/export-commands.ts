@@ -40,7 +40,7 @@ export const VALUES_NOTE = `Values that JSON lacks have the forms of the HTTP AP
 {"$bytes":"AQI="}: 'troupe import' restores them exactly.`
 const MERGED_NOTE = `If a key of an eventually consistent map has values in conflict, "value" is the newest, and "others" lists the rest.
 Values made by \`crdt\` cannot be exported: 'troupe backup' saves them.`
-const EXPIRY_NOTE = `A key that expires has "expiresAt", the time of its end by the clock of this machine. 'troupe import' keeps this end.`
+const EXPIRY_NOTE = `A key that expires has "expiresAt", the time of its expiry by the clock of this machine. 'troupe import' keeps this expiry.`
 const MOMENT_NOTE = `An export is no backup: changes that are made meanwhile can be missing. Only 'troupe backup' saves the runs of
 workflows.`
 const CSV_NOTE = `CSV has a column for each member of the values, such as value.age, and does not keep their types. A text that a

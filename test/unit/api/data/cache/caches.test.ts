@@ -130,7 +130,7 @@ describe('cached reads', () => {
     ])
   })
 
-  test('the time to live of a cached key counts down, and the key is absent from its end on', async () => {
+  test('the time to live of a cached key counts down, and the key is absent from its expiry on', async () => {
     const { map, other, pass } = setUp(deaf)
     await other.set('a', 1, { ttl: 500 })
     await map.get('a')

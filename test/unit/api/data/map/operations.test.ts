@@ -41,7 +41,7 @@ describe('expiry', () => {
     expect(found.map((entry) => entry?.ttl)).toEqual([1000, 50, undefined, 1000, 1000, 1000, 1000, 1000])
   })
 
-  test('`update`, `increment` and `keepTtl` keep the end of a key, and `touch` sets it anew', async () => {
+  test('`update`, `increment` and `keepTtl` keep the expiry of a key, and `touch` sets it anew', async () => {
     const { troupe, pass } = begin()
     const map = troupe.map(sessions)
     await map.set('a', 1)

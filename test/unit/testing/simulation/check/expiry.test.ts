@@ -9,7 +9,7 @@ import {
 
 const present = (at: number, ttl?: number): Sighting => ({ ...absent(at), isPresent: true, ...(ttl && { ttl }) })
 const absent = (at: number): Sighting => ({ by: 'get', begun: at, ended: at + 1, isPresent: false })
-/** A key that ends at about 1,000 ms. */
+/** A key that expires at about 1,000 ms. */
 const life = (...sightings: Sighting[]): Life => ({
   type: 'life',
   key: 'k',
@@ -25,12 +25,12 @@ const watch = (...changes: [type: string, at: number][]): Watched => ({
   changes: changes.map(([type, at]) => ({ type, key: 'k', at })),
 })
 
-test('the check of expiry accepts keys that end on time', () => {
+test('the check of expiry accepts keys that expire on time', () => {
   expect(checkExpiry([life(present(900, 100), absent(1020))], [watch(['set', 2], ['expired', 1030])], 0)).toEqual([])
   expect(checkExpiry([touched(present(2400), absent(2600))], [], 0)).toEqual([])
 })
 
-test('the check of expiry finds keys of one slow transaction that end apart', () => {
+test('the check of expiry finds keys of one slow transaction that expire apart', () => {
   const write = { begun: 0, ended: 500, ttl: 1000 }
   const pair = (ttl: number): Life[] => [
     { ...life(present(600, 450)), write },
@@ -41,14 +41,14 @@ test('the check of expiry finds keys of one slow transaction that end apart', ()
 })
 
 test.each<[string, Life, Watched, RegExp]>([
-  ['a key that ends early', life(absent(900)), watch(), /is absent/],
-  ['a key that ends late', life(present(1100)), watch(), /is present/],
+  ['a key that expires early', life(absent(900)), watch(), /is absent/],
+  ['a key that expires late', life(present(1100)), watch(), /is present/],
   ['a touch that was lost', touched(absent(1500)), watch(), /is absent/],
   ['a remaining time that has grown', life(present(500, 1000)), watch(), /1000 ms left/],
   ['a key that comes back', life(absent(995), present(1000)), watch(), /is back/],
-  ['a watch that shows an end twice', life(), watch(['expired', 1001], ['expired', 1002]), /after 'expired'/],
-  ['a watch that shows an end early', life(), watch(['expired', 500]), /early/],
-  ['a watch that shows an end as a deletion', life(), watch(['delete', 1001]), /nobody has made/],
+  ['a watch that shows an expiry twice', life(), watch(['expired', 1001], ['expired', 1002]), /after 'expired'/],
+  ['a watch that shows an expiry early', life(), watch(['expired', 500]), /early/],
+  ['a watch that shows an expiry as a deletion', life(), watch(['delete', 1001]), /nobody has made/],
 ])('the check of expiry reports %s', (_, key, changes, sentence) => {
   expect(checkExpiry([key], [changes], 0)).toEqual([expect.stringMatching(sentence)])
 })

@@ -35,7 +35,7 @@ test('a key that is written by HTTP with a ttl shows its remaining time, and is 
   expect(await ask(`GET /api/value${KEY}`)).toMatchObject(failure('NOT_FOUND'))
 })
 
-test('a touch by HTTP sets or removes the end of a key, and says if the key is absent', async () => {
+test('a touch by HTTP sets or removes the expiry of a key, and says if the key is absent', async () => {
   expect(await ask(`POST /api/value/touch${KEY}&ttl=10`)).toEqual({ changed: 0, revision: '0' })
   await ask(`PUT /api/value${KEY}`, 1)
   expect(await ask(`POST /api/value/touch${KEY}&ttl=700`)).toMatchObject({ changed: 1 })

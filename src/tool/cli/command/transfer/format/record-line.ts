@@ -31,7 +31,7 @@ export interface RecordLine {
   readonly value: unknown
   /** The older values of a key whose values are in conflict. */
   readonly others?: readonly unknown[]
-  /** The end of a key that expires. */
+  /** The time at which the key expires. */
   readonly expiresAt?: WallMillis
   readonly options: RecordOptions
   /** Whether the value may be sent in pieces, so that later messages could overtake it. */

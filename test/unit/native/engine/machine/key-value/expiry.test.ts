@@ -86,7 +86,7 @@ test('an entry removes only some of the keys that expire together, and the other
   expect(shard.dueAt).toBe(2 * SECOND)
 })
 
-test('a read that hides a key before the log has reached its end says so', () => {
+test('a read that hides a key before the log has reached its expiry says so', () => {
   const shard = new Shard()
   run(shard, SECOND, [put('a', 1000)])
   const query = bytes((writer) => encodeGet(writer, { map: 'm', key: 'a', level: LEVEL }))
@@ -95,7 +95,7 @@ test('a read that hides a key before the log has reached its end says so', () =>
   expect([read(2 * SECOND).status, shard.isAheadOfLog]).toEqual(['absent', true])
 })
 
-test('clients of earlier versions read a key that expires, and see its end as a deletion', () => {
+test('clients of earlier versions read a key that expires, and see its expiry as a deletion', () => {
   const shard = new Shard()
   run(shard, SECOND, [put('a', 1000, { length: 1 })])
   const reply = shard.query(bytes((writer) => encodeGet(writer, { map: 'm', key: 'a' })))

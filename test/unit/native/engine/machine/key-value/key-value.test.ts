@@ -66,7 +66,7 @@ describe('a map', () => {
     const key = new TextEncoder().encode('k')
     keyValue.begin(1)
     for (let map = 0; map < 1000; map++)
-      keyValue.load({ map: `m${map}`, key, revision: 1, value: Uint8Array.of(1), end: 0 })
+      keyValue.load({ map: `m${map}`, key, revision: 1, value: Uint8Array.of(1), expiresAt: 0 })
     const frozen = keyValue.maps().map(([, table]) => table.freeze(1))
     for (let map = 0; map < 1000; map++) keyValue.deleteKey(`m${map}`, 'k', map + 1, map + 2)
     expect(keyValue.maps().length).toBeLessThanOrEqual(1)

@@ -21,7 +21,7 @@ const NOTHING = spanOf(new Uint8Array(0))
 const HOT_KEYS = 600
 /** Enough other keys for a table to buffer its writes. */
 const BALLAST = Array.from({ length: MANY_KEYS }, (_, at) => `z${100_000 + at}`)
-const BALLAST_RECORDS = BALLAST.map((name) => ({ key: keyNamed(name), revision: 1, value: NOTHING, end: 0 }))
+const BALLAST_RECORDS = BALLAST.map((name) => ({ key: keyNamed(name), revision: 1, value: NOTHING, expiresAt: 0 }))
 
 function keyNamed(name: string): Key {
   return keyOf(Buffer.from(name), HASH)

@@ -28,7 +28,7 @@ test('the command line shows the remaining time of a key beside its value, and o
   expect(await run('map watch m --from 0 --limit 4')).toContain('expired\ta')
 })
 
-test('`troupe map touch` sets or removes the end of a key, and fails for an absent key', async () => {
+test('`troupe map touch` sets or removes the expiry of a key, and fails for an absent key', async () => {
   expect(await run('map touch m a --ttl 5m')).toEqual([1])
   await run('map set m a 1')
   await run('map touch m a --ttl 5m')
@@ -83,7 +83,7 @@ test.each([
   expect(await run('map scan m')).toEqual([0])
 })
 
-test('an import keeps the end of each key, and does not revive a key that has expired since the export', async () => {
+test('an import keeps the expiry of each key, and does not revive a key that has expired since the export', async () => {
   for (const line of ['map set m day 1 --ttl 1d', 'map set m ever 2', 'map set m week 3 --ttl 7d']) await run(line)
   const [, ...lines] = await run('export map m')
   expect(lines.slice(0, 2)).toEqual([

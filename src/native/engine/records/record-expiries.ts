@@ -1,36 +1,36 @@
 /** The times at which the records of a table expire, and the record that does so first. */
 
 import { Heap } from '../../../base/collection/heap.ts'
-import { type End, NO_END } from '../../format/command/key.ts'
+import { type ExpiryTime, NO_EXPIRY } from '../../format/command/key.ts'
 import { NONE, type RecordNumber } from './record-store.ts'
 import { Rows } from './rows.ts'
 
-/** The words of a row. `end` (a double) and `position` belong to the record with the row's number, `heap` to that position. */
-const FIELD = { end: 0, position: 2, heap: 3 } as const
+/** The words of a row. `expiresAt` (a double) and `position` belong to the record with the row's number, `heap` to that position. */
+const FIELD = { expiresAt: 0, position: 2, heap: 3 } as const
 const ROW_WORDS = 4
 
-/** Returns the end that `RecordEnds.stored` meant when `RecordEnds.postponed` had this value. */
-export function endOf(stored: number, postponed: number): End {
-  return stored === NO_END ? NO_END : Math.min(stored + postponed, Number.MAX_SAFE_INTEGER)
+/** Returns the expiry that `RecordExpiries.stored` meant when `RecordExpiries.postponed` had this value. */
+export function expiryOf(stored: number, postponed: number): ExpiryTime {
+  return stored === NO_EXPIRY ? NO_EXPIRY : Math.min(stored + postponed, Number.MAX_SAFE_INTEGER)
 }
 
 /**
  * A binary heap of record numbers. `Heap` would need an object for each key, and breaks ties by the order of insertion,
  * which differs between a replica that has executed the log and one that has loaded a snapshot.
  */
-export class RecordEnds {
+export class RecordExpiries {
   readonly #rows = new Rows(ROW_WORDS)
   readonly #precedes: (one: RecordNumber, other: RecordNumber) => boolean
   #size = 0
-  /** By how much all ends were postponed. The rows have each end without it. */
+  /** By how much all expiries were postponed. The rows have each expiry without it. */
   postponed = 0
 
-  /** @param precedes orders the records with equal ends. Call `set` when its answer for a record changes. */
+  /** @param precedes orders the records with equal expiries. Call `set` when its answer for a record changes. */
   constructor(precedes: (one: RecordNumber, other: RecordNumber) => boolean) {
     this.#precedes = precedes
   }
 
-  /** How many records have an end. */
+  /** How many records have an expiry. */
   get size(): number {
     return this.#size
   }
@@ -40,26 +40,30 @@ export class RecordEnds {
     return this.#size === 0 ? NONE : this.#at(0)
   }
 
-  of(record: RecordNumber): End {
-    return endOf(this.stored(record), this.postponed)
+  of(record: RecordNumber): ExpiryTime {
+    return expiryOf(this.stored(record), this.postponed)
   }
 
-  /** The end of a record in a form that `postponed` does not change; see {@link endOf}. */
+  /** The expiry of a record in a form that `postponed` does not change; see {@link expiryOf}. */
   stored(record: RecordNumber): number {
-    return this.#size === 0 ? NO_END : this.#rows.double(record, FIELD.end)
+    return this.#size === 0 ? NO_EXPIRY : this.#rows.double(record, FIELD.expiresAt)
   }
 
-  set(record: RecordNumber, end: End): void {
-    const had = this.stored(record) !== NO_END
-    if (!had && end === NO_END) return
+  set(record: RecordNumber, expiresAt: ExpiryTime): void {
+    const had = this.stored(record) !== NO_EXPIRY
+    if (!had && expiresAt === NO_EXPIRY) return
     const position = had ? this.#rows.word(record, FIELD.position) : this.#size++
-    this.#rows.setDouble(record, FIELD.end, end === NO_END ? NO_END : end - this.postponed || Number.MIN_VALUE)
-    if (end !== NO_END) this.#settle(record, position)
+    this.#rows.setDouble(
+      record,
+      FIELD.expiresAt,
+      expiresAt === NO_EXPIRY ? NO_EXPIRY : expiresAt - this.postponed || Number.MIN_VALUE,
+    )
+    if (expiresAt !== NO_EXPIRY) this.#settle(record, position)
     else if (--this.#size === 0) this.#rows.clear()
     else if (position < this.#size) this.#settle(this.#at(this.#size), position)
   }
 
-  /** Yields the records by their ends, and those with equal ends in any order. Nothing may change meanwhile. */
+  /** Yields the records by their expiries, and those with equal expiries in any order. Nothing may change meanwhile. */
   *[Symbol.iterator](): Generator<RecordNumber> {
     const next = new Heap<number>()
     if (this.#size > 0) next.add(0, 0)
@@ -84,7 +88,7 @@ export class RecordEnds {
   }
 
   #isBefore(one: RecordNumber, other: RecordNumber): boolean {
-    const difference = this.#rows.double(one, FIELD.end) - this.#rows.double(other, FIELD.end)
+    const difference = this.#rows.double(one, FIELD.expiresAt) - this.#rows.double(other, FIELD.expiresAt)
     return difference === 0 ? this.#precedes(one, other) : difference < 0
   }
 
