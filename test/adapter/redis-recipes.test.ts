@@ -63,7 +63,7 @@ afterAll(endAll)
 test.skipIf(!hasRedis)('the recipes for hashes, sets, sorted sets and lists answer as Redis does', async () => {
   const server = await RedisServer.start()
   onTestFinished(() => server.end())
-  const page = blocks('docs/guide/data/from-redis.md', 'ts').join('\n').replace("{ dataDir: './data' }", '')
+  const page = blocks('docs/reference/data/redis-recipes.md', 'ts').join('\n')
   const program = new OsProcess(process.execPath, [compileProgram('redis-recipes', page + COMPARISON), server.address])
   const { stdout, stderr } = await program.ended
   expect(stdout + stderr).toContain("at once: 20 [ 'ann' ] 20")

@@ -10,7 +10,7 @@ import { LossCheck } from '../../src/base/value/loss-check.ts'
 import { root } from '../process/os-process.ts'
 
 const FOLDER = join(root, 'tools/libraries')
-const GUIDE = readFileSync(join(root, 'docs/guide/data/values.md'), 'utf8')
+const GUIDE = readFileSync(join(root, 'docs/reference/data/values.md'), 'utf8')
 const ROWS = [...GUIDE.matchAll(/^\| (.+) \| ([a-z ]+) \| ([a-z]+) \|$/gm)].flatMap(([, names = '', plain, json]) =>
   names.split(', ').map((name) => ({ name, plain, json })),
 )

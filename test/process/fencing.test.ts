@@ -13,14 +13,16 @@ import { Postgres } from './postgres.ts'
 
 const accounts = defineMap<string>('accounts')
 
-/** The SQL statements of the guide, in order: the test runs exactly what people copy. */
-const [column, update, insert, table, lockRow] = [
-  ...readFileSync(join(root, 'docs/guide/data/fencing.md'), 'utf8').matchAll(/```sql\n(.*?)```/gs),
-].map(([, sql = '']) => sql.trim())
+const MANUAL = ['docs/guide/data/fencing.md', 'docs/reference/data/fencing.md']
+  .map((page) => readFileSync(join(root, page), 'utf8'))
+  .join('\n')
 
-const [putFenced = ''] = [
-  ...readFileSync(join(root, 'docs/guide/data/fencing.md'), 'utf8').matchAll(/```ts\n(.*?)```/gs),
-]
+/** The SQL statements of the guide, in order: the test runs exactly what people copy. */
+const [column, update, insert, table, lockRow] = [...MANUAL.matchAll(/```sql\n(.*?)```/gs)].map(([, sql = '']) =>
+  sql.trim(),
+)
+
+const [putFenced = ''] = [...MANUAL.matchAll(/```ts\n(.*?)```/gs)]
   .map(([, code = '']) => code)
   .filter((code) => code.includes('function putFenced'))
 

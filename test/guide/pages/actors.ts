@@ -2,8 +2,13 @@ import { CLOSE, type Pages, WAIT } from './page.ts'
 
 export const ACTORS: Pages = {
   'docs/guide/actors/actors.md': {
-    end: CLOSE,
-    prints: ['42', 'title: numbers', 'one', 'two', 'true welcome'],
+    reader: 'const shrink = (image: Uint8Array) => image',
+    end: `
+      const front = await troupe.spawn(door)
+      await front.call.unlock('0000').catch((error) => console.log(error.message))
+      await front.call.unlock('1234')
+      ${CLOSE}`,
+    prints: ['42', 'wrong code'],
   },
   'docs/guide/actors/actors-in-a-cluster.md': {
     reader: `
@@ -14,15 +19,23 @@ export const ACTORS: Pages = {
     end: `${WAIT}; await worker.close(); ${CLOSE}`,
     prints: ['1', '42', "[ 'ann' ]", 'ann reads: hello'],
   },
-  'docs/guide/actors/supervision.md': {
-    end: CLOSE,
-    prints: ['5', 'order 1 of ann', 'to ann'],
-  },
+  'docs/guide/actors/supervision.md': { end: CLOSE, prints: ['1', '1', 'to ann'] },
   'docs/guide/actors/entities.md': {
     end: `
-      console.log('items', (await troupe.entity(cart, 'cart-42').items()).join(' '))
-      ${CLOSE}`,
-    prints: ["cart-42 { items: [ 'sku-1', 'sku-2' ] }", 'items sku-1 sku-2'],
+      ${CLOSE}
+      const next = await open({ dataDir: './data', entities: [cartV2, concert, account] })
+      await next.entity(cartV2, 'ann').add('rice')
+      console.log((await next.entities(cartV2).inspect('ann'))?.state)
+      await next.entity(concert, 'friday').book('ann')
+      await next.entity(account, 'ann').book(-1).catch((error) => console.log(error.message))
+      await next.close()`,
+    prints: [
+      '1',
+      "[ 'tea' ]",
+      "ann { items: [ 'tea', 'jam' ] }",
+      "{ items: [ 'tea', 'jam', 'rice' ], currency: 'EUR' }",
+      'not enough money',
+    ],
   },
   'docs/guide/actors/entity-timers.md': {
     end: `
@@ -34,4 +47,5 @@ export const ACTORS: Pages = {
       ${CLOSE}`,
     prints: ['{ balance: 30 }'],
   },
+  'docs/reference/actors/actors.md': { end: CLOSE, prints: ['title: numbers', 'one', 'two', 'true welcome'] },
 }

@@ -3,41 +3,34 @@ import { CLOSE, type Pages, WAIT } from './page.ts'
 export const WORKFLOWS: Pages = {
   'docs/guide/workflows/workflows.md': {
     reader: `
-      import { memoryDriver } from 'troupe'
-      interface Order { customer: string; item: string }
-      const stock = { reserve: async (_: Order) => ({ parcel: 'parcel 1' }), release: async (_: { parcel: string }) => {} }
-      async function pay({ customer }: Order, key: string, _?: AbortSignal) { if (customer === 'bob') throw new Declined(); return key }
-      async function refund(_: string) {}
-      async function remind(_: string) {}
-      async function priceAt(shop: string, item: string) { return shop.charAt(0) + item.length }
+      async function charge(cents: number, _: { idempotencyKey: string; signal: AbortSignal }) { return 'charged ' + cents }
+      async function load(_: string) {}
+      async function askManager(_: string) {}
+      async function priceAt(shop: string, item: string) { return item.length + (shop === 'north' ? 1 : 0) }
       const billed: number[] = []
       async function bill(month: number) { billed.push(month) }`,
     end: `
-      await troupe.close()
-      const again = await open({ dataDir: './data', workflows: [approval] })
+      ${CLOSE}
+      const again = await open({ dataDir: './data', workflows: [approval, payment, quote, basket, subscription, importer] })
+      const imported = await again.workflow(importer).start(['a', 'b'])
+      await imported.result()
+      console.log((await imported.status())?.progress)
       console.log(await again.workflow(approval).run('trip-3').result())
-      await again.close()
-      const other = await open({ driver: memoryDriver(), workflows: [payment, review, quote, basket, subscription, archive] })
-      await (await other.workflow(archive).start(1)).result()
-      console.log(await (await other.workflow(payment).start({ customer: 'bob', item: 'tea' })).result())
-      console.log(...(await (await other.workflow(basket).start(['tea', 'cake'], { id: 'a' })).result()))
-      console.log(await (await other.workflow(review).startAndSignal('review-a', { item: 'tea,cake' }, 'rated', 4)).result())
-      await other.workflow(subscription).start(1)
+      console.log(await (await again.workflow(payment).start(500)).result())
+      console.log(...(await (await again.workflow(basket).start(['tea', 'cake'])).result()))
+      await again.workflow(subscription).start(1)
       while (billed.length === 0) ${WAIT}
-      await other.close()`,
-    prints: ['parcel 1', 'true', 'copying page 0', 'declined', 'n3 s3 n4 s4', 'tea,cake: 4 stars'],
+      await again.close()`,
+    prints: ['shipped a parcel of tea', 'completed', '{ done: 2, total: 2 }', 'true', 'charged 500', '3 4'],
   },
   'docs/guide/workflows/sagas.md': {
     reader: `
       import { memoryDriver } from 'troupe'
-      async function book(what: string) { return what }
-      async function unbook(booking: string) { console.log('unbooked', booking) }
       async function charge(_: number, __: string) {}
-      async function voidIfPaid(_: string) {}
+      async function refundIfPaid(_: string) {}
       async function lock(car: string) { console.log('locked', car) }`,
     end: `
-      const other = await open({ driver: memoryDriver(), workflows: [checkout, sale, rental, stay] })
-      console.log(await (await other.workflow(stay).startAndSignal('a', undefined, 'accepted')).result())
+      const other = await open({ driver: memoryDriver(), workflows: [checkout, sale, rental] })
       await other.map(stock).set('tea', 3)
       await (await other.workflow(checkout).start(500)).result()
       await (await other.workflow(sale).start('tea')).result()
@@ -48,15 +41,7 @@ export const WORKFLOWS: Pages = {
       await rented.result().catch((error) => console.log(error.code))
       await other.close()
       ${CLOSE}`,
-    prints: [
-      'unbooked hotel in Rome',
-      'unbooked flight to Rome',
-      'no car is left',
-      'suite',
-      '2',
-      'locked the van',
-      'CANCELLED',
-    ],
+    prints: ['unbooked hotel in Rome', 'unbooked flight to Rome', 'no car is left', '2', 'locked the van', 'CANCELLED'],
   },
   'docs/guide/workflows/updates.md': { end: CLOSE, prints: ['300', 'false'] },
   'docs/guide/workflows/streams.md': {
@@ -92,8 +77,38 @@ export const WORKFLOWS: Pages = {
       async function reserve(_: string) { done.add('reserve') }`,
     end: `
       await again.result()
+      await troupe.workflows.summary()
       console.log(status?.id, events[0]?.type, ...done, (await again.status())?.version)
       ${CLOSE}`,
     prints: ['order-8', 'order-7 start check reserve 2'],
+  },
+  'docs/reference/workflows/workflows.md': {
+    reader: `
+      import { memoryDriver } from 'troupe'
+      async function pay(_cents: number, _key: string): Promise<string> { throw new Declined() }
+      async function remind(_: string) {}
+      async function priceOf(item: string) { return item.length }`,
+    end: `
+      console.log(await approvals.run('trip-3').result())
+      ${CLOSE}
+      const other = await open({ driver: memoryDriver(), workflows: [payment, review, quote, purchase, archive] })
+      await (await other.workflow(archive).start(1)).result()
+      console.log(await (await other.workflow(payment).start(500)).result())
+      console.log(await (await other.workflow(purchase).start('tea', { id: 'a' })).result())
+      console.log(await (await other.workflow(review).startAndSignal('review-a', { item: 'tea' }, 'rated', 4)).result())
+      await other.close()`,
+    prints: ['true', 'copying page 0', 'declined', '3', 'tea: 4 stars'],
+  },
+  'docs/guide/workflows/from-temporal.md': { end: CLOSE, prints: ['Hello, Ann'] },
+  'docs/reference/workflows/sagas.md': {
+    reader: `
+      import { memoryDriver, open } from 'troupe'
+      async function book(what: string) { return what }
+      async function unbook(booking: string) { console.log('unbooked', booking) }`,
+    end: `
+      const troupe = await open({ driver: memoryDriver(), workflows: [stay] })
+      console.log(await (await troupe.workflow(stay).startAndSignal('a', undefined, 'accepted')).result())
+      ${CLOSE}`,
+    prints: ['suite'],
   },
 }
