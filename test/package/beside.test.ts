@@ -63,8 +63,8 @@ test.for(APPLICATIONS)(
 test('the storage takes the `ttl` of @nestjs/throttler 4 as seconds', async () => {
   const project = (await Project.beside('@nestjs/throttler@4')).write(
     'app.cjs',
-    `const { memoryDriver, open } = require('troupe')
-    const storage = require('troupe/nestjs-throttler').throttlerStorage(open({ driver: memoryDriver() }))
+    `const { memoryDriver, openNow } = require('troupe')
+    const storage = require('troupe/nestjs-throttler').throttlerStorage(openNow({ driver: memoryDriver() }))
     storage.increment('ann', 60).then(({ timeToExpire }) => process.exit(console.log(timeToExpire)))`,
   )
   expect(await project.run('node app.cjs')).toMatchObject({ stdout: '60\n', stderr: '' })

@@ -26,20 +26,19 @@ interface Request {
 }
 
 export class Clients {
-  readonly #store: () => Promise<StoreMap<string>>
+  readonly #store: StoreMap<string>
   readonly #timeout: Millis
   readonly #ports = realPorts()
   /** The requests of each key, oldest first. They share a write. */
   readonly #waiting = new Map<string, Request[]>()
 
-  constructor(store: () => Promise<StoreMap<string>>, timeout: Millis) {
+  constructor(store: StoreMap<string>, timeout: Millis) {
     this.#store = store
     this.#timeout = timeout
   }
 
-  async count(key: string, rule: Rule): Promise<Answer> {
+  count(key: string, rule: Rule): Promise<Answer> {
     const deadline = performance.now() + this.#timeout
-    await this.#store()
     return new Promise((resolve, reject) => {
       const request = { rule, deadline, resolve, reject: rejecting(resolve, reject) }
       const waiting = this.#waiting.get(key)
@@ -67,7 +66,7 @@ export class Clients {
     const { deadline } = required(waiting[0], 'a request')
     let size = waiting.length
     try {
-      const { map } = await this.#store()
+      const { map } = this.#store
       const entry = await map.get(key, this.#until(deadline))
       const hits: Stored = entry ? JSON.parse(entry.value) : { groups: [], resetAt: 0, blockedUntil: 0, endsAt: 0 }
       const now = hits.endsAt - Math.ceil(entry?.ttl ?? 0)

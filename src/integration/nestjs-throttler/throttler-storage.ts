@@ -4,21 +4,18 @@ import * as throttler from '@nestjs/throttler'
 import { badArgument } from '../../base/argument.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS } from '../../base/time.ts'
-import { keyPart, laterStoreMap, prefixOf, type StoreOptions, type TroupeWithMaps } from '../store/store-map.ts'
+import { keyPart, prefixOf, type StoreOptions, storeMap, type TroupeWithMaps } from '../store/store-map.ts'
 import { Clients } from './clients.ts'
 
 /**
  * Makes the value for the option `storage` of `ThrottlerModule`.
  *
- * @param troupe the result of `open()`, awaited or not
+ * @param troupe the result of `await open()` or `openNow()`
  * @example
  * const options = { throttlers: [{ ttl: 60_000, limit: 100 }], storage: throttlerStorage(troupe) }
  */
-export function throttlerStorage(
-  troupe: TroupeWithMaps | PromiseLike<TroupeWithMaps>,
-  options: StoreOptions = {},
-): throttler.ThrottlerStorage {
-  const store = laterStoreMap<string>(troupe, options, { maker: 'throttlerStorage', name: 'nestjs-throttler' })
+export function throttlerStorage(troupe: TroupeWithMaps, options: StoreOptions = {}): throttler.ThrottlerStorage {
+  const store = storeMap<string>(troupe, options, { maker: 'throttlerStorage', name: 'nestjs-throttler' })
   const clients = new Clients(store, options.timeout ?? DEFAULT_TIMEOUT_MS)
   // Version 5 changed the unit of `ttl` from seconds to milliseconds, and added this function.
   const unit = Reflect.has(throttler, 'seconds') ? 1 : 1000

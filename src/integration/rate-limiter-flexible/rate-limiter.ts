@@ -10,10 +10,10 @@ import { badArgument } from '../../base/argument.ts'
 import type { Millis } from '../../base/time.ts'
 import {
   keyPart,
-  laterStoreMap,
   lifetime,
   type StoreMap,
   type StoreOptions,
+  storeMap,
   type TroupeWithMaps,
 } from '../store/store-map.ts'
 
@@ -29,17 +29,14 @@ const StoreLimiter: typeof RateLimiterStoreAbstract = Object.getPrototypeOf(Rate
  * Makes a limiter that takes the place of `new RateLimiterRedis(options)`. Limiters count together if they have the same
  * `keyPrefix` and `name`.
  *
- * @param troupe the result of `open()`, awaited or not
+ * @param troupe the result of `await open()` or `openNow()`
  * @example
  * const attempts = rateLimiter(troupe, { keyPrefix: 'login', points: 5, duration: 900 })
  * await attempts.consume('ann')
  */
-export function rateLimiter(
-  troupe: TroupeWithMaps | PromiseLike<TroupeWithMaps>,
-  options: RateLimiterOptions,
-): RateLimiterStoreAbstract {
+export function rateLimiter(troupe: TroupeWithMaps, options: RateLimiterOptions): RateLimiterStoreAbstract {
   const kind = { maker: 'rateLimiter', name: 'rate-limiter-flexible', options: optionsOf(StoreLimiter.prototype) }
-  return new TroupeLimiter(laterStoreMap(troupe, options, kind), options)
+  return new TroupeLimiter(storeMap(troupe, options, kind), options)
 }
 
 /** The options depend on the library's version. Each has a setter. */
@@ -58,11 +55,11 @@ interface Points {
 }
 
 class TroupeLimiter extends StoreLimiter {
-  readonly #store: () => Promise<StoreMap<number>>
+  readonly #store: StoreMap<number>
   /** The last unanswered write of each key. A read waits for it, as it would on a connection to Redis. */
   readonly #writes = new Map<string, Promise<unknown>>()
 
-  constructor(store: () => Promise<StoreMap<number>>, options: RateLimiterOptions) {
+  constructor(store: StoreMap<number>, options: RateLimiterOptions) {
     super({ ...options, storeClient: null })
     this.#store = store
   }
@@ -82,7 +79,8 @@ class TroupeLimiter extends StoreLimiter {
 
   async _get(key: unknown): Promise<Points | null> {
     const at = keyOf(key)
-    const [{ map, call }] = await Promise.all([this.#store(), Promise.allSettled([this.#writes.get(at)])])
+    const { map, call } = this.#store
+    await Promise.allSettled([this.#writes.get(at)])
     return (await map.get(at, call)) ?? null
   }
 
@@ -96,7 +94,7 @@ class TroupeLimiter extends StoreLimiter {
 
   #write<Result>(key: unknown, write: (store: StoreMap<number>, at: string) => Promise<Result>): Promise<Result> {
     const at = keyOf(key)
-    const written = this.#store().then((store) => write(store, at))
+    const written = write(this.#store, at)
     this.#writes.set(at, written)
     return written.finally(() => {
       if (this.#writes.get(at) === written) this.#writes.delete(at)

@@ -4,12 +4,10 @@ import { createHash } from 'node:crypto'
 import { defineMap, type MapDefinition, type MapOptions, type TroupeMap } from '../../api/data/map/map.ts'
 import type { Troupe } from '../../api/runtime/troupe.ts'
 import { badArgument, checkDurationOrInfinity, defined, refuseUnknownOptions } from '../../base/argument.ts'
-import { messageOf, TroupeError } from '../../base/error.ts'
+import { messageOf } from '../../base/error.ts'
 import { TTL_LIMIT_MS } from '../../base/limit.ts'
-import { DEFAULT_TIMEOUT_MS, type Millis } from '../../base/time.ts'
-import { atDeadline } from '../../call/deadlines.ts'
+import type { Millis } from '../../base/time.ts'
 import type { CallOptions } from '../../contract/contract.ts'
-import { realPorts } from '../../platform/system/ports.ts'
 
 /** The most calls that a store makes at once for a list of keys. */
 const BATCH = 256
@@ -53,39 +51,10 @@ export function storeMap<Value>(troupe: TroupeWithMaps, options: CacheStoreOptio
     throw badArgument(`the first argument of ${kind.maker}`, 'a Troupe', troupe, {
       remedy: 'pass `await open()` or `openNow()`',
     })
-  return {
-    map: (troupe as Troupe).map(definitionOf<Value>(options, kind)),
-    call: defined({ timeout: options.timeout }),
-  }
-}
-
-/** Like `storeMap`, for a Troupe that may still be opening. The returned function waits for it, at most for `timeout`. */
-export function laterStoreMap<Value>(
-  troupe: TroupeWithMaps | PromiseLike<TroupeWithMaps>,
-  options: StoreOptions,
-  kind: StoreKind,
-): () => Promise<StoreMap<Value>> {
-  let store = 'then' in Object(troupe) ? undefined : storeMap<Value>(troupe as TroupeWithMaps, options, kind)
-  definitionOf(options, kind)
-  const { timeout = DEFAULT_TIMEOUT_MS } = options
-  const opened = Promise.resolve(troupe).then((given) => (store ??= storeMap(given, options, kind)))
-  opened.catch((error) => warn(`${kind.maker} has no Troupe`, error))
-  const ports = realPorts()
-  return async () =>
-    store ??
-    new Promise((resolve, reject) => {
-      const message = `the Troupe of ${kind.maker} has not opened within ${timeout} ms: check that its engine runs`
-      const timer = atDeadline(ports, ports.clock.now() + timeout, () => reject(new TroupeError('TIMEOUT', message)))
-      opened.finally(() => timer.cancel()).then(resolve, reject)
-    })
-}
-
-/** Checks the options of a store, and defines its map. */
-function definitionOf<Value>(options: CacheStoreOptions, kind: StoreKind): MapDefinition<Value> {
   refuseUnknownOptions(kind.maker, options, new Set(['name', 'timeout', ...(kind.options ?? [])]))
   const { name = kind.name, timeout, limit, cache } = options
   if (timeout !== undefined) checkDurationOrInfinity('timeout', timeout, 1)
-  return defineMap<Value>(name, defined({ limit, cache }))
+  return { map: (troupe as Troupe).map(defineMap<Value>(name, defined({ limit, cache }))), call: defined({ timeout }) }
 }
 
 /** The nearest time to live that a key can have. */

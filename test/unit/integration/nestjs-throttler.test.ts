@@ -2,9 +2,8 @@ import { Controller, Get, Module } from '@nestjs/common'
 import { APP_GUARD, NestFactory } from '@nestjs/core'
 import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from '@nestjs/throttler'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { defineMap, type Troupe } from '../../../src/entry/index.ts'
+import { defineMap, memoryDriver, openNow, type Troupe } from '../../../src/entry/index.ts'
 import { throttlerStorage } from '../../../src/entry/nestjs-throttler.ts'
-import { gate } from './gate.ts'
 import { ODD_KEYS, pass, twoPrograms } from './store-scene.ts'
 
 async function site(troupe: Troupe): Promise<string> {
@@ -14,7 +13,7 @@ async function site(troupe: Troupe): Promise<string> {
   Controller()(Home)
   Get()(Home.prototype, 'show', Object.getOwnPropertyDescriptor(Home.prototype, 'show') ?? {})
   const root = class {}
-  const storage = throttlerStorage(Promise.resolve(troupe))
+  const storage = throttlerStorage(troupe)
   const imports = [ThrottlerModule.forRoot({ throttlers: [{ ttl: 60_000, limit: 2 }], storage })]
   Module({ imports, controllers: [Home], providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }] })(root)
   const app = await NestFactory.create(root, { logger: false, abortOnError: false })
@@ -107,14 +106,9 @@ test('a number may be a text, and a missing `ttl` is refused', async () => {
   await expect(storage.increment('ann', undefined as never, 1, 0, 'a')).rejects.toThrow('`ttl` must be a number')
 })
 
-test('a request fails while the Troupe does not open, and the next one succeeds once it has', async () => {
-  const [troupe] = await twoPrograms()
-  const opening = gate()
-  const storage = throttlerStorage(
-    opening.opened.then(() => troupe),
-    { timeout: 1 },
-  )
-  await expect(storage.increment('ann', 1000, 1, 0, 'a')).rejects.toMatchObject({ code: 'TIMEOUT' })
-  opening.open()
-  expect((await storage.increment('ann', 1000, 1, 0, 'a')).totalHits).toBe(1)
+test('the storage counts on the result of `openNow`, and refuses a promise with that remedy', async () => {
+  const troupe = openNow({ driver: memoryDriver() })
+  onTestFinished(() => troupe.close())
+  expect((await throttlerStorage(troupe).increment('ann', 1000, 1, 0, 'a')).totalHits).toBe(1)
+  expect(() => throttlerStorage(Promise.resolve(troupe) as never)).toThrow('`openNow()`')
 })

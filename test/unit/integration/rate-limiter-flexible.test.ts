@@ -48,9 +48,7 @@ test.each(STORIES)("two replicas answer like the library's own limiter: %s", asy
 })
 
 test('a burst on two replicas that are still opening gets exactly the points', async () => {
-  const limiters = (await twoPrograms()).map((troupe) =>
-    rateLimiter(Promise.resolve(troupe), { ...RULE, blockDuration: 60 }),
-  )
+  const limiters = (await twoPrograms()).map((troupe) => rateLimiter(troupe, { ...RULE, blockDuration: 60 }))
   const results = await Promise.allSettled(limiters.flatMap((each) => Array.from({ length: 20 }, () => consume(each))))
   expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(3)
   expect((await limiters[0]?.get('ann'))?.msBeforeNext).toBe(60_000)
@@ -76,10 +74,6 @@ test('a read on a node sees a penalty that nobody has awaited', { tags: 'long' }
   expect(read).toMatchObject({ consumedPoints: 2 })
 })
 
-test('a call fails with the error of `open`', async () => {
-  await expect(consume(rateLimiter(Promise.reject(new Error('no disk')), RULE))).rejects.toThrow('no disk')
-})
-
 test('each key and each `keyPrefix` of a union counts by itself', async () => {
   const [troupe] = await twoPrograms()
   const union = new RateLimiterUnion(...['', 'b'].map((keyPrefix) => rateLimiter(troupe, { ...RULE, keyPrefix })))
@@ -87,9 +81,9 @@ test('each key and each `keyPrefix` of a union counts by itself', async () => {
     expect(await union.consume(key)).toMatchObject({ '': { consumedPoints: 1 }, b: { consumedPoints: 1 } })
 })
 
-test('wrong arguments are refused by name, also before the Troupe is open', async () => {
+test('wrong arguments are refused by name', async () => {
   const [troupe] = await twoPrograms()
   expect(() => rateLimiter(RULE as never, RULE)).toThrow('must be a Troupe')
-  expect(() => rateLimiter(Promise.resolve(troupe), { ...RULE, keyPrefx: 'a' } as never)).toThrow('keyPrefix')
+  expect(() => rateLimiter(troupe, { ...RULE, keyPrefx: 'a' } as never)).toThrow('keyPrefix')
   await expect(rateLimiter(troupe, RULE).consume('ann', 0.5)).rejects.toThrow('`points` must be an integer')
 })
