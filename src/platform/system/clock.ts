@@ -5,6 +5,7 @@ import { performance } from 'node:perf_hooks'
 import { nextTick, platform } from 'node:process'
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
 import { callbackify } from 'node:util'
+import { Heap, type HeapEntry } from '../../base/collection/heap.ts'
 import {
   type Clock,
   LONGEST_TIMER_MS,
@@ -71,21 +72,26 @@ export interface ScheduledClock extends Clock {
 }
 
 class PendingTimer implements Timer {
-  readonly at: Millis
-  /** The task of the timer; undefined after it ran or was cancelled. */
-  task: (() => void) | undefined
-  readonly #cancelled: () => void
+  readonly #heap: Heap<PendingTimer>
+  readonly #entry: HeapEntry<PendingTimer>
+  /** Undefined after the timer ran or was cancelled, so that its holder does not keep the task in memory. */
+  #task: (() => void) | undefined
 
-  constructor(at: Millis, task: () => void, cancelled: () => void) {
-    this.at = at
-    this.task = task
-    this.#cancelled = cancelled
+  constructor(heap: Heap<PendingTimer>, at: Millis, task: () => void) {
+    this.#heap = heap
+    this.#entry = heap.add(this, at)
+    this.#task = task
+  }
+
+  run(): void {
+    const task = this.#task
+    this.cancel()
+    task?.()
   }
 
   cancel(): void {
-    if (this.task === undefined) return
-    this.task = undefined
-    this.#cancelled()
+    if (this.#task !== undefined) this.#heap.remove(this.#entry)
+    this.#task = undefined
   }
 }
 
@@ -93,8 +99,7 @@ class PendingTimer implements Timer {
 export class RealScheduler implements Scheduler {
   readonly #clock: ScheduledClock
   readonly #source: TimeSource
-  #heap: PendingTimer[] = []
-  #cancelled = 0
+  readonly #heap = new Heap<PendingTimer>()
   #armed: NodeJS.Timeout | undefined = undefined
   #armedFor: Millis = Number.POSITIVE_INFINITY
   /** The `setTimeout` that armed the timer: a test may replace it meanwhile. */
@@ -108,9 +113,8 @@ export class RealScheduler implements Scheduler {
 
   at(at: Millis, task: () => void): Timer {
     // A timer for infinity never fires, so it needs no place in the heap.
-    if (at === Number.POSITIVE_INFINITY) return new PendingTimer(at, task, () => {})
-    const due = new PendingTimer(at, task, () => this.#forget())
-    push(this.#heap, due)
+    if (at === Number.POSITIVE_INFINITY) return { cancel: () => {} }
+    const due = new PendingTimer(this.#heap, at, task)
     this.#arm()
     return due
   }
@@ -145,7 +149,7 @@ export class RealScheduler implements Scheduler {
   }
 
   #arm(): void {
-    const earliest = this.#heap[0]?.at ?? Number.POSITIVE_INFINITY
+    const earliest = this.#heap.lowest
     const { setTimeout: arm } = this.#source
     if (earliest >= this.#armedFor && this.#armedBy === arm) return
     this.#source.clearTimeout(this.#armed)
@@ -165,56 +169,9 @@ export class RealScheduler implements Scheduler {
     this.#clock.reached?.(this.#wakesAt)
     const now = this.#clock.now()
     try {
-      for (let next = this.#heap[0]; next !== undefined && next.at <= now; next = this.#heap[0]) {
-        pop(this.#heap)
-        const { task } = next
-        next.task = undefined
-        if (task === undefined) this.#cancelled--
-        else task()
-      }
+      while (this.#heap.lowest <= now) this.#heap.peek()?.run()
     } finally {
       this.#arm()
     }
   }
-
-  /** Removes cancelled timers from the heap once they are many and more than half of it, or all. */
-  #forget(): void {
-    this.#cancelled++
-    const { length } = this.#heap
-    if (this.#cancelled < length && (this.#cancelled < 64 || this.#cancelled * 2 < length)) return
-    const pending = this.#heap.filter((due) => due.task !== undefined)
-    this.#heap = []
-    this.#cancelled = 0
-    for (const due of pending) push(this.#heap, due)
-  }
-}
-
-function push(heap: PendingTimer[], due: PendingTimer): void {
-  let at = heap.length
-  heap.push(due)
-  while (at > 0) {
-    const parent = (at - 1) >> 1
-    const above = heap[parent]
-    if (above === undefined || above.at <= due.at) break
-    heap[at] = above
-    at = parent
-  }
-  heap[at] = due
-}
-
-/** Removes the earliest timer from the heap. */
-function pop(heap: PendingTimer[]): void {
-  const last = heap.pop()
-  if (last === undefined || heap.length === 0) return
-  let at = 0
-  for (;;) {
-    let child = 2 * at + 1
-    const right = heap[child + 1]
-    if (right !== undefined && right.at < (heap[child]?.at ?? 0)) child++
-    const below = heap[child]
-    if (below === undefined || below.at >= last.at) break
-    heap[at] = below
-    at = child
-  }
-  heap[at] = last
 }

@@ -1,5 +1,6 @@
 /** Runs events in virtual time, in order: time jumps to the next event, so an idle hour passes at once. */
 
+import { Heap } from '../../../base/collection/heap.ts'
 import type { Clock, Millis, Scheduler, Timer, WallMillis } from '../../../base/time.ts'
 
 /** The calendar time at virtual time 0: the beginning of 2030. */
@@ -15,13 +16,11 @@ export interface EventOwner {
 
 class Event implements Timer {
   at: Millis
-  sequence: number
   readonly owner: EventOwner | undefined
   task: (() => void) | undefined
 
-  constructor(at: Millis, sequence: number, task: () => void, owner: EventOwner | undefined) {
+  constructor(at: Millis, task: () => void, owner: EventOwner | undefined) {
     this.at = at
-    this.sequence = sequence
     this.task = task
     this.owner = owner
   }
@@ -38,8 +37,7 @@ export class EventQueue implements Clock, Scheduler {
   /** The number of events that have run. */
   steps = 0
   #now: Millis = 0
-  #sequence = 0
-  readonly #heap: Event[] = []
+  readonly #heap = new Heap<Event>()
   #deferred: Event[] = []
   #deferredAt = 0
 
@@ -61,13 +59,13 @@ export class EventQueue implements Clock, Scheduler {
 
   /** Schedules an event. An event in the past runs now, and one at Infinity never. */
   schedule(at: Millis, task: () => void, owner: EventOwner | undefined): Timer {
-    const event = new Event(Math.max(at, this.#now), this.#sequence++, task, owner)
-    if (event.at < Number.POSITIVE_INFINITY) this.#push(event)
+    const event = new Event(Math.max(at, this.#now), task, owner)
+    if (event.at < Number.POSITIVE_INFINITY) this.#heap.add(event, event.at)
     return event
   }
 
   scheduleDeferred(task: () => void, owner: EventOwner | undefined): void {
-    this.#deferred.push(new Event(this.#now, this.#sequence++, task, owner))
+    this.#deferred.push(new Event(this.#now, task, owner))
   }
 
   /** Runs the next event that is due up to `until`. If there is none, advances time to `until` and returns false. */
@@ -78,8 +76,7 @@ export class EventQueue implements Clock, Scheduler {
       this.#now = event.at
       if (owner !== undefined && owner.busyUntil > this.#now) {
         event.at = owner.busyUntil
-        event.sequence = this.#sequence++
-        this.#push(event)
+        this.#heap.add(event, event.at)
         continue
       }
       event.task = undefined
@@ -94,8 +91,7 @@ export class EventQueue implements Clock, Scheduler {
   }
 
   #take(until: Millis): Event | undefined {
-    const first = this.#heap[0]
-    if (first !== undefined && first.at <= this.#now) return this.#pop()
+    if (this.#heap.lowest <= this.#now) return this.#heap.take()
     const deferred = this.#deferred[this.#deferredAt]
     if (deferred !== undefined) {
       if (++this.#deferredAt === this.#deferred.length) {
@@ -104,47 +100,6 @@ export class EventQueue implements Clock, Scheduler {
       }
       return deferred
     }
-    return first !== undefined && first.at <= until ? this.#pop() : undefined
+    return this.#heap.lowest <= until ? this.#heap.take() : undefined
   }
-
-  #push(event: Event): void {
-    const heap = this.#heap
-    let at = heap.length
-    heap.push(event)
-    while (at > 0) {
-      const above = (at - 1) >> 1
-      const parent = heap[above]
-      if (parent === undefined || !precedes(event, parent)) break
-      heap[at] = parent
-      at = above
-    }
-    heap[at] = event
-  }
-
-  #pop(): Event | undefined {
-    const heap = this.#heap
-    const first = heap[0]
-    const last = heap.pop()
-    if (last === undefined || heap.length === 0) return first
-    let at = 0
-    for (;;) {
-      const child = this.#earlierChild(at)
-      const below = heap[child]
-      if (below === undefined || !precedes(below, last)) break
-      heap[at] = below
-      at = child
-    }
-    heap[at] = last
-    return first
-  }
-
-  #earlierChild(at: number): number {
-    const left = this.#heap[2 * at + 1]
-    const right = this.#heap[2 * at + 2]
-    return left !== undefined && right !== undefined && precedes(right, left) ? 2 * at + 2 : 2 * at + 1
-  }
-}
-
-function precedes(a: Event, b: Event): boolean {
-  return a.at < b.at || (a.at === b.at && a.sequence < b.sequence)
 }
