@@ -290,6 +290,13 @@ export function isTroupeError(error: unknown, ...codes: ErrorCode[]): boolean {
   return codes.length === 0 || ('code' in error && codes.some((code) => code === error.code))
 }
 
+/** Returns a handler of rejections that ignores the errors with these codes, and throws all others. */
+export function ignoring(...codes: [ErrorCode, ...ErrorCode[]]): (error: unknown) => undefined {
+  return (error) => {
+    if (!isTroupeError(error, ...codes)) throw error
+  }
+}
+
 /** Handles the rejection of a conditional write whose condition may fail. */
 export function ignoreConflict(error: unknown): undefined {
   if (!isTroupeError(error, 'CONFLICT')) throw error

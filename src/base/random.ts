@@ -1,5 +1,7 @@
 /** Randomness comes from a generator that the caller passes in, so that a seed repeats a run. */
 
+import { required } from './assert.ts'
+
 export interface Random {
   /** A random number in [0, 1) with 32 random bits. */
   next(): number
@@ -44,4 +46,9 @@ export class SeededRandom implements Random {
 /** A random integer from 1 to 2^52, unique in practice. It takes two draws, because one has only 32 random bits. */
 export function randomId(random: Random): number {
   return random.below(2 ** 26) * 2 ** 26 + random.below(2 ** 26) || 1
+}
+
+/** A random one of the values. */
+export function pick<const Value>(random: Random, values: readonly Value[]): Value {
+  return required(values[random.below(values.length)], 'a value to pick')
 }

@@ -11,6 +11,11 @@ interface Follower {
   follow(signal: AbortSignal | undefined): JoinedSignal
 }
 
+/** Returns a stream whose loops each read a generator of their own, through an {@link EndableIterator}. */
+export function endableStream<Item>(...args: ConstructorParameters<typeof EndableIterator<Item>>): AsyncIterable<Item> {
+  return { [Symbol.asyncIterator]: () => new EndableIterator(...args) }
+}
+
 export class EndableIterator<Item> implements AsyncIterator<Item, undefined> {
   readonly #begin: () => void
   #end: JoinedSignal | undefined

@@ -124,6 +124,10 @@ export function otherPartitions(topic: string, present: number): TroupeError {
   )
 }
 
+export function queueFull(queue: string): TroupeError {
+  return new TroupeError('FULL', `the queue '${queue}' has reached its limit: send more slowly, or add workers`)
+}
+
 export function deadLetter(queue: string, { id, death, lastError }: InspectedMessage): TroupeError {
   return new TroupeError(
     'DEAD_LETTER',

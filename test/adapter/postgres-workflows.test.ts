@@ -1,7 +1,7 @@
 import { afterAll, expect, onTestFinished, test } from 'vitest'
 import { postgres } from '../../src/adapter/postgres/postgres.ts'
+import { gather } from '../../src/base/collection/lists.ts'
 import { defineQuery, defineUpdate, defineWorkflow, open } from '../../src/entry/index.ts'
-import { gather } from '../../src/testing/conformance/case.ts'
 import { endAll } from '../process/os-process.ts'
 import { Postgres } from '../process/postgres.ts'
 

@@ -1,6 +1,7 @@
 /** The kinds of data that versions 0.2.0 and 0.3.0 have added, as the archives in test/fixture have them. */
 
 import { expect } from 'vitest'
+import { gather } from '../../src/base/collection/lists.ts'
 import {
   crdt,
   defineEntity,
@@ -10,7 +11,6 @@ import {
   type MapDefinition,
   type Troupe,
 } from '../../src/entry/index.ts'
-import { gather } from '../../src/testing/conformance/case.ts'
 
 /** The lifetime of keys, histories and runs in the archives. */
 const NINE_YEARS = 9 * 365 * 86_400_000

@@ -2,7 +2,7 @@
 
 import { performance } from 'node:perf_hooks'
 import { clearInterval, setInterval } from 'node:timers'
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { ignoring, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, LeaseHold, Leases } from '../../contract/contract.ts'
 import { leaseEnded } from '../shared/errors.ts'
@@ -55,11 +55,7 @@ export class EtcdLease {
   async end(options: CallOptions = REVOKE): Promise<void> {
     clearInterval(this.#timer)
     this.#onEnd()
-    try {
-      await this.#send(METHODS.revokeLease, options)
-    } catch (error) {
-      if (!isTroupeError(error, 'LEASE_LOST')) throw error
-    }
+    await this.#send(METHODS.revokeLease, options).catch(ignoring('LEASE_LOST'))
   }
 
   /** Ends the lease without waiting for the server. */

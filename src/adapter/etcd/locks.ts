@@ -3,9 +3,11 @@
  * one transaction replaces that key with one below `holders/`, whose name is the fencing token.
  */
 
+import { groupBy } from '../../base/collection/lists.ts'
 import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { rangeOfKey } from '../../base/key/key-ranges.ts'
 import type { DenialRetry } from '../../call/denial.ts'
-import { EndableIterator } from '../../call/endable-iterator.ts'
+import { endableStream } from '../../call/endable-iterator.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../contract/contract.ts'
 import { otherPermits } from '../../contract/errors.ts'
 import { denialRetry } from '../shared/warning.ts'
@@ -17,7 +19,6 @@ import {
   type Range,
   rangeRequest,
   revisionOf,
-  type StoredKey,
   step,
   type Transaction,
   type TransactionAnswer,
@@ -86,20 +87,14 @@ export class EtcdLocks implements Locks, Elections {
   locks(options: CallOptions): Promise<readonly LockStatus[]> {
     return this.#client.calls.run(options, async (signal) => {
       const found = keysOf(await this.#client.send(METHODS.range, rangeRequest(below(this.#names.locks)), signal))
-      const byName = new Map<string, StoredKey[]>()
-      for (const stored of found) {
-        const name = this.#names.lockOf(stored.key)
-        byName.set(name, [...(byName.get(name) ?? []), stored])
-      }
+      const byName = groupBy(found, ({ key }) => this.#names.lockOf(key))
       const all = Array.from(byName, ([name, keys]) => lockStatus(name, lockState(this.#names.lock(name), keys)))
       return all.filter(({ holders, waiting }) => holders.length > 0 || waiting > 0)
     })
   }
 
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
-    return {
-      [Symbol.asyncIterator]: () => new EndableIterator(this.#client.calls, signal, (end) => this.#states(name, end)),
-    }
+    return endableStream(this.#client.calls, signal, (end) => this.#states(name, end))
   }
 
   async *#states(name: string, signal: AbortSignal): AsyncGenerator<LockStatus, void> {
@@ -134,7 +129,7 @@ export class EtcdLocks implements Locks, Elections {
           throw new TroupeError('LOCKED', `the lock '${attempt.name}' is held: try again later, or wait for it`)
         const previous = before.at(-1)?.at
         await this.#change(
-          [only(at), previous === undefined ? names.holders : only(previous)],
+          [rangeOfKey(at), previous === undefined ? names.holders : rangeOfKey(previous)],
           answer.revision,
           attempt,
         )
@@ -227,10 +222,6 @@ export class EtcdLocks implements Locks, Elections {
   async #commit(transaction: Transaction, signal: AbortSignal): Promise<TransactionAnswer> {
     return transactionAnswer(await this.#client.send(METHODS.transaction, transactionRequest(transaction), signal))
   }
-}
-
-function only(key: string): Range {
-  return { from: key, until: `${key}\0` }
 }
 
 function checkKind({ name, options }: Attempt, others: readonly Candidate[]): void {

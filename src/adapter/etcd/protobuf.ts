@@ -1,6 +1,7 @@
 /** Encodes and decodes Protocol Buffers without a schema: fields have numbers, and the caller knows their types. */
 
 import { malformed } from '../../base/binary/bytes.ts'
+import { appendTo } from '../../base/collection/lists.ts'
 import { bytesOfText, textOfBytes } from '../shared/value/binary-text.ts'
 
 /** The fields of a message, each with its number. Empty ones may be undefined. */
@@ -85,9 +86,7 @@ export class Fields {
     if (type === VARINT) this.#numbers.set(field, this.#varint())
     else if (type === LENGTH_DELIMITED) {
       const bytes = this.#take(Number(this.#varint()))
-      const known = this.#bytes.get(field)
-      if (known === undefined) this.#bytes.set(field, [bytes])
-      else known.push(bytes)
+      appendTo(this.#bytes, field, bytes)
     } else if (type === FIXED_64) this.#take(8)
     else if (type === FIXED_32) this.#take(4)
     else throw malformed(`a field of a Protocol Buffers message has the unknown type ${type}`)

@@ -1,6 +1,6 @@
 /** Describes an etcd cluster as Troupe describes its own. */
 
-import { isTroupeError, TroupeError } from '../../base/error.ts'
+import { ignoring, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { CallOptions, ClusterStatus } from '../../contract/contract.ts'
 import { METHODS, rangeRequest } from './api.ts'
@@ -72,10 +72,7 @@ function groupOf(status: Fields, names: ReadonlyMap<bigint, string>): ClusterSta
 }
 
 /** Some releases of etcd 3.5 and 3.6 tell their status, or also their members, only to root (etcd-io/etcd#21663). */
-function unlessForRoot(error: unknown): undefined {
-  if (isTroupeError(error, 'FORBIDDEN')) return undefined
-  throw error
-}
+const unlessForRoot = ignoring('FORBIDDEN')
 
 /**
  * The host and port of a member.

@@ -1,4 +1,4 @@
-import { EndableIterator } from '../../call/endable-iterator.ts'
+import { endableStream } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
 import { denialRetry } from '../shared/warning.ts'
@@ -21,12 +21,9 @@ export class EtcdWatches implements Watches {
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
     const start = startOf(options.from)
-    return {
-      [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#client.calls, options.signal, (signal) =>
-          this.#changes(map, range, start, { signal, onStanding: options.onStanding }),
-        ),
-    }
+    return endableStream(this.#client.calls, options.signal, (signal) =>
+      this.#changes(map, range, start, { signal, onStanding: options.onStanding }),
+    )
   }
 
   async *#changes(

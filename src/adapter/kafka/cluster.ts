@@ -4,6 +4,7 @@
 
 import { performance } from 'node:perf_hooks'
 import { Backoff } from '../../base/backoff.ts'
+import { groupBy } from '../../base/collection/lists.ts'
 import { RecentNames } from '../../base/collection/recent-names.ts'
 import { TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
@@ -310,12 +311,5 @@ export function byLeader<Item>(
   items: Iterable<Item>,
   placeOf: (item: Item) => Place,
 ): ReadonlyMap<Address | undefined, Item[]> {
-  const groups = new Map<Address | undefined, Item[]>()
-  for (const item of items) {
-    const leader = cluster.leaderOf(placeOf(item))
-    const led = groups.get(leader)
-    if (led === undefined) groups.set(leader, [item])
-    else led.push(item)
-  }
-  return groups
+  return groupBy(items, (item) => cluster.leaderOf(placeOf(item)))
 }

@@ -1,7 +1,7 @@
 /** Provides watches of maps in Redis, which keeps the latest changes of each map. */
 
 import { isInRange } from '../../base/key/key-order.ts'
-import { EndableIterator } from '../../call/endable-iterator.ts'
+import { endableStream } from '../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../contract/contract.ts'
 import { invalidCursor } from '../../contract/errors.ts'
 import { changesCompacted } from '../shared/errors.ts'
@@ -19,12 +19,7 @@ export class RedisWatches implements Watches {
   }
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
-    return {
-      [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#parts.link.calls, options.signal, (signal) =>
-          this.#changes(map, range, options, signal),
-        ),
-    }
+    return endableStream(this.#parts.link.calls, options.signal, (signal) => this.#changes(map, range, options, signal))
   }
 
   async *#changes(

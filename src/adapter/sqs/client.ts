@@ -2,7 +2,7 @@
 
 import { performance } from 'node:perf_hooks'
 import type { SQS } from '@aws-sdk/client-sqs'
-import { isTroupeError } from '../../base/error.ts'
+import { ignoring, isTroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import { type RetryPolicy, retry } from '../../call/retry.ts'
 import type { CallOptions } from '../../contract/contract.ts'
@@ -81,11 +81,7 @@ export class SqsClient {
    */
   async check(options: CallOptions): Promise<void> {
     const list: Request<unknown> = (sqs, end) => sqs.listQueues({ MaxResults: 1 }, end)
-    try {
-      await this.run({ timeout: ANSWER_MS, ...options }, (signal) => this.send(list, signal))
-    } catch (error) {
-      if (!isTroupeError(error, 'FORBIDDEN')) throw error
-    }
+    await this.run({ timeout: ANSWER_MS, ...options }, (signal) => this.send(list, signal)).catch(ignoring('FORBIDDEN'))
   }
 
   /** Sends a request until it is answered. The request must do no harm if SQS executes it twice. */

@@ -5,6 +5,7 @@
 
 import { badArgument, checkDuration, invalidArgument, refuseUnknownOptions } from '../../base/argument.ts'
 import { PARENT_HEADER, REQUEST_HEADER } from '../../base/binary/headers.ts'
+import { messageOf } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Effect, ExpiryOptions, OutgoingRecord, TransactionEffect } from '../../contract/contract.ts'
 import { checkKeyOf, checkValue } from '../data/key.ts'
@@ -218,9 +219,7 @@ function keepingTtl(earlier: Effect | Promise<Effect>, later: Effect | Promise<E
 }
 
 export function unstorable(cause: unknown): Error {
-  return new Error(
-    `the message is done, but its result cannot be stored: ${cause instanceof Error ? cause.message : String(cause)}`,
-  )
+  return new Error(`the message is done, but its result cannot be stored: ${messageOf(cause)}`)
 }
 
 function noFence(call: string): Error {

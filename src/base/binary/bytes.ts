@@ -1,6 +1,6 @@
 /** Numbers are little-endian. */
 
-import { TroupeError } from '../error.ts'
+import { isTroupeError, TroupeError } from '../error.ts'
 import { copyBytes } from './shared-memory.ts'
 import { copySpan, type Span } from './span.ts'
 
@@ -31,6 +31,16 @@ export function equalBytes(one: Uint8Array, other: Uint8Array): boolean {
   if (one.length !== other.length) return false
   for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false
   return true
+}
+
+/** Returns the result of `read`, or undefined if it meets malformed bytes. */
+export function unlessMalformed<Result>(read: () => Result): Result | undefined {
+  try {
+    return read()
+  } catch (error) {
+    if (isTroupeError(error, 'DATA_DAMAGED')) return undefined
+    throw error
+  }
 }
 
 export class ByteWriter {

@@ -1,5 +1,6 @@
 import { Cron } from 'croner'
 import { badArgument, nearestName } from '../argument.ts'
+import { messageOf } from '../error.ts'
 import { daysOf, isCalendar, neverFires, readCalendar } from './calendar.ts'
 import { civilOf } from './civil.ts'
 import { PlainCrons } from './plain-cron.ts'
@@ -135,7 +136,7 @@ function planFields(spec: string, timeZone: string, afterMicros: number, count: 
     const times = cron.nextRuns(count, isoText(afterMicros)).map((time) => time.getTime() * 1000)
     return times.filter(Number.isSafeInteger)
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     throw badArgument('cron', 'a valid cron expression', spec, { remedy: reason, cause })
   }
 }

@@ -1,5 +1,6 @@
 /** Compares sets of keys. Each set is a list of ranges that are in order, and do not overlap. */
 
+import { binarySearch } from '../collection/lists.ts'
 import { compareKeys } from './key-order.ts'
 
 /** The keys in [from, until). An empty `until` means the end of all keys. */
@@ -38,13 +39,7 @@ export function withoutRanges(ranges: readonly Range[], taken: readonly Range[])
 
 /** Finds the first range that ends after a key. */
 function firstAfter(ranges: readonly Range[], key: string): number {
-  let [low, high] = [0, ranges.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (isBelow(key, ranges[middle]?.until ?? '')) high = middle
-    else low = middle + 1
-  }
-  return low
+  return binarySearch(ranges.length, (at) => isBelow(key, ranges[at]?.until ?? ''))
 }
 
 function isBelow(key: string, until: string): boolean {

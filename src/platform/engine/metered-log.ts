@@ -3,14 +3,11 @@
 import type { GroupId } from '../../base/identity.ts'
 import type { Clock, Millis } from '../../base/time.ts'
 import type { LogDevice } from '../../native/engine/host/log-device.ts'
-import type { LogPosition } from '../../native/engine/protocol/core.ts'
+import { WrappedLog } from '../../native/engine/host/wrapped-log.ts'
 import type { RaftWrite } from '../../native/engine/protocol/raft/message.ts'
 import type { Meter, Meters } from '../../telemetry/metric/meters.ts'
 
-export class MeteredLog implements LogDevice {
-  readonly recovered: LogDevice['recovered']
-  readonly room: LogDevice['room']
-  readonly #log: LogDevice
+export class MeteredLog extends WrappedLog {
   readonly #clock: Clock
   readonly #entries: Meter
   readonly #bytes: Meter
@@ -20,9 +17,7 @@ export class MeteredLog implements LogDevice {
   #stagedAt: Millis | undefined
 
   constructor(log: LogDevice, meters: Meters, clock: Clock) {
-    this.#log = log
-    this.recovered = log.recovered
-    this.room = log.room
+    super(log)
     this.#clock = clock
     this.#entries = meters.fixed('troupe_log_entries_total')
     this.#bytes = meters.fixed('troupe_log_bytes_total')
@@ -30,11 +25,7 @@ export class MeteredLog implements LogDevice {
     this.#sync = meters.fixed('troupe_log_stage_duration_seconds', ['sync'])
   }
 
-  get isDirty(): boolean {
-    return this.#log.isDirty
-  }
-
-  stage(group: GroupId, write: RaftWrite): void {
+  override stage(group: GroupId, write: RaftWrite): void {
     this.#stagedAt ??= this.#clock.now()
     if (write.type === 'entries') {
       this.#entries.add(write.entries.length)
@@ -42,58 +33,22 @@ export class MeteredLog implements LogDevice {
       for (const { payload } of write.entries) bytes += payload.length
       this.#bytes.add(bytes)
     }
-    this.#log.stage(group, write)
+    super.stage(group, write)
   }
 
-  commit(done: (error: Error | undefined) => void): void {
+  override commit(done: (error: Error | undefined) => void): void {
     const stagedAt = this.#stagedAt
     // A commit without writes only marks how far the log is durable.
     if (stagedAt === undefined) {
-      this.#log.commit(done)
+      super.commit(done)
       return
     }
     this.#stagedAt = undefined
     const begun = this.#clock.now()
     this.#append.record(begun - stagedAt)
-    this.#log.commit((error) => {
+    super.commit((error) => {
       this.#sync.record(this.#clock.now() - begun)
       done(error)
     })
-  }
-
-  whenDurable(task: () => void): void {
-    this.#log.whenDurable(task)
-  }
-
-  entries(group: GroupId, range: Parameters<LogDevice['entries']>[1]): ReturnType<LogDevice['entries']> {
-    return this.#log.entries(group, range)
-  }
-
-  compact(group: GroupId, upTo: LogPosition): void {
-    this.#log.compact(group, upTo)
-  }
-
-  verify(group: GroupId, from: number, bytes: number): number {
-    return this.#log.verify(group, from, bytes)
-  }
-
-  stored(group: GroupId): ReturnType<LogDevice['stored']> {
-    return this.#log.stored(group)
-  }
-
-  chainAt(group: GroupId, index: number): number | undefined {
-    return this.#log.chainAt(group, index)
-  }
-
-  review(now: Millis): void {
-    this.#log.review?.(now)
-  }
-
-  groupsToCompact(wastedBytes?: number): readonly GroupId[] {
-    return this.#log.groupsToCompact(wastedBytes)
-  }
-
-  close(done?: () => void): void {
-    this.#log.close(done)
   }
 }

@@ -1,5 +1,6 @@
 /** Writes samples of metrics as text for Prometheus, in the format that the request asks for. */
 
+import { groupBy } from '../../base/collection/lists.ts'
 import { BUCKET_BOUNDS } from './buckets.ts'
 import type { Metric } from './catalogue.ts'
 import type { Sample } from './memory.ts'
@@ -44,12 +45,7 @@ function* write(
   format: Format,
   origin: Readonly<Record<string, string>>,
 ): Generator<string> {
-  const families = new Map<Metric, Sample[]>()
-  for (const sample of samples) {
-    const family = families.get(sample.metric)
-    if (family === undefined) families.set(sample.metric, [sample])
-    else family.push(sample)
-  }
+  const families = groupBy(samples, ({ metric }) => metric)
   const common = Object.entries(origin).map(([name, value]) => label(name, value))
   for (const [metric, family] of families) {
     yield head(metric, format)

@@ -1,5 +1,6 @@
 /** Carries the trace of a message in its headers. */
 
+import { NO_BYTES } from '../../base/binary/bytes.ts'
 import { decodeHeaders, encodeHeaders, HEADERS_LIMIT_BYTES, type Headers } from '../../base/binary/headers.ts'
 import type { Millis } from '../../base/time.ts'
 import { readTraceparent, type TraceContext, writeTraceparent } from '../span.ts'
@@ -23,8 +24,6 @@ const MOST_STEPS = 100
  * systems do not expect traces of days.
  */
 const LONGEST_MS: Millis = 15 * 60_000
-
-const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** Adds the trace in which a message is sent to its headers. A trace that the application has given stays as it is. */
 export function withTrace(headers: Headers, context: TraceContext, steps: number): Headers {

@@ -1,5 +1,6 @@
 /** Writes spans in the format of OTLP/HTTP with JSON (`/v1/traces`). */
 
+import { groupBy } from '../../base/collection/lists.ts'
 import { type Limits, limitedAttributes, type OtlpAttribute, otlpAttributes } from '../export/otlp-value.ts'
 import { type Resource, resourceOf } from '../export/resource.ts'
 import type { SpanKind, SpanRecord } from '../span.ts'
@@ -55,13 +56,7 @@ export function otlpTraces(
   own: Resource = {},
   limits: Limits = {},
 ): OtlpTraces {
-  const byProcess = new Map<string, SpanRecord[]>()
-  for (const span of spans) {
-    const process = JSON.stringify([span.service, span.instance])
-    const others = byProcess.get(process)
-    if (others === undefined) byProcess.set(process, [span])
-    else others.push(span)
-  }
+  const byProcess = groupBy(spans, ({ service, instance }) => JSON.stringify([service, instance]))
   return { resourceSpans: [...byProcess.values()].map((each) => resourceSpans(each, version, own, limits)) }
 }
 

@@ -1,5 +1,6 @@
 /** The form of a conformance case, and the checks that cases share. */
 
+import { gather } from '../../base/collection/lists.ts'
 import { type ErrorCode, TroupeError } from '../../base/error.ts'
 import type { Millis } from '../../base/time.ts'
 import type { Change, KeyRange, ScanOptions } from '../../contract/contract.ts'
@@ -120,12 +121,6 @@ export function rejection(call: Promise<unknown>): Promise<unknown> {
 
 export function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text)
-}
-
-export async function gather<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const gathered: Item[] = []
-  for await (const item of items) gathered.push(item)
-  return gathered
 }
 
 export async function scanKeys(

@@ -1,5 +1,6 @@
 /** Conformance cases of keys that expire by themselves, and of operations that read and change a key in one step. */
 
+import { gather } from '../../base/collection/lists.ts'
 import type { Millis } from '../../base/time.ts'
 import { standing } from '../../call/standing.ts'
 import type { CountOptions } from '../../contract/contract.ts'
@@ -14,7 +15,6 @@ import {
   checkEqual,
   checkRejects,
   FORWARD,
-  gather,
   relaxed,
   scanKeys,
   take,

@@ -1,5 +1,6 @@
 /** Conformance cases of maps and registers: single keys, conditions, scans, and how calls end. */
 
+import { gather } from '../../base/collection/lists.ts'
 import type { KeyRange, StoredValue } from '../../contract/contract.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
 import type { CompleteDriver } from '../../contract/middleware/complete.ts'
@@ -13,7 +14,6 @@ import {
   checkEqual,
   checkRejects,
   FORWARD,
-  gather,
   named,
   rejection,
   scanKeys,

@@ -1,7 +1,8 @@
 /** Conformance cases of queues: flows, and waiting for results. */
 
+import { gather } from '../../base/collection/lists.ts'
 import type { Delivery, EndOfChild, IfDead, InspectedMessage, OutgoingFlow } from '../../contract/contract.ts'
-import { bytes, type Case, check, checkEqual, checkRejects, gather, relaxed } from './case.ts'
+import { bytes, type Case, check, checkEqual, checkRejects, relaxed } from './case.ts'
 import { commit, eventually, MESSAGE, only, QueueScene, queueCases, texts } from './scene.ts'
 
 /** Describes a flow in the scene's queue. Its children are in another queue, and so in other shards. */

@@ -1,6 +1,8 @@
 /** A partition of the memory driver: one log of records, whose offsets begin at 0. */
 
+import { required } from '../../base/assert.ts'
 import { encodeHeaders } from '../../base/binary/headers.ts'
+import { binarySearch } from '../../base/collection/lists.ts'
 import type { WallMillis } from '../../base/time.ts'
 import type { OutgoingRecord, PartitionStatus, Position, ReadRecord, TopicRules } from '../../contract/contract.ts'
 import { checkOffset } from '../../contract/convention/topic.ts'
@@ -140,15 +142,7 @@ export class MemoryPartition {
   }
 
   #position(isThere: (record: ReadRecord) => boolean): number {
-    let low = 0
-    let high = this.#records.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      const record = this.#records[middle]
-      if (record !== undefined && isThere(record)) high = middle
-      else low = middle + 1
-    }
-    return low
+    return binarySearch(this.#records.length, (at) => isThere(required(this.#records[at], 'a record')))
   }
 }
 

@@ -38,6 +38,7 @@ import {
   checkUnused,
   closed,
   deadLetter,
+  queueFull,
   removedMessage,
 } from '../../contract/errors.ts'
 import { DEFAULT_QUEUE_RULES } from '../../contract/model/rules.ts'
@@ -114,7 +115,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       // The caller's rules decide whether it waits for room. A caller without rules uses those that the queue had at
       // first.
       overflow ??= (name.rules ?? queue.rules).overflow
-      if (overflow !== 'block') throw full(name.name)
+      if (overflow !== 'block') throw queueFull(name.name)
       const late = 'the queue stayed full until the timeout, and nothing was sent: try again later, or add workers'
       await this.#until((wake) => queue.waiters.add('room', wake), { end, late, options })
     }
@@ -128,10 +129,10 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       // Apply the rules of all queues first: they decide how much room each has.
       for (const child of children) this.#queue(child.queue)
       for (const child of children)
-        if (!this.#queue(child.queue).hasRoomFor(child.message)) throw full(child.queue.name)
+        if (!this.#queue(child.queue).hasRoomFor(child.message)) throw queueFull(child.queue.name)
       const known = parent.flows.find(name)
       if (known !== undefined) return known
-      if (!parent.hasRoom) throw full(queue.name)
+      if (!parent.hasRoom) throw queueFull(queue.name)
       const flow = parent.beginFlow(name, children.length)
       const beside = parent.shardOf({ ...message, key: message.key || name })
       const sent = this.#holdingNews(() => {
@@ -303,7 +304,7 @@ export class MemoryQueues implements QueueFacet, EffectPort {
         if (message === undefined || message.diedWall !== letter.diedAt) continue
         if (to !== undefined) {
           if (message.payload.length > VALUE_LIMIT_BYTES || message.flow !== undefined) continue
-          if (this.#queue(to).send(movedMessage(letter)) === undefined) throw full(to.name)
+          if (this.#queue(to).send(movedMessage(letter)) === undefined) throw queueFull(to.name)
         }
         this.#named(name).remove(message.number)
         count++
@@ -365,7 +366,8 @@ export class MemoryQueues implements QueueFacet, EffectPort {
     for (const effect of effects) {
       if (effect.type === 'set' || effect.type === 'delete')
         keyValue.checkRevision(effect.map, effect.key, effect.ifRevision)
-      if (effect.type === 'send' && !this.#queue(effect.queue).hasRoomFor(effect.message)) throw full(effect.queue.name)
+      if (effect.type === 'send' && !this.#queue(effect.queue).hasRoomFor(effect.message))
+        throw queueFull(effect.queue.name)
       if (effect.type === 'publish') topic.define(effect.topic)
       if (effect.type === 'arrive') checkChildResult(effect.value)
     }
@@ -482,8 +484,4 @@ export class MemoryQueues implements QueueFacet, EffectPort {
       signal?.addEventListener('abort', aborted, { once: true })
     })
   }
-}
-
-function full(queue: string): TroupeError {
-  return new TroupeError('FULL', `the queue '${queue}' has reached its limit: send more slowly, or add workers`)
 }

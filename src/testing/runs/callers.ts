@@ -1,10 +1,10 @@
 /** The callers of random workflows: they start, signal, update, cancel, kill and fork runs. */
 
 import type { RunEvent } from '../../api/workflow/definition/handle.ts'
-import type { Random } from '../../base/random.ts'
+import { pick, type Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { codeOf, type Message } from './ledger.ts'
-import { type Plan, pick } from './plan.ts'
+import type { Plan } from './plan.ts'
 import type { Address, World } from './world.ts'
 
 const ACTS = ['a', 'a', 'b', 'x', 'both', 'both', 'good', 'good', 'bad', 'fork', 'fork'] as const

@@ -1,7 +1,6 @@
 /** Draws the code of random workflows, as trees that `interpreter.ts` runs. */
 
-import { required } from '../../base/assert.ts'
-import type { Random } from '../../base/random.ts'
+import { pick, type Random } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 
 /** `timed` has a `timeout`, and no program executes `unlisted`. */
@@ -61,10 +60,6 @@ const LEAVES = ['step', 'step', 'step', 'step', 'sleep', 'sleep', 'signal', 'rac
 const BRANCHES = ['all', 'scope', 'shield', 'child', 'child', 'detach'] as const
 const SORTS = ['streams', 'stumbles', 'persists', 'fails', 'overruns', 'conflicts'] as const
 const DEEPEST = 2
-
-export function pick<const Value>(random: Random, values: readonly Value[]): Value {
-  return required(values[random.below(values.length)], 'a value to pick')
-}
 
 export class Plans {
   readonly all: Map<number, Plan> = new Map()

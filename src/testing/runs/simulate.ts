@@ -1,5 +1,6 @@
 /** The workload `runs`: random workflows under the faults of their programs. It needs no cluster, so a seed is cheap. */
 
+import { gather } from '../../base/collection/lists.ts'
 import { SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { MacrotaskTurn } from '../simulation/cluster/cluster.ts'
@@ -48,7 +49,7 @@ export async function simulateRuns(seed: number, options: RunsOptions = {}): Pro
 
 async function play(world: World, callers: Callers, isCrowd: boolean): Promise<void> {
   const { ledger, client, queue } = world
-  const unended = () => all(client.workflows.list({ state: UNENDED }))
+  const unended = () => gather(client.workflows.list({ state: UNENDED }))
   world.join()
   if (isCrowd) await callers.crowd()
   else await Promise.all([world.strike(FAULTY_MS), ...Array.from({ length: RUNS }, (_, at) => callers.follow(at))])
@@ -66,16 +67,10 @@ async function audit(world: World): Promise<Audit> {
   const runs = new Map<string, StoredRun>()
   for await (const run of client.workflows.list()) {
     const handle = world.handleOf(run)
-    const [status, events, stream] = await Promise.all([handle.status(), handle.history(), all(handle.stream())])
+    const [status, events, stream] = await Promise.all([handle.status(), handle.history(), gather(handle.stream())])
     if (status !== undefined) runs.set(run.id, { status, events, stream })
   }
-  const effects = new Map((await all(client.map(EFFECTS).scan())).map(({ key, value }) => [key, value]))
-  const dead = await Promise.all(Object.values(workflows).map(({ queue }) => all(client.queue(queue).deadLetters())))
+  const effects = new Map((await gather(client.map(EFFECTS).scan())).map(({ key, value }) => [key, value]))
+  const dead = await Promise.all(Object.values(workflows).map(({ queue }) => gather(client.queue(queue).deadLetters())))
   return { runs, effects, dead: new Set(dead.flat().map(({ key }) => key)) }
-}
-
-async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const found: Item[] = []
-  for await (const item of items) found.push(item)
-  return found
 }

@@ -6,7 +6,7 @@ import type { RunHandle } from '../../api/workflow/definition/handle.ts'
 import type { WorkflowDefinition } from '../../api/workflow/definition/workflow.ts'
 import { planCron } from '../../base/calendar/cron.ts'
 import { TroupeError } from '../../base/error.ts'
-import type { SeededRandom } from '../../base/random.ts'
+import { pick, type SeededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/time.ts'
 import { pause } from '../../call/pause.ts'
 import { UNKNOWABLE_OPERATION } from '../../contract/convention/known-outcome.ts'
@@ -18,7 +18,7 @@ import { Trace } from '../simulation/world/trace.ts'
 import { MortalProgram, replacing } from '../workflow/program.ts'
 import { type CodePorts, EFFECTS, Interpreter } from './interpreter.ts'
 import { Ledger } from './ledger.ts'
-import { type Part, Plans, pick, type WorkflowName } from './plan.ts'
+import { type Part, Plans, type WorkflowName } from './plan.ts'
 
 /** The faults that strike at one moment. `slow` and `lost` concern all commits. */
 const STRIKES = ['kill', 'stop', 'join', 'outage', 'deploy'] as const

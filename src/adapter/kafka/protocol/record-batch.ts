@@ -3,7 +3,7 @@
 import { Reader, readRecord } from '@platformatic/kafka'
 import { malformed } from '../../../base/binary/bytes.ts'
 import { crc32c } from '../../../base/binary/crc.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import type { WallMillis } from '../../../base/time.ts'
 import { textOfBytes } from '../../shared/value/binary-text.ts'
 import { type Decompressors, decompress } from './compression.ts'
@@ -251,7 +251,7 @@ function readRecords(batch: BatchHead, decompressors: Decompressors): readonly F
     return recordsIn(batch, decompress(batch.codec, batch.content, decompressors))
   } catch (cause) {
     if (isTroupeError(cause, 'UNSUPPORTED')) throw cause
-    const said = cause instanceof Error ? cause.message : String(cause)
+    const said = messageOf(cause)
     const message = `the records at the offsets ${batch.base} to ${batch.last} are damaged (${said}): send them again, and read on from offset ${batch.last + 1n}`
     throw new TroupeError('DATA_DAMAGED', message, { cause })
   }

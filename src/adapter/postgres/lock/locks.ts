@@ -3,9 +3,10 @@
  */
 
 import { performance } from 'node:perf_hooks'
+import { groupBy } from '../../../base/collection/lists.ts'
 import { isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { EndableIterator } from '../../../call/endable-iterator.ts'
+import { endableStream } from '../../../call/endable-iterator.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { AcquireOptions, CallOptions, Elections, Hold, LockStatus, Locks } from '../../../contract/contract.ts'
 import { otherPermits } from '../../../contract/errors.ts'
@@ -85,21 +86,12 @@ export class PostgresLocks implements Locks, Elections {
 
   async locks(options: CallOptions): Promise<readonly LockStatus[]> {
     const candidates = await this.#database.query<Candidate>(options, STATUS, [null])
-    const byName = new Map<string, Candidate[]>()
-    for (const candidate of candidates) {
-      const name = textOf(candidate.name)
-      const known = byName.get(name)
-      if (known === undefined) byName.set(name, [candidate])
-      else known.push(candidate)
-    }
+    const byName = groupBy(candidates, ({ name }) => textOf(name))
     return Array.from(byName, ([name, all]) => statusOf(name, all))
   }
 
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
-    return {
-      [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#database.calls, signal, (end) => this.#observe(name, end)),
-    }
+    return endableStream(this.#database.calls, signal, (end) => this.#observe(name, end))
   }
 
   async *#observe(name: string, signal: AbortSignal): AsyncGenerator<LockStatus, void> {

@@ -1,6 +1,6 @@
 /** Provides watches of maps in PostgreSQL. They read the table of changes, which keeps the changes for a while. */
 
-import { EndableIterator } from '../../../call/endable-iterator.ts'
+import { endableStream } from '../../../call/endable-iterator.ts'
 import type { Change, KeyRange, Watches, WatchOptions } from '../../../contract/contract.ts'
 import { invalidCursor } from '../../../contract/errors.ts'
 import { changesCompacted } from '../../shared/errors.ts'
@@ -34,12 +34,9 @@ export class PostgresWatches implements Watches {
   }
 
   watch(map: string, range: KeyRange, options: WatchOptions): AsyncIterable<Change> {
-    return {
-      [Symbol.asyncIterator]: () =>
-        new EndableIterator(this.#parts.database.calls, options.signal, (signal) =>
-          this.#changes(map, range, options, signal),
-        ),
-    }
+    return endableStream(this.#parts.database.calls, options.signal, (signal) =>
+      this.#changes(map, range, options, signal),
+    )
   }
 
   async *#changes(

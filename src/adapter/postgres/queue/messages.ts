@@ -13,7 +13,7 @@ import type {
   RedriveFilter,
 } from '../../../contract/contract.ts'
 import { doneMessage, messageId, readMessageId } from '../../../contract/convention/message.ts'
-import { movedBeyondTtl } from '../../../contract/errors.ts'
+import { movedBeyondTtl, queueFull } from '../../../contract/errors.ts'
 import { PostgresBatches } from '../connection/batches.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesArray, bytesOf, numbersArray, textOf } from '../connection/encoding.ts'
@@ -21,7 +21,6 @@ import { topicOf } from '../connection/notifier.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { serverTime } from '../part/server-time.ts'
 import { NEVER } from '../schema/flow-outcomes.ts'
-import { full } from '../write/sending.ts'
 
 const PAGE = 100
 /** The number of shards that ids of messages name: ids are unique in the whole database, so one is enough. */
@@ -180,7 +179,7 @@ export class PostgresMessages implements Messages {
     const values = [queue, numbersArray(ids), numbersArray(times), to?.name ?? null]
     const count = await this.#count(queue, call, FORGET, values)
     if (to === undefined) return count
-    if (count < 0) throw full(to.name)
+    if (count < 0) throw queueFull(to.name)
     this.#notify(to.name)
     return count
   }

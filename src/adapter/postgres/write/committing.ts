@@ -4,7 +4,7 @@ import type { Millis } from '../../../base/time.ts'
 import { orAborted } from '../../../call/pause.ts'
 import type { CallOptions, Effect } from '../../../contract/contract.ts'
 import { parentOf } from '../../../contract/convention/flow.ts'
-import { changedRange, checkChildResult, staleDelivery, wrongRevision } from '../../../contract/errors.ts'
+import { changedRange, checkChildResult, queueFull, staleDelivery, wrongRevision } from '../../../contract/errors.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { causeOf } from '../connection/failure.ts'
 import { topicOf } from '../connection/notifier.ts'
@@ -12,7 +12,7 @@ import { claimsIds, rowsOf } from '../part/busy-rows.ts'
 import type { PostgresParts } from '../part/parts.ts'
 import { topicRefusalOf } from '../part/topic-rules.ts'
 import { effectsPassLine, effectValues, type PreparedEffects, parametersAfter, prepareEffects } from './effects.ts'
-import { full, wholeOf } from './sending.ts'
+import { wholeOf } from './sending.ts'
 import { type Lease, surely } from './settling.ts'
 import type { PostgresWrites } from './writes.ts'
 
@@ -92,5 +92,5 @@ export function refusalOf(error: unknown, id: string): unknown {
   if (code === 'TFNCD') return staleDelivery(id)
   if (code === 'TCONF') return wrongRevision(BigInt(detail), BigInt(message))
   if (code === 'TRANG') return changedRange(message)
-  return code === 'TFULL' ? full(message) : topicRefusalOf(error)
+  return code === 'TFULL' ? queueFull(message) : topicRefusalOf(error)
 }

@@ -8,7 +8,7 @@ import { TroupeError } from '../../../base/error.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis } from '../../../base/time.ts'
 import type { CallOptions, Fence, NamedQueue, OutgoingMessage, Receipt, Sent } from '../../../contract/contract.ts'
 import { messageId } from '../../../contract/convention/message.ts'
-import { fenced } from '../../../contract/errors.ts'
+import { fenced, queueFull } from '../../../contract/errors.ts'
 import { PostgresBatches, type StatementRules } from '../connection/batches.ts'
 import type { Statement, Values } from '../connection/database.ts'
 import { bytesArray, bytesOf, numbersArray, type StoredValues } from '../connection/encoding.ts'
@@ -82,7 +82,7 @@ export class Sending {
       const answer = await this.#batches.add(queue.name, { message: stored, fence }, { ...call, timeout: left })
       if (answer.id !== null) return sentAs(answer, this.#parts.database.receipt)
       // Wait for room if the caller's rules say so. Without rules, those of the queue decide.
-      if ((queue.rules?.overflow ?? answer.overflow) !== 'block') throw full(queue.name)
+      if ((queue.rules?.overflow ?? answer.overflow) !== 'block') throw queueFull(queue.name)
       // Begin no attempt shortly before the timeout: its outcome would be unknown, although the queue was only full.
       const lastAttemptAt = end - Math.min(LAST_ATTEMPT_MS, timeout / 3)
       await this.#room(queue.name, { ...call, timeout: end - performance.now() }, lastAttemptAt)
@@ -101,7 +101,7 @@ export class Sending {
       return answers
     })
     if (answer === undefined && fence !== undefined) throw fenced(fence)
-    if (answer === undefined || answer.id === null) throw full(queue.name)
+    if (answer === undefined || answer.id === null) throw queueFull(queue.name)
     return sentAs(answer, this.#parts.database.receipt)
   }
 
@@ -212,8 +212,4 @@ export function storable<Message extends Pick<OutgoingMessage, 'payload'>>(
     )
   }
   return payload === message.payload ? message : { ...message, payload }
-}
-
-export function full(queue: string): TroupeError {
-  return new TroupeError('FULL', `the queue '${queue}' has reached its limit: send more slowly, or add workers`)
 }

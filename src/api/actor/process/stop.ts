@@ -1,5 +1,6 @@
 /** Stops all actors of a program at its shutdown. */
 
+import { groupBy } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 import { waitAtMost } from '../../data/waiting.ts'
 import { ENVELOPE, Envelope } from './envelope.ts'
@@ -40,13 +41,7 @@ async function stopAll(program: Program, orderEnd: Millis): Promise<void> {
 }
 
 function byType(processes: Iterable<Process>): Process[][] {
-  const types = new Map<string, Process[]>()
-  for (const process of processes) {
-    const others = types.get(process.type)
-    if (others === undefined) types.set(process.type, [process])
-    else others.push(process)
-  }
-  return [...types.values()]
+  return [...groupBy(processes, ({ type }) => type).values()]
 }
 
 function stop(process: Process): Promise<unknown> {

@@ -1,6 +1,7 @@
 /** The types of values that can be changed on several nodes at once, because their changes can be merged (CRDTs). */
 
 import { badArgument, checkInteger } from '../../../base/argument.ts'
+import { appendTo } from '../../../base/collection/lists.ts'
 import type { EventualItem, EventualStep } from '../../../contract/contract.ts'
 import { KIND } from '../../../contract/model/eventual/item.ts'
 import { isWellFormed, malformedText } from '../key.ts'
@@ -231,9 +232,7 @@ export function mapOf<Value, Draft>(type: Crdt<Value, Draft>): Crdt<ReadonlyMap<
       for (const item of itemsBelow({ items, path, codec })) {
         const name = nameBelow(path, item)
         if (name === undefined) continue
-        const known = parts.get(name)
-        if (known === undefined) parts.set(name, [item])
-        else known.push(item)
+        appendTo(parts, name, item)
       }
       const names = [...parts].sort(([a], [b]) => (a < b ? -1 : 1))
       return new Map(names.map(([name, part]) => [name, type.read({ items: part, path: below(path, name), codec })]))

@@ -3,7 +3,8 @@
  * and placement of each map with keys. See docs/decisions/0065-the-data-is-the-catalogue.md.
  */
 
-import { type ErrorCode, isTroupeError } from '../../../base/error.ts'
+import { unlessMalformed } from '../../../base/binary/bytes.ts'
+import type { ErrorCode } from '../../../base/error.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { placeOf } from '../name.ts'
@@ -61,11 +62,7 @@ export async function readTopic<Value = readonly KnownMap[]>(
   const prefix = entryKey(topic, '')
   const found = new Map<string, Value>()
   for await (const entry of catalogueOf<Value>(opener).scan({ ...options, prefix })) {
-    try {
-      found.set(entry.key.slice(prefix.length), entry.value)
-    } catch (error) {
-      if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-    }
+    unlessMalformed(() => found.set(entry.key.slice(prefix.length), entry.value))
   }
   return found
 }

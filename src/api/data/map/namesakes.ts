@@ -1,5 +1,6 @@
 /** Namesakes are maps with the same short name and different keys. Mostly a changed definition has made them. */
 
+import { groupBy } from '../../../base/collection/lists.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import {
   type Converting,
@@ -24,9 +25,7 @@ export interface NameProblem {
 }
 
 export function byShortName<Named extends MapIdentity>(maps: readonly Named[]): ReadonlyMap<string, readonly Named[]> {
-  const groups = new Map<string, readonly Named[]>()
-  for (const map of maps) groups.set(shortName(map.name), [...(groups.get(shortName(map.name)) ?? []), map])
-  return groups
+  return groupBy(maps, ({ name }) => shortName(name))
 }
 
 /**

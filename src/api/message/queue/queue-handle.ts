@@ -13,7 +13,7 @@ import {
   refuseUnknownOptions,
 } from '../../../base/argument.ts'
 import { REQUEST_HEADER, withoutOrigin } from '../../../base/binary/headers.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../../base/error.ts'
 import { PAYLOAD_LIMIT_BYTES } from '../../../base/limit.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type WallMillis } from '../../../base/time.ts'
 import type { Encoder } from '../../../base/value/codec.ts'
@@ -191,7 +191,7 @@ export class QueueHandle<Value, Input, Result = unknown> implements TroupeQueue<
       // caller would send the message again.
       if (isTroupeError(error, 'DEAD_LETTER', 'NOT_FOUND', 'VALIDATION'))
         throw new TroupeError(error.code, error.message, { details: error.details, cause: error, outcome: 'unknown' })
-      const why = error instanceof Error ? error.message : String(error)
+      const why = messageOf(error)
       throw new TroupeError(
         'OUTCOME_UNKNOWN',
         `message ${id} was sent, but its result is not known yet (${why}): call queue.result('${id}')`,

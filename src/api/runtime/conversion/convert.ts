@@ -4,7 +4,7 @@
  */
 
 import { badArgument, checkFlag, checkFunction, defined, invalidArgument } from '../../../base/argument.ts'
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ignoring, isTroupeError, TroupeError } from '../../../base/error.ts'
 import type { CallOptions, MapMark, Revision, TransactionEffect } from '../../../contract/contract.ts'
 import { CATALOGUE } from '../../../contract/convention/catalogue.ts'
 import { CALL_OPTIONS, callOf, checkCall } from '../../data/call.ts'
@@ -313,9 +313,7 @@ function takenOver(): TroupeError {
 }
 
 /** A cluster that cannot take a mark has not taken the earlier one either. */
-function ignoreUnmarked(error: unknown): void {
-  if (!isTroupeError(error, 'TOO_LARGE', 'UNSUPPORTED')) throw error
-}
+const ignoreUnmarked = ignoring('TOO_LARGE', 'UNSUPPORTED')
 
 function checkCancellable(entry: Converting): void {
   const { phase, to, wasEmpty } = entry

@@ -4,7 +4,7 @@
  * the kind of value (a dot kernel, as in Almeida, Shoker and Baquero 2018).
  */
 
-import { type ByteReader, type ByteWriter, malformed } from '../../../base/binary/bytes.ts'
+import { type ByteReader, type ByteWriter, malformed, NO_BYTES } from '../../../base/binary/bytes.ts'
 import { hashNumber } from '../../../base/binary/hash.ts'
 import { type Dot, readDot, writeDot } from '../../../base/causality/dot.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
@@ -55,8 +55,6 @@ export interface EventualItem extends Dot {
   /** The numbers of a counter; undefined for other items. */
   readonly count: EventualCount | undefined
 }
-
-export const NO_BYTES: Uint8Array = new Uint8Array(0)
 
 /** Joins two versions of one item. */
 export function joinItems(one: EventualItem, other: EventualItem): EventualItem {

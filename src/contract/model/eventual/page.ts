@@ -1,9 +1,10 @@
 /** The answers of a replica to reads and scans of an eventually consistent map. */
 
+import { NO_BYTES } from '../../../base/binary/bytes.ts'
 import type { Stamp } from '../../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
-import { type EventualItem, isDeadline, KIND, NO_BYTES } from './item.ts'
+import { type EventualItem, isDeadline, KIND } from './item.ts'
 
 export interface Selection {
   readonly map: string

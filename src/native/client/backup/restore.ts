@@ -1,6 +1,6 @@
 /** Restores a backup into a cluster without data. */
 
-import { isTroupeError, TroupeError } from '../../../base/error.ts'
+import { ignoring, TroupeError } from '../../../base/error.ts'
 import { allEnded } from '../../../call/steps.ts'
 import type { CallOptions } from '../../../contract/contract.ts'
 import type { CommandReply } from '../../format/command/command.ts'
@@ -187,9 +187,7 @@ function expectOwn({ status }: CommandReply): void {
 }
 
 /** A conversion in this cluster has given the map a later mark, which counts. */
-function ignoreLater(error: unknown): void {
-  if (!isTroupeError(error, 'FENCED')) throw error
-}
+const ignoreLater = ignoring('FENCED')
 
 /** Whether the shard serves the data of this backup. */
 function isLoaded({ status }: CommandReply): boolean {

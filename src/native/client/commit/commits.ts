@@ -1,5 +1,6 @@
 /** Commits transactions over several shards in two phases: see `INTENT_COMMAND`. */
 
+import { appendTo } from '../../../base/collection/lists.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { Millis } from '../../../base/time.ts'
@@ -141,9 +142,7 @@ export class Commits {
     if (!isHomeAsked) parts.delete(home)
     for (const { shard, part } of messages) {
       if (shard === home) continue
-      const others = parts.get(shard) ?? []
-      others.push(part)
-      parts.set(shard, others)
+      appendTo(parts, shard, part)
     }
     return parts
   }

@@ -1,5 +1,6 @@
 /** Finds the shards of the keys of a transaction, and encodes its effects on keys. */
 
+import { appendTo } from '../../../base/collection/lists.ts'
 import { storedKey } from '../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../base/key/ranged-name.ts'
 import type { Effect, Expectation, Place, RangeExpectation, Written } from '../../../contract/contract.ts'
@@ -38,9 +39,7 @@ export function partsByShard<Keyed extends Place>(
   const shards = new Map<number, Part[]>()
   for (const keyed of keys) {
     const shard = router.shardOf(keyed.map, keyed.key)
-    const parts = shards.get(shard) ?? []
-    parts.push(partOf(keyed))
-    shards.set(shard, parts)
+    appendTo(shards, shard, partOf(keyed))
   }
   return shards
 }

@@ -1,5 +1,6 @@
 /** Divides the ranges that a transaction has scanned among the shards that can have keys of them. */
 
+import { appendTo } from '../../../base/collection/lists.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { rangeInSlot, SLOTS, storedKey } from '../../../base/key/hash-range.ts'
 import { boundsOf } from '../../../base/key/key-interval.ts'
@@ -39,9 +40,11 @@ export function withRangeParts(
       digests.set(shard, digest)
     }
     for (const [shard, ranges] of rangesByShard(router, map, { from, until })) {
-      const own = parts.get(shard) ?? []
-      own.push(rangePart({ map, ranges, isExclusive: false, digest: digests.get(shard) ?? new RangeDigest() }))
-      parts.set(shard, own)
+      appendTo(
+        parts,
+        shard,
+        rangePart({ map, ranges, isExclusive: false, digest: digests.get(shard) ?? new RangeDigest() }),
+      )
     }
   }
   return parts
@@ -63,9 +66,7 @@ export function rangesByShard(router: Router, map: string, range: KeyRange): Rea
   const stored = isHashRanged(map) ? Array.from({ length: SLOTS }, (_, slot) => rangeInSlot(slot, range)) : [range]
   const shards = new Map<number, KeyRange[]>()
   for (const part of stored.flatMap((each) => partsOf(router.routes.ranges, { map, ...each }))) {
-    const ranges = shards.get(part.shard) ?? []
-    ranges.push(boundsOf(map, part))
-    shards.set(part.shard, ranges)
+    appendTo(shards, part.shard, boundsOf(map, part))
   }
   return shards
 }

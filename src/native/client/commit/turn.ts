@@ -1,5 +1,6 @@
 /** Gets a transaction its turn in the shards of its keys: see docs/decisions/0089-transactions-take-turns.md. */
 
+import { appendTo } from '../../../base/collection/lists.ts'
 import { randomId } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { CallOptions, Turn } from '../../../contract/contract.ts'
@@ -145,9 +146,7 @@ export class NativeTurn implements Turn {
       const { shard } = hold
       const part = this.#add(hold)
       if (part === undefined) continue
-      const parts = shards.get(shard) ?? []
-      parts.push(part)
-      shards.set(shard, parts)
+      appendTo(shards, shard, part)
     }
     return Array.from(shards, ([shard, parts]) => ({
       id: randomId(router.random),

@@ -8,7 +8,7 @@ import { isRanged } from '../../../base/key/ranged-name.ts'
 import { DEFAULT_TIMEOUT_MS, type Millis, type Scheduler } from '../../../base/time.ts'
 import { JoinedSignal } from '../../../call/aborts.ts'
 import { atDeadline, timeLeft } from '../../../call/deadlines.ts'
-import { EndableIterator } from '../../../call/endable-iterator.ts'
+import { endableStream } from '../../../call/endable-iterator.ts'
 import { pause } from '../../../call/pause.ts'
 import { standing } from '../../../call/standing.ts'
 import type {
@@ -137,7 +137,7 @@ export class NativeLeases implements LeaseFacet {
   observe(name: string, { signal }: { readonly signal?: AbortSignal }): AsyncIterable<LockStatus> {
     const follow = (source: AbortSignal | undefined): JoinedSignal => new JoinedSignal([source])
     const states = (end: AbortSignal): AsyncGenerator<LockStatus> => this.#states(name, { ...ENDLESS, signal: end })
-    return { [Symbol.asyncIterator]: () => new EndableIterator({ follow }, signal, states) }
+    return endableStream({ follow }, signal, states)
   }
 
   async verify(name: string, token: bigint, options: CallOptions): Promise<boolean> {

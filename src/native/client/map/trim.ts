@@ -1,5 +1,6 @@
 /** Drops the least recently used keys of a map that exceeds its limit, from all its shards together. */
 
+import { appendTo } from '../../../base/collection/lists.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import type { CallOptions, MapLimit } from '../../../contract/contract.ts'
 import {
@@ -59,9 +60,7 @@ export async function use(router: Router, map: string, keys: readonly string[], 
     const byShard = new Map<number, string[]>()
     for (const key of keys) {
       const shard = router.shardOf(map, key)
-      const used = byShard.get(shard) ?? []
-      used.push(key)
-      byShard.set(shard, used)
+      appendTo(byShard, shard, key)
     }
     const tell = ([shard, used]: readonly [number, string[]]): Promise<Uint8Array> =>
       router.ask(ASK, shard, options, (writer) =>

@@ -3,6 +3,7 @@
 import { badArgument, checkInteger } from '../../../base/argument.ts'
 import { required } from '../../../base/assert.ts'
 import { ByteWriter } from '../../../base/binary/bytes.ts'
+import { appendTo } from '../../../base/collection/lists.ts'
 import { SLOT_BYTES, storedKey } from '../../../base/key/hash-range.ts'
 import { writeInterval } from '../../../base/key/key-interval.ts'
 import { isHashRanged, isRanged } from '../../../base/key/ranged-name.ts'
@@ -15,7 +16,7 @@ import { intervalsOf } from '../../format/sharding/ranges.ts'
 import { scanSlots } from '../map/hash-ranges.ts'
 import { despiteMoves } from '../map/ranged.ts'
 import { type Pages, scan } from '../map/scan.ts'
-import { addTo, itemsOf, type Listing, type MigrationShards } from './shards.ts'
+import { itemsOf, type Listing, type MigrationShards } from './shards.ts'
 
 const MOST_FOUND = 1000
 /** The number of keys from which on `keys` yields a page. */
@@ -68,7 +69,7 @@ export async function findKeys(
   const found = new Map<Place, GetReply>()
   await despiteMoves(router, options, () => {
     const byShard = new Map<number, Place[]>()
-    for (const place of places) if (!found.has(place)) addTo(byShard, router.shardOf(place.map, keyIn(place)), place)
+    for (const place of places) if (!found.has(place)) appendTo(byShard, router.shardOf(place.map, keyIn(place)), place)
     return allEnded(Array.from(byShard, ([shard, own]) => findIn(shards, { shard, places: own, found }, options)))
   })
   return places.map((place) => {

@@ -3,6 +3,7 @@
 import { ByteWriter } from '../../../base/binary/bytes.ts'
 import { PARENT_HEADER } from '../../../base/binary/headers.ts'
 import { CronTimes } from '../../../base/calendar/cron.ts'
+import { appendTo } from '../../../base/collection/lists.ts'
 import { TroupeError } from '../../../base/error.ts'
 import { isRanged } from '../../../base/key/ranged-name.ts'
 import { randomId } from '../../../base/random.ts'
@@ -53,7 +54,7 @@ import {
   schedulePart,
   windowPart,
 } from './parts.ts'
-import { addTo, type MigrationShards } from './shards.ts'
+import type { MigrationShards } from './shards.ts'
 
 /** The length at which a command ends. A longer one would hold up its shard. */
 const COMMAND_BYTES = 256 * 1024
@@ -173,7 +174,7 @@ export class Load {
   #key(item: MovedKey): void {
     if (item.revision > this.#floor) this.#floor = item.revision
     if (isRanged(item.map)) this.#rangedKeys.push(item)
-    else addTo(this.#parts, this.#router.shardOf(item.map, item.key), keyPart(item))
+    else appendTo(this.#parts, this.#router.shardOf(item.map, item.key), keyPart(item))
   }
 
   #queue({ name, rules, isPaused }: MovedQueue): void {
@@ -281,7 +282,7 @@ export class Load {
   }
 
   #add(shard: number, parts: readonly Part[]): void {
-    for (const part of parts) addTo(this.#parts, shard, part)
+    for (const part of parts) appendTo(this.#parts, shard, part)
   }
 
   async #flush(): Promise<void> {
@@ -299,7 +300,7 @@ export class Load {
     const left = new Map(keys.map((key) => [keyPart(key), key]))
     await despiteMoves(router, this.#options, () => {
       const byShard = new Map<number, Part[]>()
-      for (const [part, key] of left) addTo(byShard, router.shardOf(key.map, keyIn(key)), part)
+      for (const [part, key] of left) appendTo(byShard, router.shardOf(key.map, keyIn(key)), part)
       return allEnded(Array.from(byShard, ([shard, parts]) => this.#send(shard, parts, (part) => left.delete(part))))
     })
   }

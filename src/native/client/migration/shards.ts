@@ -97,10 +97,3 @@ export function itemsOf<Item>(answer: Uint8Array, read: (reader: ByteReader) => 
   for (const reader = new ByteReader(answer, ANSWER_HEAD_BYTES); reader.remaining > 0; ) items.push(read(reader))
   return items
 }
-
-/** Appends an item to the list of its shard. */
-export function addTo<Item>(lists: Map<number, Item[]>, shard: number, item: Item): void {
-  const list = lists.get(shard)
-  if (list === undefined) lists.set(shard, [item])
-  else list.push(item)
-}

@@ -1,6 +1,7 @@
 /** Reports deliveries whose handlers ran when the previous process was killed: each has failed an attempt. */
 
 import { Backoff, type Pauses } from '../../../base/backoff.ts'
+import { groupBy } from '../../../base/collection/lists.ts'
 import { isTroupeError } from '../../../base/error.ts'
 import type { Millis } from '../../../base/time.ts'
 import { pause } from '../../../call/pause.ts'
@@ -21,13 +22,7 @@ const TRANSIENT = ['TIMEOUT', 'OUTCOME_UNKNOWN', 'NO_QUORUM', 'UNREACHABLE', 'OV
  * message was settled meanwhile. Settles once every leader that can be reached was told.
  */
 export async function reportLosses(notes: Notes, router: Router): Promise<void> {
-  const groups = new Map<string, Begun[]>()
-  for (const lost of notes.earlier) {
-    const name = `${lost.shard}\0${lost.queue}\0${lost.consumer}`
-    const group = groups.get(name)
-    if (group === undefined) groups.set(name, [lost])
-    else group.push(lost)
-  }
+  const groups = groupBy(notes.earlier, ({ shard, queue, consumer }) => `${shard}\0${queue}\0${consumer}`)
   await Promise.all(
     Array.from(groups.values(), async (group) => {
       const left = await tell(group, notes, router)

@@ -1,5 +1,6 @@
 /** The events of single messages, from their send to their end, for `lifetime.ts` and `deduplication.ts` to check. */
 
+import { groupBy } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { DeathReason, DeduplicationMode, Overflow } from '../../../contract/contract.ts'
 
@@ -97,12 +98,7 @@ export interface Life {
 }
 
 export function byName(lives: readonly Life[]): ReadonlyMap<string, readonly Life[]> {
-  const names = new Map<string, Life[]>()
-  for (const life of lives) {
-    const { name } = life.send
-    names.set(name, [...(names.get(name) ?? []), life])
-  }
-  return names
+  return groupBy(lives, ({ send }) => send.name)
 }
 
 /** Returns the id with which the message was accepted or delivered. */

@@ -4,6 +4,7 @@
  */
 
 import { required } from '../../../base/assert.ts'
+import { groupBy } from '../../../base/collection/lists.ts'
 import type { Operation } from './history.ts'
 import { INITIAL, Register, type State } from './register.ts'
 import { NO_CHOICE, Timeline } from './timeline.ts'
@@ -40,22 +41,12 @@ export interface CheckOptions {
  */
 export function checkLinearizable(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
   let steps = 0
-  for (const [key, ofKey] of partition(operations)) {
+  for (const [key, ofKey] of groupBy(operations, (operation) => operation.key)) {
     const verdict = checkKey(key, ofKey, options.stepLimit ?? 20_000_000)
     steps += verdict.steps
     if (verdict.verdict !== 'linearizable') return { ...verdict, steps }
   }
   return { verdict: 'linearizable', steps }
-}
-
-function partition(operations: readonly Operation[]): Map<string, Operation[]> {
-  const keys = new Map<string, Operation[]>()
-  for (const operation of operations) {
-    const ofKey = keys.get(operation.key)
-    if (ofKey === undefined) keys.set(operation.key, [operation])
-    else ofKey.push(operation)
-  }
-  return keys
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Checks locks and elections: no two holders at once, and no write that a fence should have refused. */
 
+import { groupBy } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 
 /** The time in which a program held a lock or an office. */
@@ -224,16 +225,6 @@ function checkFinal({ place, count }: FinalRecord, writes: readonly FencedRecord
   if (count < least) return [`${place} ended at ${count}, and had been counted to ${least}`]
   if (count > least && !counts('unknown').includes(count)) return [`${place} ended at ${count}, which nobody wrote`]
   return []
-}
-
-function groupBy<Value>(values: readonly Value[], keyOf: (value: Value) => string): Map<string, Value[]> {
-  const groups = new Map<string, Value[]>()
-  for (const value of values) {
-    const group = groups.get(keyOf(value))
-    if (group === undefined) groups.set(keyOf(value), [value])
-    else group.push(value)
-  }
-  return groups
 }
 
 function compare(a: bigint, b: bigint): number {

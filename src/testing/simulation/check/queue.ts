@@ -1,5 +1,6 @@
 /** Checks a queue by what its senders and consumers saw: no lost or invented messages, order by key, leases, delays. */
 
+import { appendTo } from '../../../base/collection/lists.ts'
 import type { Millis } from '../../../base/time.ts'
 
 /** The send of a message. Contents are unique in a history. */
@@ -280,9 +281,7 @@ function linesOf(lives: ReadonlyMap<string, Life>): Map<string, Life[]> {
   for (const life of lives.values()) {
     const key = life.deliveries[0]?.key ?? ''
     if (key === '') continue
-    const line = lines.get(key)
-    if (line === undefined) lines.set(key, [life])
-    else line.push(life)
+    appendTo(lines, key, life)
   }
   for (const line of lines.values()) line.sort((a, b) => a.number - b.number)
   return lines

@@ -43,7 +43,6 @@ import { watchWorkload } from '../workload/watch.ts'
 import { workflowsWorkload } from '../workload/workflows/workflows.ts'
 import type { Workload, WorkloadPorts } from '../workload/workload.ts'
 import { Computer } from '../world/computer.ts'
-import type { RareState } from '../world/coverage.ts'
 import type { VirtualDisk } from '../world/disk.ts'
 import {
   drawScenario,
@@ -61,6 +60,7 @@ import { withoutStacks } from '../world/stacks.ts'
 import { catchUp } from './catch-up.ts'
 import { checkRescue } from './rescue.ts'
 import { checkRestoration } from './restoration.ts'
+import type { SimulationResult } from './simulate.ts'
 
 /** The workloads of `simulateWorkload`. The function `simulate` has another one, for maps. */
 export const WORKLOADS = [
@@ -150,25 +150,9 @@ export interface WorkloadOptions extends ScenarioChoice {
 }
 
 /** The result of a simulated workload. */
-export interface WorkloadResult {
-  /** Whether the cluster kept all promises. */
-  readonly ok: boolean
-  /** The first broken promises; undefined if there are none. */
-  readonly failure: string | undefined
-  /** The settings of the run. */
-  readonly scenario: Scenario
-  /** A hash of all events, which is equal for runs with the same seed and code. */
-  readonly traceHash: string
-  /** How long the run took on its virtual clock. */
-  readonly virtualMs: Millis
-  /** How many steps the simulation executed, such as timers and arriving frames. */
-  readonly events: number
-  /** How many faults the simulation injected. */
-  readonly faults: number
+export interface WorkloadResult extends Omit<SimulationResult, 'history'> {
   /** The calls of the programs with their results. */
   readonly history: readonly object[]
-  /** How often the run reached each rare state. */
-  readonly coverage: Record<RareState, number>
 }
 
 const SPECIAL_SCENARIOS: Partial<Record<WorkloadName, (scenario: Scenario) => Scenario>> = {

@@ -8,10 +8,11 @@
 import type { MapDefinition } from '../../../api/data/map/map.ts'
 import type { Transaction } from '../../../api/message/transaction-run.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { pick } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkSerializable, type Transacted } from '../check/serializability.ts'
 import type { ProgramContext } from '../cluster/program.ts'
-import { defineStrongMaps, Mover, NOT_AGREED, OWNERS, pick } from './strong-maps.ts'
+import { defineStrongMaps, Mover, NOT_AGREED, OWNERS } from './strong-maps.ts'
 import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 /** A booking, or with the number 0 a note. */

@@ -5,13 +5,14 @@
 
 import { defineQueue } from '../../../api/message/queue.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
+import { pick } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkClocks, type Deadline } from '../check/clocks.ts'
 import type { SimulatedCluster } from '../cluster/cluster.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import { EPOCH } from '../world/event-queue.ts'
 import type { Scenario } from '../world/scenario.ts'
-import { defineStrongMaps, NOT_AGREED, OWNERS, pick } from './strong-maps.ts'
+import { defineStrongMaps, NOT_AGREED, OWNERS } from './strong-maps.ts'
 import { attempt, auditor, lagOf, mayLoseTime, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const DAY_MS: Millis = 86_400_000

@@ -7,7 +7,7 @@ import { defineEntity } from '../../../api/entity/definition/define.ts'
 import type { EntitySelf } from '../../../api/entity/definition/entity.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { required } from '../../../base/assert.ts'
-import type { SeededRandom } from '../../../base/random.ts'
+import { pick } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { complete, fail, giveUp, History, type RegisterCall, type RegisterReply } from '../check/history.ts'
 import { checkLinearizable } from '../check/linearizability.ts'
@@ -195,10 +195,6 @@ function write(state: Register, value: string): RegisterReply {
 
 function read({ value, revision }: Readonly<Register>): RegisterReply {
   return revision === 0 ? { type: 'absent' } : { type: 'present', value, revision }
-}
-
-function pick(random: SeededRandom, all: readonly string[]): string {
-  return all[random.below(all.length)] ?? ''
 }
 
 /** How long a quick call may take, with a handover of its shard on a slow network. */

@@ -6,9 +6,8 @@
 import type { Lock } from '../../../api/data/lock/lock.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkLocks } from '../check/lock.ts'
-import type { ProgramContext } from '../cluster/program.ts'
 import { CALL_MS, CHECK_MS, type HoldParts, LockHold, type LockLog, registers, type Share } from './lock-hold.ts'
-import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, untilOk, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CANDIDATES = 4
 /** The names of two locks, and of an office that is elected. */
@@ -58,14 +57,6 @@ function auditorOf(log: LockLog, terms: Terms): ReturnType<typeof auditor> {
       log.events.push({ type: 'final', place: `register ${lock}`, count: found?.value.count ?? 0 })
     }
   })
-}
-
-async function untilOk<Value>({ sleep }: ProgramContext, call: () => Promise<Value>): Promise<Value> {
-  for (;;) {
-    const made = await attempt(call())
-    if (made.outcome === 'ok') return made.value
-    await sleep(100)
-  }
 }
 
 /** A program's use of a lock, from the request to the release. */

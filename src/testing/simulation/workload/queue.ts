@@ -5,7 +5,7 @@
 
 import { defineQueue } from '../../../api/message/queue.ts'
 import { required } from '../../../base/assert.ts'
-import { isTroupeError } from '../../../base/error.ts'
+import { isTroupeError, messageOf } from '../../../base/error.ts'
 import type { SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { Delivery, NamedQueue, OutgoingMessage, QueueRules } from '../../../contract/contract.ts'
@@ -335,7 +335,7 @@ async function fetchPayload(
       log.missed()
       return false
     }
-    record.content = `${record.content} without its payload (${error instanceof Error ? error.message : String(error)})`
+    record.content = `${record.content} without its payload (${messageOf(error)})`
   }
   return true
 }

@@ -10,6 +10,7 @@ import { defineQueue } from '../../../api/message/queue.ts'
 import { defineTopic } from '../../../api/message/topic.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { required } from '../../../base/assert.ts'
+import { gather } from '../../../base/collection/lists.ts'
 import type { NodeId } from '../../../base/identity.ts'
 import type { Millis } from '../../../base/time.ts'
 import { RESERVE_NAME } from '../../../native/engine/host/reserve.ts'
@@ -252,14 +253,8 @@ interface Keyed {
 
 const itemOf = (number: number, bytes: number): Item => [number, 'x'.repeat(bytes)]
 
-async function all<Value>(values: AsyncIterable<Value>): Promise<readonly Value[]> {
-  const found: Value[] = []
-  for await (const value of values) found.push(value)
-  return found
-}
-
 function keys(map: Keyed): Stock {
-  const read = async (): Promise<readonly number[]> => (await all(map.scan())).map(({ key }) => Number(key))
+  const read = async (): Promise<readonly number[]> => (await gather(map.scan())).map(({ key }) => Number(key))
   return {
     bytes: HUGE,
     add: (number) => map.set(`${number}`, itemOf(number, HUGE), LONG_TIMEOUT),
@@ -278,7 +273,7 @@ function messages(troupe: Troupe, bytes: number, end: 'purge' | 'acknowledge' | 
   return {
     bytes,
     add: (number) => queue.send(itemOf(number, bytes), { headers: { n: `${number}` }, ...LONG_TIMEOUT }),
-    read: async () => (await all(queue.peek({ limit: 100_000 }))).map(({ headers }) => Number(headers.n)),
+    read: async () => (await gather(queue.peek({ limit: 100_000 }))).map(({ headers }) => Number(headers.n)),
     async remove() {
       let left = end === 'purge' ? 0 : (await queue.stats(LONG_TIMEOUT)).waiting
       const settled: Promise<void>[] = []

@@ -2,8 +2,7 @@
 
 import { defineMap, type MapDefinition, type MapOptions } from '../../../api/data/map/map.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
-import { required } from '../../../base/assert.ts'
-import type { Random } from '../../../base/random.ts'
+import { pick, type Random } from '../../../base/random.ts'
 import type { RareState } from '../world/coverage.ts'
 import { attempt } from './workload.ts'
 
@@ -27,10 +26,6 @@ export function defineStrongMaps<Value>(name: string, options: MapOptions = {}):
   const define = (sharding: NonNullable<MapOptions['sharding']>): MapDefinition<Value> =>
     defineMap<Value>(`${name}-${sharding}`, { ...options, sharding })
   return [define('hash'), define('range'), define('hash-range'), define('directory')]
-}
-
-export function pick<Value>(random: Random, values: readonly Value[]): Value {
-  return required(values[random.below(values.length)], 'a value to choose')
 }
 
 /** Makes the moves of one kind of map in turn: some keys leave their shard, and the next move brings them back. */

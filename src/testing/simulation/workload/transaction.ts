@@ -13,7 +13,7 @@ import type { Millis } from '../../../base/time.ts'
 import { checkTransactions, type OrderRecord, type TransactionEvent } from '../check/transaction.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
 import type { Coverage } from '../world/coverage.ts'
-import { attempt, auditor, type Workload, type WorkloadPorts } from './workload.ts'
+import { attempt, auditor, producer, type Workload, type WorkloadPorts } from './workload.ts'
 
 const CUSTOMERS = 2
 const WORKERS = 2
@@ -91,18 +91,11 @@ class TransactionLog {
 }
 
 function customerOf(name: string, log: TransactionLog): Program {
-  return {
-    name,
-    async run(troupe, context) {
-      const { random, closing, sleep } = context
-      log.working.add(name)
-      for (let number = 0; !closing.aborted; number++) {
-        await order(`${context.name}.${number}`, troupe, log)
-        await sleep(-PAUSE_MS * Math.log(1 - random.next()))
-      }
-      log.working.delete(name)
-    },
-  }
+  return producer(name, {
+    working: log.working,
+    pauseMs: PAUSE_MS,
+    make: (context, number, troupe) => order(`${context.name}.${number}`, troupe, log),
+  })
 }
 
 async function order(name: string, troupe: Troupe, log: TransactionLog): Promise<boolean> {

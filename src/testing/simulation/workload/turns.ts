@@ -11,10 +11,11 @@ import type { Transaction } from '../../../api/message/transaction-run.ts'
 import type { HandlerContext } from '../../../api/message/worker/handler.ts'
 import type { Troupe } from '../../../api/runtime/troupe.ts'
 import { TroupeError } from '../../../base/error.ts'
+import { pick } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import { checkTurns, type Line, MOST_RUNS, type Note, type NotedCall } from '../check/turns.ts'
 import type { Program, ProgramContext } from '../cluster/program.ts'
-import { NOT_AGREED, pick } from './strong-maps.ts'
+import { NOT_AGREED } from './strong-maps.ts'
 import { attempt, auditor, type Workload, type WorkloadPorts } from './workload.ts'
 
 const HASHED = defineMap<number>('turns-hash')

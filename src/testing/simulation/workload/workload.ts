@@ -158,6 +158,19 @@ export async function attempt<Value>(call: Promise<Value>, ...codes: readonly st
   }
 }
 
+/** Repeats a call until it succeeds. Rejects as `attempt` does. */
+export async function untilOk<Value>(
+  { sleep }: ProgramContext,
+  call: () => Promise<Value>,
+  ...codes: readonly string[]
+): Promise<Value> {
+  for (;;) {
+    const made = await attempt(call(), ...codes)
+    if (made.outcome === 'ok') return made.value
+    await sleep(200)
+  }
+}
+
 /** Waits until a queue has no live messages. */
 export async function untilEmpty(
   { sleep }: ProgramContext,

@@ -3,7 +3,7 @@
  * and its faults.
  */
 
-import type { SeededRandom } from '../../../base/random.ts'
+import { pick, type SeededRandom } from '../../../base/random.ts'
 import type { Millis } from '../../../base/time.ts'
 import type { NodeSettings } from '../../../native/engine/cluster/node/shared/settings.ts'
 import { MACHINE_LIMITS, type MachineLimits } from '../../../native/engine/machine/table/limits.ts'
@@ -306,10 +306,4 @@ function drawNetwork(random: SeededRandom): LinkQuality {
 function subset<Value>(random: SeededRandom, all: readonly Value[]): Value[] {
   const kept = all.filter(() => random.next() < 0.5)
   return kept.length > 0 ? kept : [pick(random, all)]
-}
-
-function pick<Value>(random: SeededRandom, all: readonly Value[]): Value {
-  const picked = all[random.below(all.length)]
-  if (picked === undefined) throw new RangeError('a random choice needs at least one option, got none')
-  return picked
 }

@@ -1,10 +1,10 @@
 /** Wraps the log of a node and records what is on disk, so that the simulation can check the node's claims. */
 
 import type { GroupId, NodeId } from '../../../base/identity.ts'
-import type { Millis } from '../../../base/time.ts'
-import type { LogDevice, RecoveredGroup } from '../../../native/engine/host/log-device.ts'
+import type { LogDevice } from '../../../native/engine/host/log-device.ts'
+import { WrappedLog } from '../../../native/engine/host/wrapped-log.ts'
 import { type LogIndex, type LogPosition, ORIGIN, type Term } from '../../../native/engine/protocol/core.ts'
-import type { Entry, RaftWrite } from '../../../native/engine/protocol/raft/message.ts'
+import type { RaftWrite } from '../../../native/engine/protocol/raft/message.ts'
 
 /** The part of a group's log that is on disk. */
 export interface Durable {
@@ -15,19 +15,14 @@ export interface Durable {
 
 const NOTHING: Durable = { term: 0, vote: undefined, last: 0 }
 
-export class WatchedLog implements LogDevice {
-  readonly recovered: ReadonlyMap<GroupId, RecoveredGroup>
-  readonly room: LogDevice['room']
-  readonly #log: LogDevice
+export class WatchedLog extends WrappedLog {
   readonly #durable = new Map<GroupId, Durable>()
   readonly #ends = new Map<GroupId, LogPosition>()
   #staged = new Map<GroupId, Durable>()
   #underWay = new Map<GroupId, Durable>()
 
   constructor(log: LogDevice) {
-    this.#log = log
-    this.recovered = log.recovered
-    this.room = log.room
+    super(log)
     for (const [group, { term, vote, start, log: entries }] of log.recovered) {
       const last = start.index + entries.length
       this.#durable.set(group, { term, vote, last })
@@ -53,12 +48,8 @@ export class WatchedLog implements LogDevice {
     return this.#staged.size + this.#underWay.size > 0
   }
 
-  get isDirty(): boolean {
-    return this.#log.isDirty
-  }
-
-  stage(group: GroupId, write: RaftWrite): void {
-    this.#log.stage(group, write)
+  override stage(group: GroupId, write: RaftWrite): void {
+    super.stage(group, write)
     const before = this.#staged.get(group) ?? this.#underWay.get(group) ?? this.durable(group)
     this.#staged.set(group, after(before, write))
     const end = write.type === 'entries' ? write.entries.at(-1) : write.type === 'snapshot' ? write.position : undefined
@@ -69,50 +60,14 @@ export class WatchedLog implements LogDevice {
     if (kept < durable.last) this.#durable.set(group, { ...durable, last: kept })
   }
 
-  commit(done: (error: Error | undefined) => void): void {
+  override commit(done: (error: Error | undefined) => void): void {
     this.#underWay = this.#staged
     this.#staged = new Map()
-    this.#log.commit((error) => {
+    super.commit((error) => {
       if (error === undefined) for (const [group, durable] of this.#underWay) this.#confirm(group, durable)
       this.#underWay = new Map()
       done(error)
     })
-  }
-
-  whenDurable(task: () => void): void {
-    this.#log.whenDurable(task)
-  }
-
-  entries(group: GroupId, range: Parameters<LogDevice['entries']>[1]): readonly Entry[] {
-    return this.#log.entries(group, range)
-  }
-
-  compact(group: GroupId, upTo: LogPosition): void {
-    this.#log.compact(group, upTo)
-  }
-
-  verify(group: GroupId, from: LogIndex, bytes: number): LogIndex {
-    return this.#log.verify(group, from, bytes)
-  }
-
-  stored(group: GroupId): RecoveredGroup {
-    return this.#log.stored(group)
-  }
-
-  chainAt(group: GroupId, index: LogIndex): number | undefined {
-    return this.#log.chainAt(group, index)
-  }
-
-  review(now: Millis): void {
-    this.#log.review?.(now)
-  }
-
-  groupsToCompact(wastedBytes?: number): readonly GroupId[] {
-    return this.#log.groupsToCompact(wastedBytes)
-  }
-
-  close(done: () => void): void {
-    this.#log.close(done)
   }
 
   /** Notes what a commit has put on disk, except entries that were replaced while it ran. */

@@ -1,9 +1,8 @@
 /** Keeps a replica of the eventually consistent maps in a local log of the node. */
 
-import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, malformed, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
 import type { Millis } from '../../../../base/time.ts'
-import { NO_BYTES } from '../../../../contract/model/eventual/item.ts'
 import type { LocalLog } from '../../host/local-log.ts'
 import type { Entries } from '../../protocol/eventual/entries.ts'
 import type { EventualReplica, Journal } from '../../protocol/eventual/replica.ts'

@@ -4,7 +4,7 @@
  * may stop for it.
  */
 
-import { isTroupeError, TroupeError } from '../../../../base/error.ts'
+import { isTroupeError, messageOf, TroupeError } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, Scheduler, TimePorts, Timer } from '../../../../base/time.ts'
 import { isDamagedBlock, isDamagedCopy } from '../../records/cold-store.ts'
@@ -96,7 +96,7 @@ export class Containment implements Scheduler {
   fail(failure: string, cause: unknown): void {
     if (isDamagedBlock(cause)) this.#damaged(cause)
     if (this.#reason !== undefined) return
-    const reason = new TroupeError('INTERNAL', `${failure}: ${reasonOf(cause)}`, { cause })
+    const reason = new TroupeError('INTERNAL', `${failure}: ${messageOf(cause)}`, { cause })
     this.#reason = reason
     this.run(() => this.#ports.failed(reason))
     this.#handOver()
@@ -116,9 +116,4 @@ export class Containment implements Scheduler {
     if (successor !== undefined) this.#ports.transfer(successor)
     this.at(this.#ports.clock.now() + AGAIN_MS, () => this.#handOver())
   }
-}
-
-/** The message of an error, without the error's code. */
-export function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

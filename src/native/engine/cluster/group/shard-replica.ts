@@ -1,7 +1,7 @@
 /** One shard of this node's replica of a group: its state machine, its proposals, and what it does for applications. */
 
 import { ByteWriter } from '../../../../base/binary/bytes.ts'
-import { isTroupeError } from '../../../../base/error.ts'
+import { isTroupeError, messageOf } from '../../../../base/error.ts'
 import type { NodeId } from '../../../../base/identity.ts'
 import type { Millis, TimePorts } from '../../../../base/time.ts'
 import { type LeaderMicros, nameShard, withDate } from '../../../format/command/batch.ts'
@@ -29,7 +29,6 @@ import { barRefusal, CLOSED_SHARD, leaderHint, refusal } from '../stream/refusal
 import type { ReplyTarget, Source } from '../stream/source.ts'
 import { Watches } from '../stream/watches.ts'
 import { Acks, TOO_MANY_HELD } from './acks.ts'
-import { reasonOf } from './containment.ts'
 import { Copies } from './copies.ts'
 import { PieceRepair, type Question } from './piece-repair.ts'
 import { Proposals } from './proposals.ts'
@@ -445,7 +444,7 @@ function refuseFailed(source: ReplyTarget, id: number, error: unknown): void {
     REPLY.refused,
     refusal(
       'INTERNAL',
-      `the node failed to answer this request, which is a bug in Troupe. Please report it: ${reasonOf(error)}`,
+      `the node failed to answer this request, which is a bug in Troupe. Please report it: ${messageOf(error)}`,
     ),
   )
 }

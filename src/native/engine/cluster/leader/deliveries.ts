@@ -32,7 +32,7 @@ import type { HandoverNote } from '../../../format/wire/handover-note.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { QueueView } from '../../machine/table/leader-view.ts'
 import type { Allowance } from '../stream/allowance.ts'
-import { barRefusal, leaderHint } from '../stream/refusal.ts'
+import { barRefusal, leaderHint, streamEnd } from '../stream/refusal.ts'
 import { Source } from '../stream/source.ts'
 import { Consumer, type Lease, Settlement } from './consumer.ts'
 import { Claims, DeliveryLeases } from './delivery-leases.ts'
@@ -83,7 +83,7 @@ export class Deliveries {
 
   open(source: Source, id: number, request: ConsumeRequest): void {
     if (this.#consumers.size >= CONSUMERS_LIMIT) {
-      source.reply(id, REPLY.ended, textOf('OVERLOADED'))
+      source.reply(id, REPLY.ended, streamEnd('OVERLOADED'))
       return
     }
     const bar = this.#ports.barOf(request.queue)
@@ -295,7 +295,7 @@ export class Deliveries {
   followMarks(): void {
     const ended = [...this.#consumers].filter((consumer) => this.#hasMoved(consumer))
     this.#drop(ended)
-    for (const { source, id } of ended) source.reply(id, REPLY.ended, textOf('moved'))
+    for (const { source, id } of ended) source.reply(id, REPLY.ended, streamEnd('moved'))
     this.#serveAll()
   }
 
@@ -314,7 +314,7 @@ export class Deliveries {
       for (const consumer of consumers) {
         consumer.abandon()
         this.#freed.add(consumer.allowance)
-        consumer.source.reply(consumer.id, REPLY.ended, textOf('moved'))
+        consumer.source.reply(consumer.id, REPLY.ended, streamEnd('moved'))
       }
     }
     this.#claims.end()
@@ -628,12 +628,6 @@ function statusReply(isDone: boolean): Uint8Array {
   reply.u8(isDone ? STATUS.ok : STATUS.fenced)
   reply.u53(0)
   return reply.take()
-}
-
-function textOf(reason: string): Uint8Array {
-  const writer = new ByteWriter(16)
-  writer.text(reason)
-  return writer.take()
 }
 
 /** The most messages in one answer of `heldFacts`. */

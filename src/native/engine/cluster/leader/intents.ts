@@ -1,6 +1,7 @@
 /** The leader's work for intents: it keeps the callers that wait for held keys, and ends transactions that have stalled. */
 
 import { NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { appendTo } from '../../../../base/collection/lists.ts'
 import type { Millis, Timer } from '../../../../base/time.ts'
 import { decodeCommandReply } from '../../../format/command/command.ts'
 import { abortCommand, giveUpCommand } from '../../../format/command/intent.ts'
@@ -132,9 +133,7 @@ export class IntentKeeper {
     const { intents } = this.#ports.machine.view
     for (let ticket = read.tickets.pop(); ticket !== undefined; ticket = read.tickets.pop()) {
       if (!intents.has(ticket)) continue
-      const reads = this.#reads.get(ticket) ?? []
-      reads.push(read)
-      this.#reads.set(ticket, reads)
+      appendTo(this.#reads, ticket, read)
       return
     }
     this.#readCount--

@@ -5,7 +5,7 @@ import type { Bar } from '../../../format/command/migration.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import { encodeSkipped, type SubscribeRequest, writeSubscriptionEvent } from '../../../format/wire/subscription.ts'
 import type { TopicFollower, TopicView } from '../../machine/table/leader-view.ts'
-import { barRefusal } from '../stream/refusal.ts'
+import { barRefusal, streamEnd } from '../stream/refusal.ts'
 import type { Source } from '../stream/source.ts'
 
 /** The size of the records in one event of a subscription. */
@@ -37,7 +37,7 @@ export class Subscriptions {
 
   open(source: Source, id: number, request: SubscribeRequest): void {
     if (this.#all.size >= SUBSCRIPTIONS_LIMIT) {
-      source.reply(id, REPLY.ended, reason('OVERLOADED'))
+      source.reply(id, REPLY.ended, streamEnd('OVERLOADED'))
       return
     }
     const bar = this.#ports.barOf(request.topic)
@@ -80,7 +80,7 @@ export class Subscriptions {
   /** Tells the reader to open the subscription again. */
   #end(subscription: Subscription): void {
     this.#remove(subscription)
-    subscription.source.reply(subscription.id, REPLY.ended, reason('moved'))
+    subscription.source.reply(subscription.id, REPLY.ended, streamEnd('moved'))
   }
 
   #remove(subscription: Subscription): void {
@@ -165,10 +165,4 @@ class Subscription implements TopicFollower {
     writeSubscriptionEvent(event, { next, end, records })
     this.source.reply(this.id, REPLY.event, event.take(0))
   }
-}
-
-function reason(code: string): Uint8Array {
-  const writer = new ByteWriter(16)
-  writer.text(code)
-  return writer.take()
 }

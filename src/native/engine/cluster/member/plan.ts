@@ -13,6 +13,7 @@ import {
   zonesOf,
 } from '../../wire/member.ts'
 import { isEmptied, refusalOfCandidate, withDeparture, withMember, withoutMember } from './list.ts'
+import { sameNodes } from './replica-change.ts'
 
 export interface ClusterState {
   readonly list: MemberList
@@ -111,15 +112,11 @@ export function nextShardMap(state: ClusterState): ShardMap | undefined {
   const homeOf = (group: GroupId): NodeId | undefined => homes.get(group)
   const count = Math.min(list.copies, nodes.length)
   const groups = place([...present.keys()], nodes, { count, isFit, homeOf, zones: zonesOf(list) })
-  if (groups.every(({ group, replicas }) => areSame(replicas, present.get(group)?.replicas ?? []))) return
+  if (groups.every(({ group, replicas }) => sameNodes(replicas, present.get(group)?.replicas ?? []))) return
   return { ...shardMap, epoch: shardMap.epoch + 1, groups }
 }
 
 /** The members that do not leave. */
 export function staying({ members }: MemberList): readonly NodeId[] {
   return members.filter(({ departure }) => departure === undefined).map(({ node }) => node as NodeId)
-}
-
-function areSame(some: readonly NodeId[], others: readonly NodeId[]): boolean {
-  return some.length === others.length && some.every((node) => others.includes(node))
 }

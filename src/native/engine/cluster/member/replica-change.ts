@@ -97,6 +97,6 @@ function nextVoters(
   return step ?? (steps.length > 0 && votes.ready.length === votes.missing ? wanted : voters)
 }
 
-function sameNodes(some: readonly NodeId[], others: readonly NodeId[]): boolean {
+export function sameNodes(some: readonly NodeId[], others: readonly NodeId[]): boolean {
   return some.length === others.length && some.every((node) => others.includes(node))
 }

@@ -3,7 +3,7 @@
  * a transaction is in part exactly if a cut lacks a command that the group has sent, or one that it has got from the cut.
  */
 
-import { ByteReader } from '../../../../base/binary/bytes.ts'
+import { ByteReader, unlessMalformed } from '../../../../base/binary/bytes.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import { COMMAND } from '../../../format/command/command.ts'
 import { INTENT_COMMAND, INTENT_MS, readTicket } from '../../../format/command/intent.ts'
@@ -12,15 +12,7 @@ import { FIRST_SHARED, laneNameOf } from '../../machine/shard/outbox.ts'
 import type { Lane } from '../../machine/table/leader-view.ts'
 import { type ChangedKeys, keysChangedSince } from './changed-keys.ts'
 import { type Cut, lastReceived } from './cut.ts'
-import {
-  type Command,
-  type GroupCopy,
-  type LoggedCommand,
-  replay,
-  type Steps,
-  scan,
-  unlessMalformed,
-} from './replay.ts'
+import { type Command, type GroupCopy, type LoggedCommand, replay, type Steps, scan } from './replay.ts'
 import { idOf, keysOf, partsOf, type WrittenKey } from './written-keys.ts'
 
 /** A command that an outbox has delivered and dropped, and that the cut of its target lacks. */

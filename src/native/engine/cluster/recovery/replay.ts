@@ -1,8 +1,7 @@
 /** Reads and executes a copy of a group apart from its replica. The generators yield after each short step. */
 
-import { ByteReader } from '../../../../base/binary/bytes.ts'
+import { ByteReader, unlessMalformed } from '../../../../base/binary/bytes.ts'
 import { crc32 } from '../../../../base/binary/crc.ts'
-import { isTroupeError } from '../../../../base/error.ts'
 import { BatchReader, type LeaderMicros, readNamed } from '../../../format/command/batch.ts'
 import { COMMAND_HEAD_BYTES } from '../../../format/command/command.ts'
 import type { StoredSnapshot } from '../../host/log-device.ts'
@@ -107,15 +106,6 @@ function commandsOf(batch: Uint8Array): readonly Command[] {
     commands.push({ kind: batch[at] ?? 0, body: new ByteReader(batch.subarray(at + COMMAND_HEAD_BYTES, each.end)) })
   }
   return commands
-}
-
-/** A log may have malformed commands of clients, which have had no effect. */
-export function unlessMalformed(read: () => void): void {
-  try {
-    read()
-  } catch (error) {
-    if (!isTroupeError(error, 'DATA_DAMAGED')) throw error
-  }
 }
 
 function coveredOf({ snapshot }: GroupCopy): LogIndex {

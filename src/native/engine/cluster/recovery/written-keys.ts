@@ -1,6 +1,6 @@
 /** Names the keys, queues and topics that commands and transactions change. */
 
-import { ByteReader } from '../../../../base/binary/bytes.ts'
+import { ByteReader, unlessMalformed } from '../../../../base/binary/bytes.ts'
 import { SLOT_BYTES } from '../../../../base/key/hash-range.ts'
 import { isHashRanged } from '../../../../base/key/ranged-name.ts'
 import { COMMAND, readCondition } from '../../../format/command/command.ts'
@@ -10,7 +10,7 @@ import { forEachPart } from '../../../format/command/transaction.ts'
 import { isOrdered, readOrder } from '../../machine/intent/locks.ts'
 import { laneNameOf } from '../../machine/shard/outbox.ts'
 import { TABLE, tableOf } from '../../machine/table/table.ts'
-import { type Command, type GroupCopy, type Steps, scan, unlessMalformed } from './replay.ts'
+import { type Command, type GroupCopy, type Steps, scan } from './replay.ts'
 
 export interface WrittenKey {
   readonly kind: 'map' | 'queue' | 'topic'

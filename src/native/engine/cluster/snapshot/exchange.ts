@@ -1,7 +1,9 @@
 /** Sends a group's newest snapshot to a peer that has fallen behind the log, and receives the snapshots of others. */
 
+import { required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { hashNumber, hashText } from '../../../../base/binary/hash.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import { isTroupeError, type TroupeError } from '../../../../base/error.ts'
 import type { GroupId, NodeId } from '../../../../base/identity.ts'
 import type { Millis } from '../../../../base/time.ts'
@@ -408,13 +410,7 @@ export function withPieces(snapshot: StoredSnapshot, machine: GroupMachine): Sna
 
 /** The last piece that begins at the offset or before. */
 function placeOf(places: readonly Place[], offset: number): Place {
-  let [low, high] = [0, places.length - 1]
-  while (low < high) {
-    const middle = Math.ceil((low + high) / 2)
-    if ((places[middle]?.at ?? 0) <= offset) low = middle
-    else high = middle - 1
-  }
-  const place = places[low]
+  const place = places[binarySearch(places.length - 1, (at) => required(places[at + 1], 'a piece').at > offset)]
   if (place === undefined) throw new RangeError('no piece of a large payload begins at this offset behind the snapshot')
   return place
 }

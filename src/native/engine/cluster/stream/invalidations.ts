@@ -4,9 +4,9 @@
  * open question. See decision 64.
  */
 
-import { isTroupeError } from '../../../../base/error.ts'
+import { unlessMalformed } from '../../../../base/binary/bytes.ts'
 import type { Millis, TimePorts, Timer } from '../../../../base/time.ts'
-import { type ChangedKeysQuery, encodeChangedKeys, readChangedKeysQuery } from '../../../format/command/changed-keys.ts'
+import { encodeChangedKeys, readChangedKeysQuery } from '../../../format/command/changed-keys.ts'
 import { REPLY } from '../../../format/wire/request.ts'
 import type { Machine, VisitedChange } from '../../machine/machine.ts'
 import { leaderHint, refusal } from './refusal.ts'
@@ -79,7 +79,7 @@ export class Invalidations {
 
   /** Answers a question that a majority has confirmed: now if keys have changed, or else at the next change or in time. */
   answer(source: ReplyTarget, id: number, bytes: Uint8Array): void {
-    const query = queryOf(bytes)
+    const query = unlessMalformed(() => readChangedKeysQuery(bytes))
     if (query === undefined) {
       source.reply(id, REPLY.refused, MALFORMED)
       return
@@ -170,14 +170,5 @@ export class Invalidations {
 
   #encode(keys: ReadonlyMap<string, number> | undefined): Uint8Array {
     return encodeChangedKeys({ tenure: this.#tenure?.name ?? '', revision: this.#through, keys })
-  }
-}
-
-function queryOf(bytes: Uint8Array): ChangedKeysQuery | undefined {
-  try {
-    return readChangedKeysQuery(bytes)
-  } catch (error) {
-    if (isTroupeError(error, 'DATA_DAMAGED')) return undefined
-    throw error
   }
 }

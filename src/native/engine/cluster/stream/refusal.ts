@@ -97,6 +97,13 @@ export function leaderHint(leader: NodeId | undefined): Uint8Array {
   return writer.take()
 }
 
+/** Encodes the reply `REPLY.ended`, which says why a stream has ended. */
+export function streamEnd(reason: string): Uint8Array {
+  const writer = new ByteWriter(16)
+  writer.text(reason)
+  return writer.take()
+}
+
 export function unknownOperation(operation: number): Uint8Array {
   const message = `a node runs an older version, which does not know operation ${operation}: upgrade all nodes`
   return refusal('UNSUPPORTED', message)

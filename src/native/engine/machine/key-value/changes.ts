@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter, NO_BYTES, viewOf } from '../../../../base/binary/bytes.ts'
 import { longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
 import { compareSpans, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import { CHANGE_HEAD_BYTES, encodeChange } from '../../../format/command/change.ts'
 import { COMMAND } from '../../../format/command/command.ts'
 import type { Changes, VisitedChange } from '../machine.ts'
@@ -283,14 +284,7 @@ class Segment {
   }
 
   firstAbove(revision: number): number {
-    let low = 0
-    let high = this.count
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.revisionOf(middle) <= revision) low = middle + 1
-      else high = middle
-    }
-    return low
+    return binarySearch(this.count, (at) => this.revisionOf(at) > revision)
   }
 
   #offsetOf(at: number, field: number): number {

@@ -1,8 +1,7 @@
 /** Turns a dead letter into the notice that its listeners get. */
 
-import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES, unlessMalformed } from '../../../../base/binary/bytes.ts'
 import { decodeHeaders, type Headers } from '../../../../base/binary/headers.ts'
-import { isTroupeError } from '../../../../base/error.ts'
 import type { DeathReason } from '../../../../contract/contract.ts'
 import { type Listener, NOTICE_TTL_MS, noticeHeaders } from '../../../../contract/convention/death-notice.ts'
 import { capped, type LeaderMicros } from '../../../format/command/batch.ts'
@@ -41,10 +40,5 @@ export function noticeOf(
 
 /** A client that does not use this package may send headers in any format. */
 function readable(headers: Uint8Array): Headers {
-  try {
-    return decodeHeaders(headers)
-  } catch (error) {
-    if (isTroupeError(error, 'DATA_DAMAGED')) return {}
-    throw error
-  }
+  return unlessMalformed(() => decodeHeaders(headers)) ?? {}
 }

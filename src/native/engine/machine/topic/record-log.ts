@@ -4,11 +4,12 @@ import { assert, required } from '../../../../base/assert.ts'
 import { ByteReader, ByteWriter, malformed } from '../../../../base/binary/bytes.ts'
 import { HEADERS_LIMIT_BYTES } from '../../../../base/binary/headers.ts'
 import { copyBytes } from '../../../../base/binary/shared-memory.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import { KEY_LIMIT_BYTES, VALUE_LIMIT_BYTES } from '../../../../base/limit.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { RecordStore } from '../../../format/command/topic.ts'
 import type { ColdStore } from '../../records/cold-store.ts'
-import { endOf, HEAD_BYTES, lowest, SEGMENT_BYTES, TopicSegment } from './segment.ts'
+import { endOf, HEAD_BYTES, SEGMENT_BYTES, TopicSegment } from './segment.ts'
 
 const FIRST_BYTES = 512
 const CHUNK_BYTES = 50_000
@@ -125,7 +126,7 @@ export class RecordLog implements RecordStore {
   }
 
   offsetAt(time: LeaderMicros): number {
-    const at = lowest(this.#segments.length, (index) => this.#segment(index).lastTime >= time)
+    const at = binarySearch(this.#segments.length, (index) => this.#segment(index).lastTime >= time)
     const segment = this.#open(at)
     if (segment === undefined) return this.#next
     return segment.offsetAt(segment.seek(time, (position) => segment.timeAt(position)))
@@ -312,7 +313,7 @@ export class RecordLog implements RecordStore {
 
   /** Finds the index of the first segment with a record from `offset` on. */
   #segmentOf(offset: number): number {
-    return lowest(this.#segments.length, (index) => this.#segment(index).lastOffset >= offset)
+    return binarySearch(this.#segments.length, (index) => this.#segment(index).lastOffset >= offset)
   }
 
   #segment(index: number): TopicSegment {

@@ -2,6 +2,7 @@
 
 import { required } from '../../../../base/assert.ts'
 import { copyBytes, longLivedBuffer } from '../../../../base/binary/shared-memory.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import type { LeaderMicros } from '../../../format/command/batch.ts'
 import type { BlockId, BlockShape, ColdStore } from '../../records/cold-store.ts'
 
@@ -165,7 +166,7 @@ export class TopicSegment {
    */
   seek(target: number, valueAt: (position: number) => number): number {
     const marks = this.#marks
-    const mark = lowest(marks.length, (at) => valueAt(marks[at] ?? 0) >= target)
+    const mark = binarySearch(marks.length, (at) => valueAt(marks[at] ?? 0) >= target)
     let position = Math.max(this.start, marks[mark - 1] ?? 0)
     while (position < this.length && valueAt(position) < target) position = this.endOf(position)
     return position
@@ -184,19 +185,4 @@ export function endOf(view: DataView, position: number): number {
   let end = position + HEAD_BYTES
   for (let field = 0; field < 3; field++) end += 4 + view.getUint32(end, true)
   return end
-}
-
-/**
- * Finds the lowest index below `count` that passes a test; `count` if there is none. If one passes, all later ones must
- * pass, too.
- */
-export function lowest(count: number, passes: (index: number) => boolean): number {
-  let low = 0
-  let high = count
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (passes(middle)) high = middle
-    else low = middle + 1
-  }
-  return low
 }

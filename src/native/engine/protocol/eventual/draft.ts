@@ -1,5 +1,6 @@
 /** Executes the steps of a write on a copy of the key's items, and collects the difference. */
 
+import { NO_BYTES } from '../../../../base/binary/bytes.ts'
 import type { Dot } from '../../../../base/causality/dot.ts'
 import type { Stamp } from '../../../../base/causality/hybrid-clock.ts'
 import { TroupeError } from '../../../../base/error.ts'
@@ -10,7 +11,6 @@ import {
   type EventualKind,
   isDead,
   KIND,
-  NO_BYTES,
 } from '../../../../contract/model/eventual/item.ts'
 import type { EventualStep, Write } from '../../../../contract/model/eventual/step.ts'
 import { isNewer, newestOf } from './entries.ts'

@@ -3,7 +3,7 @@
  * costs the garbage collector nothing. All other keys are objects, because their changes touch few of many items.
  */
 
-import { ByteReader, ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Span, spanOf } from '../../../../base/binary/span.ts'
 import { compareDots, type Dot, finderOf, readDots, writeDots } from '../../../../base/causality/dot.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
@@ -12,7 +12,6 @@ import {
   type EventualItem,
   joinItems,
   KIND,
-  NO_BYTES,
   readItem,
   writeItem,
 } from '../../../../contract/model/eventual/item.ts'

@@ -5,6 +5,7 @@
 
 import { wordAt } from '../../../../base/binary/bytes.ts'
 import { bytesIn, type Span, spanOf } from '../../../../base/binary/span.ts'
+import { appendTo } from '../../../../base/collection/lists.ts'
 import type { KeyHash } from '../../records/key-hash.ts'
 import { KeyIndex } from '../../records/key-index.ts'
 import { KeyTable } from '../../records/key-table.ts'
@@ -82,9 +83,7 @@ export class KeyRecords {
     this.#write(record, this.#arena.allocate(content.end - content.start), content)
     this.#table.add(hash, record)
     this.#orderOf(this.#map).insert(record)
-    const inRange = this.#ranges.get(range)
-    if (inRange === undefined) this.#ranges.set(range, [record])
-    else inRange.push(record)
+    appendTo(this.#ranges, range, record)
     return record
   }
 

@@ -3,11 +3,11 @@
  * its bytes as they are.
  */
 
-import { type ByteReader, type ByteWriter, putU53, u53At } from '../../../../base/binary/bytes.ts'
+import { type ByteReader, type ByteWriter, NO_BYTES, putU53, u53At } from '../../../../base/binary/bytes.ts'
 import type { Span } from '../../../../base/binary/span.ts'
 import { compareDots, type Dot } from '../../../../base/causality/dot.ts'
 import type { Stamp } from '../../../../base/causality/hybrid-clock.ts'
-import { KIND, NO_BYTES } from '../../../../contract/model/eventual/item.ts'
+import { KIND } from '../../../../contract/model/eventual/item.ts'
 import { copyName, emptyName, type Name, skipName } from './name.ts'
 import type { PlainWrite } from './plain-write.ts'
 

@@ -1,8 +1,8 @@
 /** Selects the items of a key that its readers get. */
 
-import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
-import { type EventualItem, KIND, NO_BYTES, writeItem } from '../../../../contract/model/eventual/item.ts'
+import { type EventualItem, KIND, writeItem } from '../../../../contract/model/eventual/item.ts'
 import { shownDeadline } from '../../../../contract/model/eventual/page.ts'
 import { divide, expiryOfKey, NEVER, partsOf } from './deadline.ts'
 import { type Entry, isNewer } from './entries.ts'

@@ -1,10 +1,10 @@
 /** Executes a write that has a time to live, or whose key has one. The steps see only the items that have not expired. */
 
-import { ByteWriter } from '../../../../base/binary/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
 import { type Dot, finderOf, writeDots } from '../../../../base/causality/dot.ts'
 import { type Stamp, stampAt } from '../../../../base/causality/hybrid-clock.ts'
 import type { VersionVector } from '../../../../base/causality/version-vector.ts'
-import { bytesOfItem, type EventualItem, isDead, KIND, NO_BYTES } from '../../../../contract/model/eventual/item.ts'
+import { bytesOfItem, type EventualItem, isDead, KIND } from '../../../../contract/model/eventual/item.ts'
 import { type Expiry, isAddition, type Write } from '../../../../contract/model/eventual/step.ts'
 import { covers, type Deadline, divide, expiryOfKey, lastChangeOf, NEVER } from './deadline.ts'
 import { type Difference, deletedCount, differenceOf, type Origin } from './draft.ts'

@@ -1,6 +1,7 @@
 /** An acceptor stores, for each register, the highest ballot that it has promised and the last state that it accepted. */
 
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../../base/binary/bytes.ts'
+import { binarySearch } from '../../../../base/collection/lists.ts'
 import { compareKeys, isInRange, positionOf } from '../../../../base/key/key-order.ts'
 import { type Ballot, compareBallots, hasValue, isSameBallot, NO_BALLOT, readBallot, writeBallot } from './state.ts'
 
@@ -188,13 +189,7 @@ class KeyList {
 
   /** The last array whose first key is not above `key`, or else the first array. */
   #leafOf(key: string): number {
-    let low = 0
-    let high = this.#leaves.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (compareKeys(this.#leaves[middle]?.[0] ?? '', key) <= 0) low = middle + 1
-      else high = middle
-    }
-    return Math.max(0, low - 1)
+    const above = binarySearch(this.#leaves.length, (at) => compareKeys(this.#leaves[at]?.[0] ?? '', key) > 0)
+    return Math.max(0, above - 1)
   }
 }

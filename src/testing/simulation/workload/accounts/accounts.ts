@@ -5,12 +5,13 @@
  */
 
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
+import { pick } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { BackupEncoder, TITLE } from '../../../../native/client/backup/format.ts'
 import { type AccountEvent, checkAccounts } from '../../check/accounts.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
 import { PROGRAM_FAULTS, type Scenario } from '../../world/scenario.ts'
-import { Mover, NOT_AGREED, OWNERS, pick } from '../strong-maps.ts'
+import { Mover, NOT_AGREED, OWNERS } from '../strong-maps.ts'
 import {
   attempt,
   auditor,

@@ -3,10 +3,10 @@
 import type { Transaction } from '../../../../api/message/transaction-run.ts'
 import type { HandlerContext, Worker } from '../../../../api/message/worker/handler.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
-import type { Random } from '../../../../base/random.ts'
+import { pick, type Random } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { AccountEvent, Begun } from '../../check/accounts.ts'
-import { NOT_AGREED, pick } from '../strong-maps.ts'
+import { NOT_AGREED } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
 import { type Account, accountsOf, EMPTY, JOURNAL, notesOf, ORDERS, type Place } from './books.ts'
 

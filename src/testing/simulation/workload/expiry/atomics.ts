@@ -2,10 +2,11 @@
 
 import type { MapDefinition } from '../../../../api/data/map/map.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
+import { pick } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { AtomicCall, AtomicPromises, Count, Recall, Refresh, Swap, Take } from '../../check/atomics.ts'
 import type { ProgramContext } from '../../cluster/program.ts'
-import { defineStrongMaps, NOT_AGREED, OWNERS, pick, type StrongMaps } from '../strong-maps.ts'
+import { defineStrongMaps, NOT_AGREED, OWNERS, type StrongMaps } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
 
 export const VALUES: StrongMaps<unknown> = defineStrongMaps('values')

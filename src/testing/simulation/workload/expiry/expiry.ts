@@ -4,11 +4,12 @@
  */
 
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
+import { pick } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { type AtomicCall, checkAtomics } from '../../check/atomics.ts'
 import { awaitedBy, checkExpiry } from '../../check/expiry.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
-import { Mover, pick } from '../strong-maps.ts'
+import { Mover } from '../strong-maps.ts'
 import { auditor, clocksLie, lagOf, mayLoseTime, producer, type Workload, type WorkloadPorts } from '../workload.ts'
 import { AtomicCalls, RATE, VALUES } from './atomics.ts'
 import { SESSIONS, Sessions } from './sessions.ts'

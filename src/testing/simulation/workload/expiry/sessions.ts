@@ -3,11 +3,12 @@
 import type { MapDefinition } from '../../../../api/data/map/map.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import { isTroupeError } from '../../../../base/error.ts'
+import { pick } from '../../../../base/random.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { Life, Sighting, Timed, Watched } from '../../check/expiry.ts'
 import { Violation } from '../../check/ledger.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
-import { defineStrongMaps, NOT_AGREED, OWNERS, pick, type StrongMaps } from '../strong-maps.ts'
+import { defineStrongMaps, NOT_AGREED, OWNERS, type StrongMaps } from '../strong-maps.ts'
 import { attempt } from '../workload.ts'
 
 export const SESSIONS: StrongMaps<number> = defineStrongMaps('sessions')

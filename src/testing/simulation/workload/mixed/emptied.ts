@@ -7,7 +7,7 @@ import { defineMap } from '../../../../api/data/map/map.ts'
 import { defineQueue } from '../../../../api/message/queue.ts'
 import { defineTopic } from '../../../../api/message/topic.ts'
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
-import { isTroupeError } from '../../../../base/error.ts'
+import { ignoring } from '../../../../base/error.ts'
 import type { Millis } from '../../../../base/time.ts'
 import { describeFailure, Violation } from '../../check/ledger.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
@@ -67,9 +67,7 @@ async function isEmpty(troupe: Troupe): Promise<boolean> {
   return found === 0
 }
 
-function ignorePassing(error: unknown): void {
-  if (!isTroupeError(error, 'CONFLICT', 'TIMEOUT', 'UNREACHABLE', 'NO_QUORUM', 'OUTCOME_UNKNOWN')) throw error
-}
+const ignorePassing = ignoring('CONFLICT', 'TIMEOUT', 'UNREACHABLE', 'NO_QUORUM', 'OUTCOME_UNKNOWN')
 
 /** Deletes everything, and returns how much there was. */
 async function deleteAll(troupe: Troupe): Promise<number> {

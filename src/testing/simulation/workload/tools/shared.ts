@@ -2,7 +2,7 @@
 
 import type { Millis } from '../../../../base/time.ts'
 import type { ProgramContext } from '../../cluster/program.ts'
-import { type Attempt, attempt } from '../workload.ts'
+import { type Attempt, attempt, untilOk } from '../workload.ts'
 
 /** The codes with which a tool refuses, or loses against another run. The last two come before the nodes agree on a level. */
 export const REFUSALS = [
@@ -17,7 +17,6 @@ export const REFUSALS = [
 
 /** Stalls are shorter than the timeout of a call, so that a stalled run goes on. */
 const LONGEST_STALL_MS: Millis = 6000
-const RETRY_MS: Millis = 200
 
 /** Suspends a program after a delay, each order of magnitude of which is equally likely. */
 export function stallSoon({ random, interrupt }: ProgramContext, withinMs: Millis): void {
@@ -41,13 +40,9 @@ export function stalling<Facet extends object>(
   return new Proxy(facet, { get })
 }
 
-/** Repeats a call until it succeeds. */
-export async function insist<Value>({ sleep }: ProgramContext, call: () => Promise<Value>): Promise<Value> {
-  for (;;) {
-    const result = await attempt(call(), ...REFUSALS)
-    if (result.outcome === 'ok') return result.value
-    await sleep(RETRY_MS)
-  }
+/** Repeats a call until it succeeds, also while a tool refuses it. */
+export function insist<Value>(context: ProgramContext, call: () => Promise<Value>): Promise<Value> {
+  return untilOk(context, call, ...REFUSALS)
 }
 
 /** The values that the keys of one writer may have. Undefined stands for an absent key. */

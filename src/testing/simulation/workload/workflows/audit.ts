@@ -3,10 +3,11 @@
 import type { Troupe } from '../../../../api/runtime/troupe.ts'
 import type { RunStatus, RunSummary } from '../../../../api/workflow/definition/handle.ts'
 import { hasEnded } from '../../../../api/workflow/history/head.ts'
+import { gather } from '../../../../base/collection/lists.ts'
 import type { Millis } from '../../../../base/time.ts'
 import type { WorkflowFacts } from '../../check/workflows.ts'
 import type { Program, ProgramContext } from '../../cluster/program.ts'
-import { type Audited, attempt, auditor, untilEmpty } from '../workload.ts'
+import { type Audited, attempt, auditor, untilEmpty, untilOk } from '../workload.ts'
 import { BALANCES, JOURNALS, type Order, RECEIPTS, tally } from './definitions.ts'
 
 export const ACCOUNTS: readonly string[] = ['ann', 'bob', 'cy']
@@ -67,24 +68,24 @@ class Audit {
       ...[...orders].map(([id, order]) => this.#order(id, order)),
       ...TALLIES.map((id) => this.#tally(id)),
     ])
-    listed.push(...(await this.#insist(() => all(troupe.workflows.list()))))
+    listed.push(...(await untilOk(this.#context, () => gather(troupe.workflows.list()))))
     for (const { id } of listed)
       if (!this.#log.runs.some((run) => run.id === id))
         this.#log.faults.push(`${id} is listed, but nobody has started it`)
     for (const account of [...ACCOUNTS, ...TALLIES])
-      balances.set(account, (await this.#insist(() => troupe.map(BALANCES).get(account)))?.value ?? 0)
+      balances.set(account, (await untilOk(this.#context, () => troupe.map(BALANCES).get(account)))?.value ?? 0)
     await untilEmpty(this.#context, () => troupe.queue(RECEIPTS).stats())
   }
 
   /** Repeats a start that may have failed. Then each order must exist. */
   async #order(id: string, order: Order): Promise<void> {
     const isStarted = this.#log.calls.some((call) => call.id === id && call.outcome === 'ok')
-    if (!isStarted) await this.#insist(() => this.#troupe.workflow('order').start(order, { id }))
+    if (!isStarted) await untilOk(this.#context, () => this.#troupe.workflow('order').start(order, { id }))
     await this.#read('order', id)
   }
 
   async #tally(id: string): Promise<void> {
-    await this.#insist(() =>
+    await untilOk(this.#context, () =>
       this.#troupe.workflow(tally).startAndSignal(id, undefined, 'add', '', { deduplicate: 'end' }),
     )
     await this.#read('tally', id)
@@ -93,8 +94,8 @@ class Audit {
   /** Reads a run and its children when they have ended. */
   async #read(workflow: string, id: string): Promise<void> {
     const { state, error } = await this.#end(workflow, id)
-    const events = await this.#insist(() => this.#troupe.workflow(workflow).run(id).history())
-    const journal = (await this.#insist(() => this.#troupe.map(JOURNALS).get(id)))?.value ?? []
+    const events = await untilOk(this.#context, () => this.#troupe.workflow(workflow).run(id).history())
+    const journal = (await untilOk(this.#context, () => this.#troupe.map(JOURNALS).get(id)))?.value ?? []
     this.#log.runs.push({ workflow, id, state, error, events, journal })
     const children = events.filter(({ type }) => type === 'spawn').map(({ value }) => value as RunSummary)
     await Promise.all(children.map((child) => this.#read(child.workflow, child.id)))
@@ -105,7 +106,7 @@ class Audit {
     const { unfinished, orders } = this.#log
     const run = this.#troupe.workflow(workflow).run(id)
     for (;;) {
-      const status = await this.#insist(() => run.status())
+      const status = await untilOk(this.#context, () => run.status())
       if (status !== undefined && hasEnded(status)) {
         unfinished.delete(id)
         return status
@@ -116,18 +117,4 @@ class Audit {
       await this.#context.sleep(AGAIN_MS)
     }
   }
-
-  async #insist<Value>(call: () => Promise<Value>): Promise<Value> {
-    for (;;) {
-      const made = await attempt(call())
-      if (made.outcome === 'ok') return made.value
-      await this.#context.sleep(AGAIN_MS)
-    }
-  }
-}
-
-async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const found: Item[] = []
-  for await (const item of items) found.push(item)
-  return found
 }

@@ -1,7 +1,6 @@
 /** Counts the calls of the programs at this node, so that people can find busy keys and pointless repetitions. */
 
-import { ByteReader } from '../../../../../base/binary/bytes.ts'
-import { isTroupeError } from '../../../../../base/error.ts'
+import { ByteReader, unlessMalformed } from '../../../../../base/binary/bytes.ts'
 import type { Clock, Millis } from '../../../../../base/time.ts'
 import type { BusyKey, NodeFacts } from '../../../../../telemetry/node/facts.ts'
 import { commandsOfBundle } from '../../../../format/command/bundle.ts'
@@ -142,10 +141,5 @@ function readTexts(bytes: Uint8Array, at: number, count: number): readonly strin
 
 /** Reads a part of a command. Undefined if the command is malformed, which the state machine will tell the program. */
 function read<Part>(bytes: Uint8Array, at: number, readPart: (reader: ByteReader) => Part): Part | undefined {
-  try {
-    return readPart(new ByteReader(bytes, at))
-  } catch (error) {
-    if (isTroupeError(error, 'DATA_DAMAGED')) return undefined
-    throw error
-  }
+  return unlessMalformed(() => readPart(new ByteReader(bytes, at)))
 }

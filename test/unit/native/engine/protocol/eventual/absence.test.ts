@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { KIND, NO_BYTES } from '../../../../../../src/contract/model/eventual/item.ts'
+import { NO_BYTES } from '../../../../../../src/base/binary/bytes.ts'
+import { KIND } from '../../../../../../src/contract/model/eventual/item.ts'
 import type { EventualStep } from '../../../../../../src/contract/model/eventual/step.ts'
 import { DELETION_MS, LOSER_MS } from '../../../../../../src/native/engine/protocol/eventual/aging.ts'
 import { ITEMS_LIMIT } from '../../../../../../src/native/engine/protocol/eventual/draft.ts'
